@@ -25,13 +25,15 @@ struct Machine<'a> {
 
 /// What is known of this node before it looks around.
 #[derive(Clone, Copy, Default)]
-struct Known {
+struct Known<'a> {
     /// `node.id`.
     node_id: Option<i32>,
     /// The number that its data directory has.
     stored_id: Option<i32>,
     /// The port of its controller listener.
     port: Option<u16>,
+    /// The host of that listener, as it is written.
+    host: &'a str,
 }
 
 impl ConfigSource {
@@ -44,10 +46,12 @@ impl ConfigSource {
         let config = self.resolve(&Image::default(), -1)?;
         let Some(membership) = &config.membership else { return Ok(self) };
         let id = || Some(config.node_id);
+        let listener = membership.listeners.first();
         let known = Known {
             node_id: if config.has_node_id { id() } else { None },
             stored_id: stored_id(config.data_dir()),
-            port: membership.listeners().first().map(|listener| listener.port).filter(|_| membership.has_listeners()),
+            port: listener.map(|listener| listener.port),
+            host: listener.map_or("", |listener| &listener.host),
         };
         let name = std::fs::read_to_string(NAME_FILE).unwrap_or_default();
         let machine = Machine { name: name.trim(), has: &is_local };
@@ -63,7 +67,11 @@ impl ConfigSource {
 }
 
 /// The number of this node, and its entry in the list, if it has one.
-fn find(membership: &Membership, known: Known, machine: &Machine<'_>) -> Result<(i32, Option<MemberAddress>), String> {
+fn find(
+    membership: &Membership,
+    known: Known<'_>,
+    machine: &Machine<'_>,
+) -> Result<(i32, Option<MemberAddress>), String> {
     let nodes = &membership.nodes;
     let own = place(nodes, known, machine);
     let entry = own.map(|at| nodes[at].clone());
@@ -81,8 +89,8 @@ fn find(membership: &Membership, known: Known, machine: &Machine<'_>) -> Result<
 }
 
 /// Which entry is meant: by its number, or else the one with this machine's name or address. Of several on one machine it is
-/// the one with the port, or the one that stands where the number says.
-fn place(nodes: &[MemberAddress], known: Known, machine: &Machine<'_>) -> Option<usize> {
+/// the one where it listens, or the one that stands where the number says.
+fn place(nodes: &[MemberAddress], known: Known<'_>, machine: &Machine<'_>) -> Option<usize> {
     if let Some(node_id) = known.node_id.or(known.stored_id)
         && nodes[0].node_id.is_some()
     {
@@ -91,6 +99,10 @@ fn place(nodes: &[MemberAddress], known: Known, machine: &Machine<'_>) -> Option
     let all = |is_own: &dyn Fn(&MemberAddress) -> bool| -> Vec<usize> {
         (0..nodes.len()).filter(|at| is_own(&nodes[*at])).collect()
     };
+    let has_port = |node: &MemberAddress| known.port == Some(node.port);
+    if let [only] = all(&|node| has_port(node) && node.host.eq_ignore_ascii_case(known.host))[..] {
+        return Some(only);
+    }
     let mut own = all(&|node| is_named(&node.host, machine.name));
     if own.is_empty() {
         own = all(&|node| (machine.has)(&node.host));
@@ -98,12 +110,12 @@ fn place(nodes: &[MemberAddress], known: Known, machine: &Machine<'_>) -> Option
     if let [only] = own[..] {
         return Some(only);
     }
-    let by_port = own.iter().copied().find(|at| known.port == Some(nodes[*at].port));
-    let by_number = || {
+    let by_port: Vec<usize> = own.iter().copied().filter(|at| has_port(&nodes[*at])).collect();
+    let by_number = |among: &[usize]| {
         let at = usize::try_from(known.node_id.or(known.stored_id)?).ok()?.checked_sub(1)?;
-        own.contains(&at).then_some(at)
+        among.contains(&at).then_some(at)
     };
-    by_port.or_else(by_number)
+    by_number(&by_port).or(by_port.first().copied()).or_else(|| by_number(&own))
 }
 
 /// Whether `host` is the machine `name`, one of them perhaps with its domain.
@@ -145,7 +157,7 @@ mod tests {
     }
 
     /// On a machine with the address 10.0.0.2.
-    fn found(list: &str, known: Known, name: &str) -> Result<(i32, Option<String>), String> {
+    fn found(list: &str, known: Known<'_>, name: &str) -> Result<(i32, Option<String>), String> {
         let machine = Machine { name, has: &|host| ["10.0.0.2", "localhost", "two.example"].contains(&host) };
         let (node_id, own) = find(&membership(list), known, &machine)?;
         Ok((node_id, own.as_ref().map(address)))
@@ -172,7 +184,7 @@ mod tests {
 
     #[test]
     fn a_number_that_was_given_stays() {
-        let known = |node_id, stored_id| Known { node_id, stored_id, port: None };
+        let known = |node_id, stored_id| Known { node_id, stored_id, ..Known::default() };
         assert_eq!(found("a,b,c", known(Some(7), None), "b"), told(7, "b:9093"));
         assert_eq!(found("a,b,c", known(None, Some(7)), "b"), told(7, "b:9093"));
         assert_eq!(found("1@a:1,2@b:1", known(Some(1), None), "b"), told(1, "a:1"), "it may be called otherwise here");
@@ -183,10 +195,20 @@ mod tests {
     #[test]
     fn several_on_one_machine_differ_by_port_or_number() {
         let list = "localhost:1,localhost:2,localhost:3";
-        let known = |node_id, port| Known { node_id, stored_id: None, port };
+        let known = |node_id, port| Known { node_id, port, ..Known::default() };
         assert_eq!(found(list, known(None, Some(3)), "x"), told(3, "localhost:3"));
         assert_eq!(found(list, known(Some(2), None), "x"), told(2, "localhost:2"));
         assert_eq!(found(list, known(Some(9), Some(1)), "x"), told(9, "localhost:1"));
         assert!(found(list, known(None, None), "x").is_err());
+    }
+
+    #[test]
+    fn several_with_one_port_differ_by_address_or_number() {
+        let list = "10.0.0.2,localhost,two.example";
+        let known = |node_id, host| Known { node_id, stored_id: None, port: Some(9093), host };
+        assert_eq!(found(list, known(None, "Two.Example"), "x"), told(3, "two.example:9093"));
+        assert_eq!(found(list, known(Some(1), "localhost"), "x"), told(1, "localhost:9093"));
+        assert_eq!(found(list, known(Some(2), "127.0.0.1"), "x"), told(2, "localhost:9093"));
+        assert_eq!(found(list, known(None, "localhost"), "two"), told(2, "localhost:9093"), "whatever it is called");
     }
 }

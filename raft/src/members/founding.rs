@@ -147,7 +147,12 @@ impl Node {
 
     /// Founds a cluster, if that is for this node to do, and all others agree.
     async fn found_cluster(&self, round: &Round, waiting: &mut Waiting) -> Result<Option<Settled>, RaftError> {
-        if !round.has_me || !round.missing.is_empty() {
+        if !round.missing.is_empty() {
+            return Ok(None);
+        }
+        if !round.has_me {
+            waiting.reason =
+                Some("this node is not in the list, and those that are have not founded a cluster".to_owned());
             return Ok(None);
         }
         let mine = self.known().unwrap_or_default().nodes;
@@ -163,11 +168,12 @@ impl Node {
         let members: BTreeMap<RaftId, Member> =
             others.chain([me.clone()]).map(|member| (raft_id(member.node_id, 0), member)).collect();
         if members.len() < self.connections.list().len() {
-            waiting.reason = Some("the list of nodes names one of them twice".to_owned());
+            let twice = "two entries of the list lead to the same node.id: give each node its own, and name each once";
+            waiting.reason = Some(twice.to_owned());
             return Ok(None);
         }
-        if members.values().next() != Some(&me) {
-            // Another founds it, and this node will find it.
+        if let Some(first) = members.values().next().filter(|first| **first != me) {
+            waiting.reason = Some(format!("node {} is to found the cluster: its log says why it waits", first.node_id));
             return Ok(None);
         }
         let known = || round.answered.iter().find_map(|(_, known)| known.cluster_id.clone());
@@ -185,8 +191,10 @@ impl Node {
                     waiting.reason = Some(reason);
                     return Ok(None);
                 }
-                // The next round tells.
-                _ => return Ok(None),
+                _ => {
+                    waiting.reason = Some(format!("node {} has not said whether it agrees", peer.node_id));
+                    return Ok(None);
+                }
             }
         }
         tracing::info!(cluster_id, voters = members.len(), "founds a cluster");
