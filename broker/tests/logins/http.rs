@@ -11,7 +11,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConnection, StreamOwned};
 
-use crate::rig::{PASSWORD, PATIENCE, Rig, USER};
+use crate::rig::{PASSWORD, PATIENCE, Rig, USER, write_certificate};
 
 /// The status and all of the answer that somebody gets who trusts the authority in one file, and shows the certificate in
 /// another.
@@ -130,4 +130,33 @@ async fn certificates_say_who_it_is_and_change_while_it_runs() {
     }
     assert!(metrics("ca.pem", Some("ann.pem")).is_err(), "the old one is gone");
     rig.stop().await;
+}
+
+/// One listener knows its clients by an authority and by rules of its own; the key that HTTPS shows is that of all.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn certificates_mean_what_they_mean_to_kafkas_listener() {
+    let files = tempfile::tempdir().unwrap();
+    write_certificate(files.path(), &Authority::create("Clients", 1).unwrap(), "ann");
+    let theirs = format!("listener.name.ssl.ssl.truststore.location={}", files.path().join("ca.pem").display());
+    let settings = [
+        "ottla.http.listener=https://127.0.0.1:0",
+        "ottla.http.login=all",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users=User:ann;User:broker;User:CN=broker",
+        "listener.name.ssl.ssl.client.auth=required",
+        "listener.name.ssl.ssl.principal.mapping.rules=RULE:^CN=([a-z]+).*$/$1/",
+        &theirs,
+    ];
+    for trust_of_all in [&[][..], &["ssl.truststore.location="]] {
+        let rig = Rig::start(&[&settings, trust_of_all].concat()).await;
+        let status = |dir: &Path| {
+            let request = "GET /metrics HTTP/1.1\r\n";
+            ask(&rig, &rig.dir.path().join("ca.pem"), Some(&dir.join("own.pem")), request)
+                .ok()
+                .map(|(status, _)| status)
+        };
+        assert_eq!(status(files.path()), Some(200));
+        assert_ne!(status(rig.dir.path()), Some(200), "the authority of brokers makes no clients");
+        rig.stop().await;
+    }
 }

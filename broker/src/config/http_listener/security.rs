@@ -15,6 +15,7 @@ use crate::config::one_listener::OneListener;
 use crate::config::secured::{Secured, has_store};
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
+const TRUST: [&str; 2] = ["ssl.truststore.location", "ssl.truststore.certificates"];
 
 /// An HTTP listener before it is known what it asks.
 pub(in crate::config) struct HttpWish {
@@ -51,15 +52,21 @@ impl HttpWish {
             let lender = others.map(|one| OneListener::new(secured.layers, &one.name)).find(has_store);
             let store = lender.as_ref().filter(|_| !has_store(&own)).unwrap_or(&own);
             let with_made = Secured { layers: secured.layers, certificates: Some(&made) };
+            // Clients are who they are to Kafka's listener, wherever the listener's own certificate is from.
+            let judges = || known_by_certificate.iter().map(|one| OneListener::new(secured.layers, &one.name));
+            let judge = judges().find(|one| trust(one) == trust(store)).or_else(|| judges().next());
+            let judge =
+                judge.as_ref().filter(|_| TRUST.iter().all(|key| own.own(None, key).is_none())).unwrap_or(store);
             let tls = TlsSettings::of_server(&|key| match own.own(None, key) {
                 // Probes have none, and browsers may.
                 None if key == CLIENT_AUTH => (!known_by_certificate.is_empty()).then(|| "requested".to_owned()),
+                None if key.starts_with("ssl.truststore.") => with_made.of_tls(judge, key),
                 None => with_made.of_tls(store, key),
                 said => said,
             });
             security.tls = Some(tls.map_err(|problem| format!("listener {}: {problem}", listener.listener.name))?);
             let rules =
-                own.own(None, "ssl.principal.mapping.rules").or_else(|| store.get("ssl.principal.mapping.rules"));
+                own.own(None, "ssl.principal.mapping.rules").or_else(|| judge.get("ssl.principal.mapping.rules"));
             security.principal_rules =
                 rules.map(|rules| PrincipalRules::parse(&rules)).transpose()?.unwrap_or_default();
             listener.certificates = (!has_store(store)).then_some(made);
@@ -94,6 +101,11 @@ impl Secured<'_> {
         let asked = OneListener::new(self.layers, &listener.name).get(CLIENT_AUTH);
         listener.security.protocol == Ssl && asked.is_some_and(|asked| asked != "none")
     }
+}
+
+/// Whose word a listener takes for who a client is.
+fn trust(listener: &OneListener<'_>) -> [Option<String>; 2] {
+    TRUST.map(|key| listener.get(key))
 }
 
 /// Names and passwords are those of the broker, and of every listener that has some of its own.
