@@ -124,6 +124,9 @@ pub(crate) fn login_cure(error: &ClientError) -> Option<&'static str> {
         ClientError::Login { reason, .. } if reason.contains("enabled mechanisms are") => {
             "set sasl.mechanism to one of those"
         }
+        ClientError::Login { reason, .. } if reason.contains("invalid_token") => {
+            "the token is over, or not of the issuer, audience or key that the broker expects: its log says which"
+        }
         ClientError::Login { .. } => {
             "name or password are wrong, or the user has none for this mechanism: the broker's log says which, and \
              `ottla user list` shows who has what"

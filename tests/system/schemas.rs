@@ -62,6 +62,7 @@ fn a_topic_may_ask_for_schemas() {
     assert!(created.contains("Created topic orders"), "{created}");
     let plain = produce(&broker, "orders", "no schema\n");
     assert!(plain.contains("does not begin with the id of a schema"), "{plain}");
+    broker.await_line(&["records of orders were refused", "use a serializer"]);
     let unknown = produce(&broker, "orders", "\0\0\0\0\u{1}\u{2}a\n");
     assert!(unknown.contains("has no schema of its value for orders"), "{unknown}");
     assert_eq!(send(&registry(&broker), "POST", "/subjects/orders-value/versions", SCHEMA).status, 200);

@@ -211,7 +211,7 @@ impl security::Accounts for Accounts {
 
     fn bearer(&self, token: &str) -> Result<Bearer, String> {
         let verifier = self.bearer.as_ref().ok_or("this listener does not say whose tokens it takes")?;
-        verifier.verify(token, wall_ms())
+        verifier.verify(token, wall_ms()).map_err(|reason| format!("a token is refused: {reason}"))
     }
 
     fn decoy_salt(&self, user: &str) -> Vec<u8> {

@@ -89,6 +89,8 @@ impl SchemaRegistry {
              confluent.value.schema.validation and its twin for keys",
             first.as_deref().unwrap_or_default()
         );
+        // librdkafka shows its users the code alone.
+        tracing::warn!("{message}");
         Err(AppendFailure { code: ErrorCode::INVALID_RECORD, message: Some(message), records: refused })
     }
 
