@@ -29,6 +29,7 @@ mod machine_start;
 mod map;
 mod new_names;
 mod office;
+mod page_in;
 mod partition_metadata;
 mod producers;
 mod reading;

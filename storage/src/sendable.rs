@@ -21,6 +21,7 @@ use rustix::process::{Resource, getrlimit};
 use crate::cached::is_cached;
 use crate::disk::DiskFile;
 use crate::map::FileMap;
+use crate::page_in::page_in;
 
 /// So many files stay shown, and open with their indexes, when nobody sends a part of them just now: between these, and no more than
 /// take a quarter of the descriptors that the process may have.
@@ -30,6 +31,8 @@ const KEPT_MAX: usize = 256;
 const STEP_BYTES: u64 = 64 << 20;
 /// A reader of what is not in memory will want as much behind it soon, bytes.
 const AHEAD_BYTES: u64 = 4 << 20;
+/// Where the kernel reads so far ahead by itself, it is left to that. Many disks are set to a quarter of it.
+const AHEAD_ENOUGH_BYTES: u64 = 512 << 10;
 
 /// What is shown, by the address of its first byte. Addresses belong to the process, and so does this.
 static SHOWN: Mutex<BTreeMap<usize, Place>> = Mutex::new(BTreeMap::new());
@@ -89,6 +92,8 @@ impl Shown {
         let file = disk_file.to_send()?;
         let length = usize::try_from(size.max(1).next_multiple_of(STEP_BYTES)).ok()?;
         let map = FileMap::new(&file, length).ok()?;
+        // The kernel then reads twice as far ahead.
+        let _ = fadvise(&file, 0, None, Advice::Sequential);
         lock(&SHOWN).insert(map.address(), Place { length, file: Arc::clone(&file) });
         Some(Arc::new(Shown { map, disk_file, file, index: OnceLock::new() }))
     }
@@ -107,8 +112,10 @@ impl Shown {
         }
         let range = start..end;
         if !self.is_resident(&range) {
-            // A map of its own, so that these pages do not stay in this process's tables.
-            drop(self.disk_file.map(start as u64, range.len())?);
+            if !page_in(&self.file, start as u64..end as u64)? {
+                // A map of its own, so that these pages do not stay in this process's tables.
+                drop(self.disk_file.map(start as u64, range.len())?);
+            }
             self.read_ahead(end as u64..size.min(end as u64 + AHEAD_BYTES));
             if !self.is_resident(&range) {
                 return Ok(None);
@@ -162,7 +169,10 @@ impl Shown {
 
     /// The disk reads while what came before is sent. A hint: nobody minds if it is not taken.
     fn read_ahead(&self, range: Range<u64>) {
-        if let Some(length) = std::num::NonZeroU64::new(range.end.saturating_sub(range.start)) {
+        let next = range.start..range.end.min(range.start + AHEAD_ENOUGH_BYTES);
+        if let Some(length) = std::num::NonZeroU64::new(range.end.saturating_sub(range.start))
+            && !is_cached(self.file.as_fd(), &next)
+        {
             let _ = fadvise(&self.file, range.start, Some(length), Advice::WillNeed);
         }
     }
