@@ -60,6 +60,8 @@ pub(crate) fn serve(directory: &Path, key_store: Option<&Path>) -> io::Result<()
     std::fs::create_dir_all(directory)?;
     let tls = key_store.map(read_key).transpose()?;
     let listener = TcpListener::bind("127.0.0.1:0")?;
+    // As Ottla does on loopback: nothing is paced.
+    socket2::SockRef::from(&listener).set_tcp_congestion(b"reno")?;
     println!("listening on {}", listener.local_addr()?);
     accept(&listener, directory, tls)
 }

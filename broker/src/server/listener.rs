@@ -76,6 +76,11 @@ fn bind_address(address: SocketAddr) -> io::Result<TcpListener> {
         // IPv4 has a socket of its own, where it is wanted.
         socket.set_only_v6(true)?;
     }
+    if address.ip().is_loopback() {
+        // No way is congested there, and BBR would still set a timer for each packet: a third of what many readers cost. Every
+        // Linux has Reno. It is said before anybody connects, because a connection that has begun to pace goes on with it.
+        let _ = socket.set_tcp_congestion(b"reno");
+    }
     socket.bind(&address.into())?;
     socket.listen(BACKLOG)?;
     TcpListener::from_std(socket.into())
