@@ -13,7 +13,7 @@ use crate::measure::{Measure, Numbers};
 use crate::stage::memory;
 use crate::stream;
 use crate::usage::{PeakSampler, Resident, Usage};
-use crate::warm::warm;
+use crate::warm::{warm, warmed};
 
 pub(crate) use faults::Fault;
 
@@ -59,11 +59,11 @@ pub(crate) async fn measure(part: &Part, trio: &mut Trio, warm_up_max: Duration)
         Part::Idle => idle(&trio.pids()).await,
         Part::Load(workload) => {
             let pids = trio.pids();
-            warm(workload, &Target::from(&trio.bootstrap), PIECE, warm_up_max).await?;
+            let warm_up = warm(workload, &Target::from(&trio.bootstrap), PIECE, warm_up_max).await?;
             let sampler = PeakSampler::start(&pids);
             let mut numbers = stream::measure(workload, &trio.bootstrap, &pids).await?;
             numbers.extend(memory(sampler.peak()));
-            Ok(numbers)
+            Ok(warmed(numbers, warm_up))
         }
         Part::Fault(fault) => {
             let gap = faults::longest_gap(trio, *fault).await?;

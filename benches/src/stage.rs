@@ -15,7 +15,7 @@ use crate::contender::{Contender, Keys, Running};
 use crate::measure::{Measure, Numbers};
 use crate::stream::{self, refuse_losses};
 use crate::usage::{PeakSampler, Resident, age, runs};
-use crate::warm::{until_steady, warm};
+use crate::warm::{until_steady, warm, warmed};
 use crate::workloads::{Kind, Row};
 use crate::{Outcome, disk, drivers, scenes, tls, transactions};
 
@@ -132,10 +132,7 @@ impl Stage {
         let sampler = PeakSampler::start(&[self.pid()]);
         let mut numbers = work.await?;
         numbers.extend(memory(sampler.peak()));
-        if !warm_up.is_zero() {
-            numbers.insert(Measure::WarmUpSeconds, warm_up.as_secs_f64());
-        }
-        Ok(numbers)
+        Ok(warmed(numbers, warm_up))
     }
 
     /// What is no stream of records of ours.

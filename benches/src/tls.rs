@@ -15,7 +15,7 @@ use crate::Outcome;
 use crate::contender::Contender;
 use crate::measure::Numbers;
 use crate::stream::{self, refuse_losses};
-use crate::warm::warm;
+use crate::warm::{warm, warmed};
 
 pub(crate) use visitors::CONNECTIONS;
 
@@ -79,6 +79,6 @@ pub(crate) async fn measure(
 }
 
 async fn steady(workload: &Workload, pid: u32, target: &Target, warm_up_max: Duration) -> Outcome<Numbers> {
-    warm(workload, target, PIECE, warm_up_max).await?;
-    stream::measure(workload, target, &[pid]).await
+    let warm_up = warm(workload, target, PIECE, warm_up_max).await?;
+    Ok(warmed(stream::measure(workload, target, &[pid]).await?, warm_up))
 }

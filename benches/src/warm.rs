@@ -7,6 +7,7 @@ use client::Target;
 use load::{Length, Workload};
 
 use crate::Outcome;
+use crate::measure::{Measure, Numbers};
 use crate::stream::refuse_losses;
 
 /// It is steady when so many pieces in a row go no better than the best before, by more than this factor.
@@ -47,6 +48,14 @@ pub(crate) async fn until_steady(limit: Duration, mut again: impl AsyncFnMut() -
         }
     }
     Ok(if limit.is_zero() { Duration::ZERO } else { begun.elapsed() })
+}
+
+/// Adds to what was measured how long it was warmed up for, if it was.
+pub(crate) fn warmed(mut numbers: Numbers, warm_up: Duration) -> Numbers {
+    if !warm_up.is_zero() {
+        numbers.insert(Measure::WarmUpSeconds, warm_up.as_secs_f64());
+    }
+    numbers
 }
 
 /// Whether something that gets faster has come to its end.

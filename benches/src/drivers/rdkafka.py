@@ -9,7 +9,7 @@ import os
 import sys
 import time
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 # One record of so many is timed; a callback for each costs more than librdkafka itself.
 SAMPLE = 100
@@ -37,6 +37,19 @@ def end_offsets(bootstrap, topic):
     ends = {p: consumer.get_watermark_offsets(TopicPartition(topic, p), PATIENCE_S)[1] for p in partitions}
     consumer.close()
     return ends
+
+
+def await_leaders(bootstrap, topic):
+    """Kafka says that it has made a topic before it leads the partitions, and librdkafka loses what it sends meanwhile."""
+    deadline = time.perf_counter() + PATIENCE_S
+    while time.perf_counter() < deadline:
+        try:
+            if end_offsets(bootstrap, topic):
+                return
+        except KafkaException:
+            pass
+        time.sleep(0.05)
+    sys.exit(f"{topic} has no leaders after {PATIENCE_S} s")
 
 
 def flat_out(producer, topic, pool, seconds, latencies):
@@ -78,6 +91,7 @@ def flush(producer):
 
 def produce(bootstrap, topic, value_bytes, acks, warmup, seconds, rate):
     value_bytes, warmup, seconds, rate = int(value_bytes), float(warmup), float(seconds), float(rate)
+    await_leaders(bootstrap, topic)
     producer = Producer({"bootstrap.servers": bootstrap, "acks": acks})
     pool = values(value_bytes)
 

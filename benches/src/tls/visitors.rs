@@ -20,7 +20,7 @@ use crate::Outcome;
 use crate::contender::Contender;
 use crate::measure::{Measure, Numbers};
 use crate::usage::Usage;
-use crate::warm::until_steady;
+use crate::warm::{until_steady, warmed};
 
 /// That come and go at the same time.
 const VISITORS: usize = 8;
@@ -48,7 +48,7 @@ pub(super) async fn come_and_go(
     (warm_up_max, length): (Duration, Duration),
     resumes: bool,
 ) -> Outcome<Numbers> {
-    until_steady(warm_up_max, async || Ok(visits(target, PIECE, resumes).await?.all)).await?;
+    let warm_up = until_steady(warm_up_max, async || Ok(visits(target, PIECE, resumes).await?.all)).await?;
     let (begun, before) = (Instant::now(), Usage::of(pid)?.cpu);
     let Visits { all, resumed } = visits(target, length, resumes).await?;
     let (seconds, cpu) = (begun.elapsed().as_secs_f64(), Usage::of(pid)?.cpu.saturating_sub(before));
@@ -58,7 +58,7 @@ pub(super) async fn come_and_go(
         (Measure::ResumedPercent, resumed / all * 100.0),
     ]);
     numbers.retain(|_, value| value.is_finite());
-    Ok(numbers)
+    Ok(warmed(numbers, warm_up))
 }
 
 /// What a contender has in memory for a client that asked once and does nothing more.
