@@ -10,6 +10,7 @@ use bytes::Bytes;
 use protocol::ErrorCode;
 use protocol::frame::RequestHeader;
 use rustix::fs::sendfile;
+use rustix::io::ioctl_fionread;
 use tokio_rustls::rustls::{ServerConnection, StreamOwned};
 
 use super::Limit;
@@ -18,14 +19,23 @@ use super::answers::{self, Piece};
 const PRODUCE: i16 = 0;
 /// The most a frame may have, bytes; a client of ours never comes near.
 const FRAME_MAX_BYTES: usize = 100 << 20;
+/// As in Ottla, acknowledgements leave together while more requests have come, up to so many bytes of those.
+const GATHER_MAX_BYTES: usize = 256 << 10;
 
 /// Whoever asks.
 pub(super) trait Peer: Read + Write {
     /// Sends a part of a file.
     fn send_file(&mut self, file: &File, range: Range<u64>) -> io::Result<()>;
+
+    /// Where requests arrive.
+    fn socket(&self) -> &TcpStream;
 }
 
 impl Peer for TcpStream {
+    fn socket(&self) -> &TcpStream {
+        self
+    }
+
     fn send_file(&mut self, file: &File, Range { mut start, end }: Range<u64>) -> io::Result<()> {
         while start < end {
             let length = (end - start) as usize;
@@ -38,6 +48,10 @@ impl Peer for TcpStream {
 }
 
 impl Peer for StreamOwned<ServerConnection, TcpStream> {
+    fn socket(&self) -> &TcpStream {
+        &self.sock
+    }
+
     fn send_file(&mut self, file: &File, range: Range<u64>) -> io::Result<()> {
         let mut bytes = vec![0; (range.end - range.start) as usize];
         file.read_exact_at(&mut bytes, range.start)?;
@@ -47,7 +61,7 @@ impl Peer for StreamOwned<ServerConnection, TcpStream> {
 
 /// Serves until the peer goes away.
 pub(super) fn serve(mut stream: impl Peer, limit: &Limit) -> io::Result<()> {
-    let mut frame = Vec::new();
+    let (mut frame, mut gathered, mut asked_bytes) = (Vec::new(), Vec::new(), 0);
     loop {
         let mut size = [0; 4];
         stream.read_exact(&mut size)?;
@@ -63,9 +77,15 @@ pub(super) fn serve(mut stream: impl Peer, limit: &Limit) -> io::Result<()> {
         stream.read_exact(frame)?;
         if frame.starts_with(&PRODUCE.to_be_bytes()) {
             let answer = produce(frame, limit)?.ok_or(io::ErrorKind::InvalidData)?;
-            stream.write_all(&answer)?;
+            gathered.extend(answer);
+            asked_bytes += size;
+            if asked_bytes >= GATHER_MAX_BYTES || ioctl_fionread(stream.socket())? == 0 {
+                stream.write_all(&std::mem::take(&mut gathered))?;
+                asked_bytes = 0;
+            }
             continue;
         }
+        stream.write_all(&std::mem::take(&mut gathered))?;
         let (header, body) = RequestHeader::decode(Bytes::copy_from_slice(frame)).map_err(io::Error::other)?;
         for piece in answers::answer(&header, body, limit)? {
             match piece {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::{Buf, Bytes};
 use tokio::time::{Instant, timeout_at};
 
+use super::at_hand::at_hand;
 use super::send::Sink;
 
 /// An answer on its way: the chunks of an encoded frame; empty for a request that gets none.
@@ -29,6 +30,8 @@ const IN_FLIGHT_MAX: usize = 16;
 const MAX_SLICES: usize = 64;
 /// So many bytes leave before the next request begins, however many of those have come.
 const MAX_BYTES: usize = 64 << 10;
+/// No answer stays behind for others once so many bytes of requests have come, which take a fraction of a millisecond.
+const GATHER_MAX_BYTES: usize = 256 << 10;
 
 /// What a connection still has to answer, and the half of the socket that it goes to.
 pub(crate) struct Answers<W> {
@@ -40,16 +43,29 @@ pub(crate) struct Answers<W> {
     out: Chunks,
     /// When the peer's patience ends; set while something could not be written.
     deadline: Option<Instant>,
+    /// Of the requests that came since something was sent.
+    asked_bytes: usize,
 }
 
 impl<W: Sink> Answers<W> {
     pub(crate) fn new(stream: W, patience: Duration) -> Answers<W> {
-        Answers { stream, patience, queue: VecDeque::new(), out: Chunks::default(), deadline: None }
+        Answers { stream, patience, queue: VecDeque::new(), out: Chunks::default(), deadline: None, asked_bytes: 0 }
     }
 
     /// Whether one more request may begin. What cannot leave, because the peer does not read, grows no further.
     pub(crate) fn has_room(&self) -> bool {
         self.queue.len() < IN_FLIGHT_MAX && !self.out.is_full()
+    }
+
+    /// Notes that a request of this size has come.
+    pub(crate) fn asked(&mut self, bytes: usize) {
+        self.asked_bytes = self.asked_bytes.saturating_add(bytes);
+    }
+
+    /// Whether what is known may stay for the answer to one more request, if that has come already: for short answers sending
+    /// is a quarter of all work, and as much again for the client.
+    pub(crate) fn may_gather(&self) -> bool {
+        self.queue.is_empty() && !self.out.chunks.is_empty() && self.asked_bytes < GATHER_MAX_BYTES
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -71,14 +87,14 @@ impl<W: Sink> Answers<W> {
     /// asked for is kept in memory meanwhile, so that has an end.
     pub(crate) async fn drive(&mut self) -> io::Result<()> {
         loop {
-            self.gather();
+            self.gather().await;
             while !self.out.chunks.is_empty() {
                 let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + self.patience);
                 match timeout_at(deadline, self.stream.send(&self.out.chunks)).await {
                     Ok(Ok(0)) => return Err(io::ErrorKind::WriteZero.into()),
                     Ok(Ok(sent)) => {
                         self.out.advance(sent);
-                        self.deadline = None;
+                        (self.deadline, self.asked_bytes) = (None, 0);
                     }
                     Ok(Err(error)) => return Err(error),
                     Err(_) => return Err(io::ErrorKind::TimedOut.into()),
@@ -100,13 +116,17 @@ impl<W: Sink> Answers<W> {
         self.stream.finish().await;
     }
 
-    /// What is ready at the head of the queue leaves in the same system call.
-    fn gather(&mut self) {
-        while let Some(Slot::Ready(answer)) = self.queue.front_mut()
-            && !self.out.is_full()
-        {
-            self.out.extend(std::mem::take(answer));
+    /// What is known at the head of the queue leaves in the same system call: one flush is the end of many waits.
+    async fn gather(&mut self) {
+        while !self.out.is_full() {
+            let known = match self.queue.front_mut() {
+                Some(Slot::Ready(answer)) => Some(std::mem::take(answer)),
+                Some(Slot::Pending(pending)) if !self.out.chunks.is_empty() => at_hand(pending).await,
+                _ => None,
+            };
+            let Some(answer) = known else { return };
             self.queue.pop_front();
+            self.out.extend(answer);
         }
     }
 }
@@ -199,6 +219,39 @@ mod tests {
         let mut all = String::new();
         timeout(PATIENCE, theirs.read_to_string(&mut all)).await.unwrap().unwrap();
         assert_eq!(all, "first second third fourth");
+    }
+
+    /// Takes all at once, and keeps what each call had.
+    impl Sink for Vec<Vec<u8>> {
+        async fn send(&mut self, chunks: &VecDeque<Bytes>) -> io::Result<usize> {
+            self.push(chunks.iter().flatten().copied().collect());
+            Ok(chunks.iter().map(Bytes::len).sum())
+        }
+    }
+
+    #[tokio::test]
+    async fn what_is_known_together_leaves_together_and_waits_for_no_other() {
+        let mut answers = Answers::new(Vec::new(), PATIENCE);
+        for text in ["a", "b", "c"] {
+            answers.push(Slot::Pending(Box::pin(async move { answer(text) })));
+        }
+        answers.push(Slot::Pending(Box::pin(std::future::pending())));
+        assert!(at_hand(answers.drive()).await.is_none());
+        assert_eq!(answers.stream, [b"abc"]);
+    }
+
+    #[tokio::test]
+    async fn answers_stay_behind_for_a_few_requests_only() {
+        let mut answers = Answers::new(Vec::new(), PATIENCE);
+        for _ in 0..2 {
+            assert!(!answers.may_gather(), "there is nothing");
+            for may_gather in [true, true, true, false] {
+                answers.asked(GATHER_MAX_BYTES / 4);
+                answers.push(Slot::Ready(answer("a")));
+                assert_eq!(answers.may_gather(), may_gather);
+            }
+            answers.drive().await.unwrap();
+        }
     }
 
     #[tokio::test]

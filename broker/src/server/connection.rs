@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tracing::{debug, info, warn};
 
 use super::answers::{Answers, Slot};
+use super::at_hand::at_hand;
 use super::frame_reader::{FrameReader, ReadError, Source};
 use super::send::{CountedSocket, Sink};
 use super::sniff::{Stranger, sniff};
@@ -217,13 +218,18 @@ async fn serve_requests<R: Source, W: Sink + Send>(
                 frame
             }
             None => {
-                let frame = tokio::select! {
-                    biased;
-                    driven = answers.drive(), if !answers.is_empty() => {
-                        driven?;
-                        continue;
-                    }
-                    frame = next(frames, idle, muted), if may_begin || muted.is_some() => frame,
+                let may_gather = may_begin && answers.may_gather();
+                let behind = if may_gather { at_hand(frames.next(idle)).await } else { None };
+                let frame = match behind {
+                    Some(frame) => frame.map(Some),
+                    None => tokio::select! {
+                        biased;
+                        driven = answers.drive(), if !answers.is_empty() => {
+                            driven?;
+                            continue;
+                        }
+                        frame = next(frames, idle, muted), if may_begin || muted.is_some() => frame,
+                    },
                 };
                 match frame {
                     Ok(Some(frame)) => {
@@ -244,6 +250,7 @@ async fn serve_requests<R: Source, W: Sink + Send>(
         };
         let traffic = info.counted.listener();
         traffic.incoming_bytes.add(frame.bytes.len() as u64 + LENGTH_BYTES);
+        answers.asked(frame.bytes.len());
         let answer = match start(broker, info, frame, answers).await? {
             Step::Now(answer) => Slot::Ready(answer),
             Step::Wait(pending) => Slot::Pending(pending),

@@ -1,6 +1,7 @@
 //! Sockets: accepting, reading frames, answering in order.
 
 mod answers;
+mod at_hand;
 mod connection;
 mod frame_reader;
 mod lent_room;
