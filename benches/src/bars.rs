@@ -103,13 +103,14 @@ const BARS: &[Bar] = &[
     ratio(w::THOUSAND_PARTITIONS, AnonymousMb, (Ottla, Kafka), AtMost(0.1)),
 ];
 
-/// What no change may fall below: far from what is reached, for a few short rounds on a machine that may be busy.
+/// What no change may fall below: two thirds of what the build of the tests reaches, for a few short rounds on a machine that
+/// may be busy.
 const GATE: &[Bar] = &[
-    ratio(w::LARGE, MbPerSecond, (Ottla, Limit), AtLeast(0.3)),
-    ratio(w::LARGE, CpuSecondsPerGb, (Ottla, Limit), AtMost(2.5)),
-    ratio(w::SMALL, RequestsPerSecond, (Ottla, Limit), AtLeast(0.35)),
-    ratio(w::CATCH_UP, MbPerSecond, (Ottla, Limit), AtLeast(0.4)),
-    ratio(w::CATCH_UP, CpuSecondsPerGb, (Ottla, Limit), AtMost(2.0)),
+    ratio(w::LARGE, MbPerSecond, (Ottla, Limit), AtLeast(0.35)),
+    ratio(w::LARGE, CpuSecondsPerGb, (Ottla, Limit), AtMost(2.3)),
+    ratio(w::SMALL, RequestsPerSecond, (Ottla, Limit), AtLeast(0.4)),
+    ratio(w::CATCH_UP, MbPerSecond, (Ottla, Limit), AtLeast(0.5)),
+    ratio(w::CATCH_UP, CpuSecondsPerGb, (Ottla, Limit), AtMost(1.85)),
 ];
 
 /// The gate's bars.

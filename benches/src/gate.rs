@@ -1,6 +1,6 @@
 //! Whether a change made the broker dear: half a minute of rounds on the broker and on the limit, in turn.
 //!
-//! Only ratios of neighbours in time decide, and their bars stand far below what is reached, so that a slow or busy
+//! Only ratios of neighbours in time decide, and their bars stand a third below what is reached, so that a slow or busy
 //! machine does not fail. What a request costs the allocator, `broker/tests/allocations.rs` counts.
 
 use std::fs;
