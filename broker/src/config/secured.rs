@@ -20,6 +20,8 @@ const MECHANISMS: &str = "sasl.enabled.mechanisms";
 pub(super) const JAAS: &str = "sasl.jaas.config";
 /// Each of them says that a listener has a certificate.
 pub(super) const STORES: [&str; 3] = ["ssl.keystore.location", "ssl.keystore.key", "ssl.certificate.location"];
+/// Each of these says whose certificates are believed.
+pub(super) const TRUST: [&str; 2] = ["ssl.truststore.location", "ssl.truststore.certificates"];
 /// Without a mechanism, where there are accounts.
 const USUAL: [Mechanism; 3] = [Mechanism::ScramSha512, Mechanism::ScramSha256, Mechanism::Plain];
 /// What a broker's store and its rules for TLS are called, which hold for connections that it opens, too.
@@ -101,8 +103,7 @@ impl Secured<'_> {
     /// A setting of TLS, where the store may be one that is made.
     pub(super) fn of_tls(&self, own: &OneListener<'_>, key: &str) -> Option<String> {
         let made = self.certificates.filter(|_| !has_store(own));
-        let has_trust =
-            ["ssl.truststore.location", "ssl.truststore.certificates"].iter().any(|key| own.get(key).is_some());
+        let has_trust = TRUST.iter().any(|key| own.get(key).is_some());
         match made.and_then(|made| made.setting(key)) {
             Some(setting) if !(has_trust && key.starts_with("ssl.truststore.")) => Some(setting),
             _ => own.get(key),

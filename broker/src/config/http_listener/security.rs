@@ -12,10 +12,9 @@ use crate::config::certificates::MadeCertificates;
 use crate::config::listener_security::{ListenerSecurity, SaslSettings};
 use crate::config::listeners::Listener;
 use crate::config::one_listener::OneListener;
-use crate::config::secured::{Secured, has_store};
+use crate::config::secured::{Secured, TRUST, has_store};
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
-const TRUST: [&str; 2] = ["ssl.truststore.location", "ssl.truststore.certificates"];
 
 /// An HTTP listener before it is known what it asks.
 pub(in crate::config) struct HttpWish {
