@@ -145,3 +145,16 @@ async fn accept(broker: Arc<Broker>, door: Arc<Door>, socket: TcpListener, mut s
         });
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn connections_on_loopback_are_not_paced() {
+        let listener = bind_address(([127, 0, 0, 1], 0).into()).unwrap();
+        let _client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (accepted, _) = listener.accept().await.unwrap();
+        assert!(socket2::SockRef::from(&accepted).tcp_congestion().unwrap().starts_with(b"reno"));
+    }
+}
