@@ -1,12 +1,15 @@
 //! Reading a log: from memory, and from files that are read, or that the kernel sends without anybody looking.
 
 use std::cell::Cell;
+use std::io;
+use std::ops::Range;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use protocol::records::batches;
 
 use crate::error::{ReadError, StorageError};
+use crate::files::read_exact;
 use crate::log::{PartitionLog, ReadBatches};
 use crate::segment::ReadRange;
 use crate::window::{COPY_MAX_BYTES, SEND_MIN_BYTES};
@@ -40,8 +43,8 @@ impl PartitionLog {
         at_least_one: bool,
     ) -> Result<ReadBatches, ReadError> {
         let wanted = ReadRange { offset, max_bytes, upper_bound, at_least_one };
-        self.read_with(wanted, |log, wanted| match log.window_to_send(wanted)? {
-            Some(window) => Ok(sent_from_file(window, wanted)),
+        self.read_with(wanted, |log, wanted| match log.part_to_send(wanted)? {
+            Some(read) => Ok(read),
             None => log.read_files(wanted),
         })
     }
@@ -57,14 +60,15 @@ impl PartitionLog {
     ) -> Option<Result<ReadBatches, ReadError>> {
         let is_at_hand = Cell::new(true);
         let read = self.read_with(ReadRange { offset, max_bytes, upper_bound, at_least_one }, |log, wanted| {
-            let window = log.window_at_hand(wanted);
-            is_at_hand.set(window.is_some());
-            Ok(window.map(|window| sent_from_file(window, wanted)).unwrap_or_default())
+            let read = log.part_at_hand(wanted);
+            is_at_hand.set(read.is_some());
+            Ok(read.unwrap_or_default())
         });
         is_at_hand.get().then_some(read)
     }
 
-    fn window_at_hand(&self, wanted: ReadRange) -> Option<(Bytes, i64)> {
+    /// Little or nothing is at hand like much: the last partition of every full answer gets what room is left.
+    fn part_at_hand(&self, wanted: ReadRange) -> Option<ReadBatches> {
         let segments = self.segments();
         let place = segments.partition_point(|segment| segment.base_offset() <= wanted.offset);
         let segment = &segments[place.checked_sub(1)?];
@@ -72,10 +76,10 @@ impl PartitionLog {
         let shown = segment.shown_already()?;
         let (range, next_offset) = segment.locate_at_hand(&shown, wanted)?;
         if range.end - range.start < SEND_MIN_BYTES {
-            return None;
+            return copied(range, next_offset, wanted, |buffer, position| shown.read_at_hand(buffer, position)).ok()?;
         }
         segment.lend(range.end);
-        Some((shown.window_at_hand(range)?, next_offset))
+        Some(sent_from_file(shown.window_at_hand(range)?, next_offset, wanted))
     }
 
     fn read_with(
@@ -118,8 +122,8 @@ impl PartitionLog {
         Ok(read?)
     }
 
-    /// What is wanted of the segment that holds it, if that is much, and the offset behind it.
-    fn window_to_send(&self, wanted: ReadRange) -> Result<Option<(Bytes, i64)>, StorageError> {
+    /// What is wanted of the segment that holds it, if that may be much.
+    fn part_to_send(&self, wanted: ReadRange) -> Result<Option<ReadBatches>, StorageError> {
         if (wanted.max_bytes as u64) < SEND_MIN_BYTES {
             return Ok(None);
         }
@@ -129,14 +133,16 @@ impl PartitionLog {
         let disk = &*self.shared.disk;
         let _uncut = segment.uncut();
         let Some(shown) = segment.shown(disk)? else { return Ok(None) };
-        match segment.locate(disk, &shown, wanted)? {
-            Some((range, next_offset)) if range.end - range.start >= SEND_MIN_BYTES => {
-                segment.lend(range.end);
-                let window = shown.window(range, segment.size()).map_err(StorageError::io("read", segment.path()))?;
-                Ok(window.map(|window| (window, next_offset)))
-            }
-            _ => Ok(None),
-        }
+        let Some((range, next_offset)) = segment.locate(disk, &shown, wanted)? else { return Ok(None) };
+        let read = if range.end - range.start < SEND_MIN_BYTES {
+            let read = |buffer: &mut [u8], position| read_exact(shown.disk_file(), buffer, position);
+            copied(range, next_offset, wanted, read)
+        } else {
+            segment.lend(range.end);
+            let window = shown.window(range, segment.size());
+            window.map(|window| window.map(|window| sent_from_file(window, next_offset, wanted)))
+        };
+        read.map_err(StorageError::io("read", segment.path()))
     }
 
     fn read_files(&self, wanted: ReadRange) -> Result<ReadBatches, StorageError> {
@@ -160,7 +166,27 @@ impl PartitionLog {
     }
 }
 
-fn sent_from_file((window, next_offset): (Bytes, i64), wanted: ReadRange) -> ReadBatches {
+fn sent_from_file(window: Bytes, next_offset: i64, wanted: ReadRange) -> ReadBatches {
     let is_cut = next_offset < wanted.upper_bound;
     ReadBatches { records: window.into(), held_bytes: 0, is_cut, next_offset: Some(next_offset) }
+}
+
+/// A part of a file that is too short to be sent from there. `None` unless it is whole batches: a closer look finds the damage.
+fn copied(
+    part: Range<u64>,
+    next_offset: i64,
+    wanted: ReadRange,
+    read: impl FnOnce(&mut [u8], u64) -> io::Result<()>,
+) -> io::Result<Option<ReadBatches>> {
+    let is_cut = next_offset < wanted.upper_bound;
+    if part.is_empty() {
+        return Ok(Some(ReadBatches { is_cut, ..ReadBatches::default() }));
+    }
+    let held_bytes = (part.end - part.start) as usize;
+    let mut bytes = vec![0; held_bytes];
+    read(&mut bytes, part.start)?;
+    if batches(&bytes).any(|batch| batch.is_err()) {
+        return Ok(None);
+    }
+    Ok(Some(ReadBatches { records: Bytes::from(bytes).into(), held_bytes, is_cut, next_offset: Some(next_offset) }))
 }

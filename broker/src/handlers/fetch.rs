@@ -167,12 +167,11 @@ impl Fetch {
             return None;
         }
         let mut found = self.resolve();
-        if !read_at_hand(&self.plan.wanted, &mut found, self.limits()) {
+        if !read_at_hand(&self.plan.wanted, &mut found, self.limits(), AT_ONCE_MAX_BYTES) {
             return None;
         }
-        let held_bytes: usize = found.iter().map(|found| found.slice.held_bytes).sum();
         let is_known = readable_bytes(&found) >= self.min_bytes || self.is_hurry(&found, None);
-        (is_known && held_bytes <= AT_ONCE_MAX_BYTES).then(|| self.response(found))
+        is_known.then(|| self.response(found))
     }
 
     async fn run(self, started: Instant, wait: Duration) -> FetchResponse {

@@ -146,18 +146,21 @@ pub(crate) fn hold_until_sent(found: &mut [Found], budget: &Arc<ByteBudget>) -> 
     is_held
 }
 
-/// The same without waiting for the disk. Answers whether that went: if not, something is not at hand.
-pub(crate) fn read_at_hand(wanted: &[Wanted], found: &mut [Found], limits: ReadLimits) -> bool {
-    read_each(wanted, found, limits, true)
+/// The same without waiting for the disk. Answers whether that went: if not, something is not at hand, or it keeps more
+/// memory than `held_max_bytes`.
+pub(crate) fn read_at_hand(wanted: &[Wanted], found: &mut [Found], limits: ReadLimits, held_max_bytes: usize) -> bool {
+    read_each(wanted, found, limits, Some(held_max_bytes))
 }
 
 /// The same of what is in memory. Whoever has no partition is passed over.
 pub(crate) fn read_in_order(wanted: &[Wanted], found: &mut [Found], limits: ReadLimits) {
-    read_each(wanted, found, limits, false);
+    read_each(wanted, found, limits, None);
 }
 
-fn read_each(wanted: &[Wanted], found: &mut [Found], limits: ReadLimits, is_hurried: bool) -> bool {
-    let mut left = limits.total_bytes;
+/// Who is in a hurry says how much memory it may keep.
+fn read_each(wanted: &[Wanted], found: &mut [Found], limits: ReadLimits, held_max_bytes: Option<usize>) -> bool {
+    let is_hurried = held_max_bytes.is_some();
+    let (mut left, mut held_bytes) = (limits.total_bytes, 0);
     let mut nothing_yet = true;
     for (wanted, found) in wanted.iter().zip(found) {
         let Some(partition) = &found.partition else { continue };
@@ -165,6 +168,10 @@ fn read_each(wanted: &[Wanted], found: &mut [Found], limits: ReadLimits, is_hurr
             Ok(Some(slice)) => found.slice = slice,
             Ok(None) => return false,
             Err(code) => (found.error_code, found.slice) = (code, Slice::UNKNOWN),
+        }
+        held_bytes += found.slice.held_bytes;
+        if held_max_bytes.is_some_and(|max| held_bytes > max) {
+            return false;
         }
         let bytes = found.slice.len();
         nothing_yet &= bytes == 0;

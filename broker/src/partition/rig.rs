@@ -137,9 +137,12 @@ pub(crate) struct Rig {
 impl Rig {
     /// With so many bytes of the volume held back from producers.
     pub(crate) fn new(reserve_bytes: u64) -> Rig {
-        let (disk, path) = (GateDisk::default(), tempfile::tempdir().unwrap());
         // What is read comes from the file.
-        let limits = SharedLimits { tail_cache_bytes: 0, ..SharedLimits::default() };
+        Rig::with_limits(reserve_bytes, SharedLimits { tail_cache_bytes: 0, ..SharedLimits::default() })
+    }
+
+    pub(crate) fn with_limits(reserve_bytes: u64, limits: SharedLimits) -> Rig {
+        let (disk, path) = (GateDisk::default(), tempfile::tempdir().unwrap());
         let log_dir = LogDir::open(Arc::new(disk.clone()), path.path(), limits).unwrap();
         // It ends when the rig does.
         let (flusher, _thread) = Flusher::start().unwrap();

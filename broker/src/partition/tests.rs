@@ -6,7 +6,7 @@ use super::*;
 use std::time::Instant;
 
 use protocol::records::{BatchBuilder, Codec};
-use storage::{AppendError, Appended, TransactionCheck};
+use storage::{AppendError, Appended, SharedLimits, TransactionCheck};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;
 
@@ -35,6 +35,32 @@ fn zeros(count: usize) -> bytes::Bytes {
     let mut builder = BatchBuilder::new(0).codec(Codec::Gzip, None);
     builder.append(crate::clock::wall_ms(), None, Some(&vec![0; count]), &[]);
     builder.build().freeze()
+}
+
+/// Or a worker would copy a little of thousands of partitions, only for the answer to be too long for it.
+#[tokio::test]
+async fn who_is_in_a_hurry_gives_up_at_the_memory_that_it_may_keep() {
+    let rig = Rig::with_limits(0, SharedLimits::default());
+    let topic = TopicKey::Name("t".into());
+    let wanted = Wanted {
+        topic,
+        partition: 0,
+        fetch_offset: 0,
+        current_leader_epoch: -1,
+        last_fetched_epoch: -1,
+        max_bytes: 999,
+    };
+    let limits = ReadLimits { total_bytes: 9_999, allow_zstd: true, read_committed: false, is_follower: false };
+    let read = |held_max_bytes| {
+        let mut found = [(); 3].map(|()| Found::of(Ok(Arc::clone(&rig.partition))));
+        let is_all = read_at_hand(&vec![wanted.clone(); 3], &mut found, limits, held_max_bytes);
+        (is_all, found.map(|found| found.slice.len()))
+    };
+    assert_eq!(read(0), (true, [0; 3]));
+    append(&rig, record(), false).await;
+    let bytes = record().len();
+    assert_eq!(read(3 * bytes), (true, [bytes; 3]));
+    assert_eq!(read(bytes), (false, [bytes, bytes, 0]));
 }
 
 /// A few kilobytes can unpack to a hundred megabytes, and others wait for a worker.

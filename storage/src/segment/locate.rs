@@ -61,6 +61,13 @@ struct Header {
     last_offset: i64,
 }
 
+impl Header {
+    /// Whether a reader who would begin with this batch gets nothing.
+    fn has_no_room(&self, wanted: ReadRange) -> bool {
+        !wanted.at_least_one && self.size_bytes > wanted.max_bytes as u64
+    }
+}
+
 impl Segment {
     /// The file as it is shown to those who send parts of it; `None` when it cannot be sent.
     pub(crate) fn shown(&self, disk: &dyn Disk) -> Result<Option<Arc<Shown>>, StorageError> {
@@ -72,8 +79,8 @@ impl Segment {
         self.showing.already(self.size())
     }
 
-    /// Where in the file the same whole batches stand that [`Segment::read`] finds, and the offset behind them. `None` when
-    /// that takes a closer look.
+    /// Where in the file the same whole batches stand that [`Segment::read`] finds, and the offset behind them; an empty
+    /// part when there is no room for the first. `None` when that takes a closer look.
     pub(crate) fn locate(
         &self,
         disk: &dyn Disk,
@@ -84,6 +91,9 @@ impl Segment {
         let read = |block: &mut [u8], position| read_exact(shown.disk_file(), block, position);
         let mut headers = Headers::new(&read, &self.path, self.size());
         let Some(first) = self.first_wanted(disk, &mut headers, wanted.offset)? else { return Ok(None) };
+        if first.has_no_room(wanted) {
+            return Ok(Some((first.position..first.position, wanted.offset)));
+        }
         if first.base_offset >= wanted.upper_bound || first.size_bytes > wanted.max_bytes as u64 {
             return Ok(None);
         }
@@ -115,6 +125,9 @@ impl Segment {
         let mut headers = Headers::new(&read, &self.path, self.size());
         let first = headers.at(start).ok()??;
         let is_wanted = first.last_offset >= wanted.offset && first.base_offset < wanted.upper_bound;
+        if is_wanted && first.has_no_room(wanted) {
+            return Some((start..start, wanted.offset));
+        }
         if !is_wanted || start + first.size_bytes > limit {
             return None;
         }

@@ -110,6 +110,50 @@ fn who_goes_on_where_they_left_off_gets_the_same_at_hand() {
     assert!(at_hand > 0 || !can_tell);
 }
 
+/// The last partition of a full answer gets what room is left. If that is not at hand, all of them are read again.
+#[test]
+fn little_and_nothing_are_at_hand_like_much() {
+    let (mut rng, path) = (fastrand::Rng::with_seed(7), tempfile::tempdir().unwrap());
+    let (_dir, log) = open(path.path());
+    log.set_config(config());
+    fill(&log, &mut rng);
+    let first = log.read_to_send(0, 100_000, i64::MAX, true).unwrap();
+    if !tells_what_is_at_hand(&file_behind(&first.records.chunks()[0]).unwrap().file) {
+        return eprintln!("this file system does not say");
+    }
+    let (end, mut offset, mut empty) = (log.log_end_offset(), 0, 0);
+    for _ in 0..10 * BATCHES {
+        let max_bytes = rng.usize(1..20_000);
+        let known = log.read_at_hand(offset, max_bytes, end, false).expect("it is at hand").unwrap();
+        let read = log.read(offset, max_bytes, end, false).unwrap();
+        let bytes = known.records.chunks().concat();
+        assert!(bytes == read.records.chunks().concat(), "{max_bytes} bytes from {offset} on");
+        assert_eq!((known.is_cut, known.held_bytes), (read.is_cut, bytes.len()));
+        match batches(&bytes).last() {
+            Some(last) => offset = last.unwrap().next_offset(),
+            None => empty += usize::from(offset < end),
+        }
+    }
+    assert!(offset == end && empty > 10, "{empty} were empty up to {offset}");
+}
+
+/// The index leads over it.
+#[test]
+fn what_is_copied_ends_before_a_damaged_header() {
+    let path = tempfile::tempdir().unwrap();
+    let (_dir, log) = open(path.path());
+    log.set_config(LogConfig { index_interval_bytes: 500, ..config() });
+    for _ in 0..50 {
+        append(&log, plain(1, 0, &[b'x'; 200])).unwrap();
+    }
+    let whole_bytes = log.size_bytes() / 50 * 10;
+    let file = fs::File::options().write(true).open(&crate::rig::files(path.path(), ".log")[0]).unwrap();
+    file.write_all_at(&[0xff; 20], whole_bytes).unwrap();
+    assert_eq!(log.read_to_send(0, 100_000, i64::MAX, true).unwrap().records.len() as u64, whole_bytes);
+    assert!(log.read_at_hand(0, 100_000, i64::MAX, true).is_none());
+    assert!(log.read_to_send(10, 100_000, i64::MAX, true).is_err());
+}
+
 /// The index is in its file by then, and a reader takes hundreds of batches at a time.
 #[test]
 fn small_batches_are_at_hand_too_and_for_readers_of_committed_records_until_something_is_aborted() {
