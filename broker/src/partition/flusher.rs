@@ -17,6 +17,7 @@ use storage::StorageError;
 use tracing::{error, warn};
 
 use super::Partition;
+use super::flush_turns::Turns;
 use crate::instruments::{Counter, Histogram};
 use crate::mutex::lock;
 
@@ -90,13 +91,18 @@ struct Lane {
     rested: Condvar,
 }
 
-#[derive(Default)]
 struct Queue {
     now: Vec<Task>,
-    later: Vec<Task>,
+    later: Turns<Task>,
     /// Whether a round is under way.
     is_busy: bool,
     stopping: bool,
+}
+
+impl Default for Queue {
+    fn default() -> Queue {
+        Queue { now: Vec::new(), later: Turns::new(LAZY_INTERVAL, Instant::now()), is_busy: false, stopping: false }
+    }
 }
 
 type Task = (Arc<Partition>, Reason);
@@ -127,11 +133,18 @@ impl Flusher {
         let lane = if reason == Reason::Awaited { &self.awaited } else { &self.unawaited };
         let tasks = partitions.into_iter().map(|partition| (Arc::clone(partition), reason));
         let mut queue = lock(&lane.queue);
-        let list = if reason == Reason::Late { &mut queue.later } else { &mut queue.now };
-        let was_empty = list.is_empty();
-        list.extend(tasks);
+        let mut is_news = false;
+        if reason == Reason::Late {
+            let now = Instant::now();
+            for task in tasks {
+                is_news |= queue.later.push(turn_number(&task.0), task, now);
+            }
+        } else {
+            is_news = queue.now.is_empty();
+            queue.now.extend(tasks);
+        }
         // A round that is under way takes the new ones when it is done.
-        if was_empty {
+        if is_news {
             lane.changed.notify_one();
         }
     }
@@ -145,6 +158,12 @@ impl Flusher {
     }
 }
 
+/// Partitions of a topic follow one another, and topics begin anywhere.
+fn turn_number(partition: &Partition) -> u32 {
+    let (topic_id, index) = partition.key();
+    index.unsigned_abs() + u32::from(topic_id.0[15])
+}
+
 fn thread(run: impl FnOnce() + Send + 'static) -> std::io::Result<JoinHandle<()>> {
     std::thread::Builder::new().name("flusher".into()).stack_size(STACK_BYTES).spawn(run)
 }
@@ -152,9 +171,9 @@ fn thread(run: impl FnOnce() + Send + 'static) -> std::io::Result<JoinHandle<()>
 impl Lane {
     /// Runs until it is stopped. What is much is written out before, with a pause for those in front after each piece.
     fn run(&self, in_front: Option<Arc<Lane>>) {
-        let (mut crew, mut due) = (Crew::new(in_front), None);
+        let mut crew = Crew::new(in_front);
         loop {
-            let (round, stopping) = self.next_round(&mut due);
+            let (round, stopping) = self.next_round();
             if !round.is_empty() {
                 FLUSHES.batch.record(round.len() as u64);
             }
@@ -166,27 +185,24 @@ impl Lane {
         }
     }
 
-    /// What there is to do now, with all that is due by then, and whether it is the last. `due` is when that will be.
-    fn next_round(&self, due: &mut Option<Instant>) -> (Vec<Task>, bool) {
+    /// What there is to do now, with all that is due by then, and whether it is the last.
+    fn next_round(&self) -> (Vec<Task>, bool) {
         let mut queue = lock(&self.queue);
         queue.is_busy = false;
         self.rested.notify_all();
         loop {
             let now = Instant::now();
-            if !queue.later.is_empty() {
-                due.get_or_insert(now + LAZY_INTERVAL);
+            let mut round = std::mem::take(&mut queue.now);
+            if queue.stopping {
+                round.extend(queue.later.take_all());
+            } else {
+                round.extend(queue.later.take_due(now));
             }
-            let is_due = queue.stopping || due.is_some_and(|due| due <= now);
-            if is_due || !queue.now.is_empty() {
-                let mut round = std::mem::take(&mut queue.now);
-                if is_due {
-                    round.append(&mut queue.later);
-                    *due = None;
-                }
+            if queue.stopping || !round.is_empty() {
                 queue.is_busy = true;
                 return (round, queue.stopping);
             }
-            queue = match *due {
+            queue = match queue.later.next() {
                 None => self.changed.wait(queue).unwrap_or_else(PoisonError::into_inner),
                 Some(due) => self.changed.wait_timeout(queue, due - now).unwrap_or_else(PoisonError::into_inner).0,
             };

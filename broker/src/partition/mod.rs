@@ -5,6 +5,7 @@ mod checkpoints;
 mod cleaner;
 mod disk_space;
 mod feed;
+mod flush_turns;
 mod flusher;
 mod following;
 mod handing_over;
