@@ -7,7 +7,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use client::Acks;
-use load::{Length, Workload};
+use load::{Length, Produce, Workload};
+use protocol::records::BatchBuilder;
 
 use crate::measure::{Measure, Numbers};
 
@@ -32,9 +33,18 @@ impl Writing {
         let (produce, create) = (workload.produce.as_ref()?, workload.topics.create.as_ref()?);
         let in_flight = produce.connections * produce.in_flight;
         let files = in_flight.min(create.partitions.unsigned_abs() as usize).max(1);
-        let batch_bytes = produce.batch_bytes.max(produce.values.bytes());
-        Some(Writing { files, batches: in_flight / files, batch_bytes })
+        Some(Writing { files, batches: in_flight / files, batch_bytes: full_batch_bytes(produce) })
     }
+}
+
+/// Whole records do not fill whole pages. Writes that do are kept in larger ones, and a disk takes a sixth more of them.
+fn full_batch_bytes(produce: &Produce) -> usize {
+    let value = vec![0; produce.values.bytes()];
+    let mut batch = BatchBuilder::new(0);
+    while batch.is_empty() || batch.size_estimate() + value.len() < produce.batch_bytes {
+        batch.append(0, None, Some(&value), &[]);
+    }
+    batch.build().len()
 }
 
 /// Writes such batches to files in `directory` for as long as the workload lasts.
@@ -102,7 +112,7 @@ mod tests {
             let Kind::Load(workload) = row.kind else { panic!("{name} is no load") };
             (is_limit_of(&workload), Writing::of(&workload).unwrap())
         };
-        let batch_bytes = 64 << 10;
+        let batch_bytes = 61 + 63 * 1033;
         assert_eq!(of(workloads::DURABLE_1), (true, Writing { files: 5, batches: 1, batch_bytes }));
         assert_eq!(of(workloads::DURABLE_16), (true, Writing { files: 12, batches: 6, batch_bytes }));
         assert!(!of(workloads::LARGE).0 && !of(workloads::PACED).0);
