@@ -41,6 +41,9 @@ const WORDS_FOLLOW: [&str; 5] = [
     "since the following feature had an error: ",
 ];
 
+/// A set of options, in the orders that the hashes of a JVM give it.
+const OPTIONS_BY_HASH: [&str; 2] = ["[[bootstrap-server], [config]]", "[[config], [bootstrap-server]]"];
+
 /// A Java program's whereabouts follow.
 const ACLS_FAILED: &str = "Error while executing ACL command: ";
 
@@ -139,7 +142,8 @@ fn line(text: &str) -> String {
     let text = text.trim_start_matches("org.apache.kafka.common.KafkaException: ");
     let text = text.trim_start_matches("org.apache.kafka.common.config.ConfigException: ");
     let text = text.trim_start_matches("joptsimple.UnavailableOptionException: ");
-    let mut text = text.trim_start_matches("java.lang.RuntimeException: ").to_string();
+    let text = text.trim_start_matches("java.lang.RuntimeException: ");
+    let mut text = text.replace(OPTIONS_BY_HASH[1], OPTIONS_BY_HASH[0]);
     for marker in MADE_ANEW {
         let mut from = 0;
         while let Some(place) = text[from..].find(marker) {
