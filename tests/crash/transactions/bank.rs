@@ -7,7 +7,7 @@ use client::{Consumer, Isolation, StartOffset, TopicPartition};
 
 use super::history::{Place, Value};
 use super::producer::{LONG_MS, Manner, Producer, Stopped, Understanding};
-use super::stage::Stage;
+use super::stage::{Stage, read_on};
 use super::watchers::latest;
 
 pub(crate) const BANK: &str = "bank";
@@ -141,7 +141,7 @@ async fn statements(stage: &Stage) -> Vec<Statement> {
     consumer.assign(&places, StartOffset::Earliest).await.unwrap();
     let mut found = Vec::new();
     while !consumer.is_caught_up() {
-        let Some(record) = consumer.next(STEP).await.unwrap() else { continue };
+        let Some(record) = read_on(&mut consumer, STEP).await else { continue };
         let text = std::str::from_utf8(record.value.as_deref().unwrap_or_default()).unwrap_or_default();
         let statement = Value::parse(text).and_then(|(_, payload)| Statement::parse(payload));
         found.push(statement.unwrap_or_else(|| panic!("no statement: {record:?}")));

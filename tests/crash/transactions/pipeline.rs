@@ -12,7 +12,7 @@ use protocol::records::Codec;
 
 use super::history::Place;
 use super::producer::{LONG_MS, Manner, Producer, Stopped, Understanding};
-use super::stage::{Stage, pause};
+use super::stage::{Stage, pause, read_on};
 use super::watchers::latest;
 use crate::actors::now_ms;
 
@@ -79,7 +79,7 @@ pub(crate) async fn copy(stage: Stage, dry: Arc<AtomicBool>, mut random: fastran
 async fn take(consumer: &mut Consumer, count_max: u32) -> Vec<(i64, u64)> {
     let mut taken = Vec::new();
     for _ in 0..count_max {
-        let Some(record) = consumer.next(Duration::from_millis(15)).await.unwrap() else { break };
+        let Some(record) = read_on(consumer, Duration::from_millis(15)).await else { break };
         taken.push((record.offset, number(record.value.as_deref())));
     }
     taken

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use client::{ClientError, Cluster};
+use client::{ClientError, Cluster, Consumer, FetchedRecord};
 use protocol::api::Request;
 use tokio::sync::Notify;
 
@@ -111,6 +111,18 @@ impl Stage {
             }
             pause().await;
         }
+    }
+}
+
+/// A consumer's next record, if one comes within `wait` of a broker that lives. By itself it gives up after ten attempts, and each
+/// of them may meet another kill.
+pub(crate) async fn read_on(consumer: &mut Consumer, wait: Duration) -> Option<FetchedRecord> {
+    loop {
+        match consumer.next(wait).await {
+            Ok(found) => return found,
+            Err(error) => assert!(is_loss(&error), "{error}"),
+        }
+        pause().await;
     }
 }
 

@@ -7,7 +7,7 @@ use protocol::ErrorCode;
 use protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 use super::history::{Place, Value};
-use super::stage::{Stage, pause};
+use super::stage::{Stage, pause, read_on};
 
 const LATEST: i64 = -1;
 const LIST_OFFSETS_VERSION: i16 = 7;
@@ -19,7 +19,7 @@ pub(crate) async fn read_along(stage: Stage, reader: u32, places: &[Place]) {
     let mut consumer = Consumer::new(&stage.cluster).isolation(Isolation::ReadCommitted);
     consumer.assign(&assigned, StartOffset::Earliest).await.unwrap();
     while !stage.is_over() {
-        let found = consumer.next(Duration::from_millis(20)).await.unwrap_or_else(|error| panic!("reader: {error}"));
+        let found = read_on(&mut consumer, Duration::from_millis(20)).await;
         let Some(record) = found else { continue };
         let place = places.iter().find(|(topic, index)| *topic == &*record.topic && *index == record.partition);
         let place = *place.expect("what was assigned");
