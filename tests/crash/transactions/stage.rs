@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use client::{ClientError, Cluster, Consumer, FetchedRecord};
 use protocol::api::Request;
@@ -117,10 +117,13 @@ impl Stage {
 /// A consumer's next record, if one comes within `wait` of a broker that lives. By itself it gives up after ten attempts, and each
 /// of them may meet another kill.
 pub(crate) async fn read_on(consumer: &mut Consumer, wait: Duration) -> Option<FetchedRecord> {
+    /// No broker is away for so long: then it is the broker that closes connections.
+    const LOST_MAX: Duration = Duration::from_secs(30);
+    let begun = Instant::now();
     loop {
         match consumer.next(wait).await {
             Ok(found) => return found,
-            Err(error) => assert!(is_loss(&error), "{error}"),
+            Err(error) => assert!(is_loss(&error) && begun.elapsed() < LOST_MAX, "{error}"),
         }
         pause().await;
     }
