@@ -66,16 +66,24 @@ fn contents(image: &Image) -> Vec<state::cluster::Record> {
     image.records().skip(1).collect()
 }
 
-/// The directory as a kill would leave it.
+/// The directory as a kill would leave it. A snapshot that is finished meanwhile renames and removes files: then it is copied again.
 fn copy(from: &Path) -> TempDir {
-    let to = tempfile::tempdir().unwrap();
-    fs::copy(from.join("meta.properties"), to.path().join("meta.properties")).unwrap();
-    fs::create_dir(to.path().join(METADATA_DIR)).unwrap();
-    for file in fs::read_dir(from.join(METADATA_DIR)).unwrap() {
-        let file = file.unwrap();
-        fs::copy(file.path(), to.path().join(METADATA_DIR).join(file.file_name())).unwrap();
+    let names = || -> BTreeSet<_> {
+        fs::read_dir(from.join(METADATA_DIR)).unwrap().map(|file| file.unwrap().file_name()).collect()
+    };
+    for _ in 0..100 {
+        let (to, before) = (tempfile::tempdir().unwrap(), names());
+        fs::copy(from.join("meta.properties"), to.path().join("meta.properties")).unwrap();
+        fs::create_dir(to.path().join(METADATA_DIR)).unwrap();
+        let copied = before.iter().try_for_each(|name| {
+            fs::copy(from.join(METADATA_DIR).join(name), to.path().join(METADATA_DIR).join(name)).map(drop)
+        });
+        if names() == before {
+            copied.unwrap();
+            return to;
+        }
     }
-    to
+    panic!("the files of {} keep changing", from.display());
 }
 
 fn files_with(dir: &Path, extension: &str) -> usize {
