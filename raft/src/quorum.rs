@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use openraft::ServerState;
 use protocol::{ErrorCode, Uuid};
-use state::cluster::{Applied, Command, Image};
+use state::cluster::{Applied, Command, Image, MetadataVersion};
 use state::liveness::{Heartbeat, Standing};
 use tokio::sync::watch;
 
@@ -422,7 +422,15 @@ impl Quorum {
             min_insync_replicas: self.0.min_insync_replicas,
             unclean_leader_election: self.0.unclean_leader_election,
         };
-        let (created, elected) = tokio::join!(self.propose(created), self.propose(elected));
+        let upgrade = async {
+            // Observers may run an older release, and only a controller that is connected to them can tell.
+            if self.image().metadata_version() < MetadataVersion::LATEST && self.status().observers.is_empty() {
+                self.propose(Command::RaiseMetadataVersion(MetadataVersion::LATEST)).await?;
+            }
+            Ok(())
+        };
+        let (created, upgraded, elected) = tokio::join!(self.propose(created), upgrade, self.propose(elected));
+        upgraded.map_err(not_started)?;
         elected.map_err(not_started)?;
         for item in created.map_err(not_started)?.into_items() {
             item.map_err(|refusal| RaftError::NotStarted(refusal.message))?;

@@ -12,6 +12,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use state::cluster::MetadataVersion;
 use storage::{Disk, DiskFile};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
@@ -51,6 +52,8 @@ pub(super) struct Connections {
     heard: Mutex<BTreeMap<String, Address>>,
     /// From where each directory called the last time.
     called: Mutex<BTreeMap<String, IpAddr>>,
+    /// The newest metadata version that each directory supports.
+    versions: Mutex<BTreeMap<String, MetadataVersion>>,
     pub(super) warnings: Warnings,
 }
 
@@ -87,7 +90,7 @@ pub(super) struct Answer {
 impl Connections {
     pub(super) fn new(me: Arc<Identity>, disk: Arc<dyn Disk>, list: Vec<MemberAddress>) -> Connections {
         let (lines, heard, called) = (Mutex::default(), Mutex::default(), Mutex::default());
-        Connections { me, disk, list, lines, heard, called, warnings: Warnings::default() }
+        Connections { me, disk, list, lines, heard, called, versions: Mutex::default(), warnings: Warnings::default() }
     }
 
     /// The nodes that are to vote, as this one was told.
@@ -179,6 +182,12 @@ impl Connections {
     /// Somebody said who it is.
     pub(super) fn note(&self, peer: &Hello) {
         remember(&mut lock(&self.heard), &peer.directory_id, peer.address.clone());
+        remember(&mut lock(&self.versions), &peer.directory_id, peer.metadata_version);
+    }
+
+    /// The newest metadata version that a member announced in its last handshake.
+    pub(super) fn metadata_version(&self, member: &Member) -> MetadataVersion {
+        lock(&self.versions).get(&member.directory_id).copied().unwrap_or_default()
     }
 
     /// Somebody called and said who it is.

@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use protocol::Uuid;
 use security::{KeyedHash, Secret};
 use serde::{Deserialize, Serialize};
+use state::cluster::MetadataVersion;
 
 use super::message::{CallError, Unwelcome};
 use super::stream::MemberTls;
@@ -20,7 +21,7 @@ use crate::meta_properties::random_uuid;
 use crate::types::{Address, Member};
 
 /// The newest form of the messages that this release speaks. Two nodes speak the older one of theirs.
-const PROTOCOL: u16 = 1;
+const PROTOCOL: u16 = 2;
 /// More than any greeting, and little enough for whatever else comes to the port.
 const GREETING_BYTES_MAX: usize = 4 * 1024;
 
@@ -45,6 +46,9 @@ pub(super) struct Hello {
     /// Its clock, milliseconds since 1970.
     #[serde(default)]
     now_ms: Option<i64>,
+    /// The newest metadata version that it can apply.
+    #[serde(default)]
+    pub(super) metadata_version: MetadataVersion,
 }
 
 impl Hello {
@@ -116,6 +120,7 @@ impl Identity {
             address: self.address.clone(),
             nonce: random_uuid().map_err(io::Error::other)?.to_string(),
             now_ms: Some(wall_ms()),
+            metadata_version: MetadataVersion::LATEST,
         };
         Ok(serde_json::to_vec(&hello)?)
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use openraft::ServerState;
 use protocol::ErrorCode;
-use state::cluster::{BrokerRun, Command, Image};
+use state::cluster::{BrokerRun, Command, Image, MetadataVersion};
 use state::liveness::{Heartbeat, LivenessConfig, Sessions, Standing};
 use tokio::sync::{Notify, watch};
 
@@ -154,6 +154,11 @@ async fn rule(node: &Arc<Node>, core: &Core) {
         if !node.is_in_office(core) {
             continue;
         }
+        if let Some(command) = version_upgrade(node, core)
+            && core.proposals.propose(command).await.is_ok()
+        {
+            tracing::info!(version = core.published.image().metadata_version().0, "metadata version raised");
+        }
         for command in node.office.decide(&core.published.image()) {
             tracing::info!("the controller decides: {command:?}");
             let proposals = core.proposals.clone();
@@ -169,10 +174,24 @@ async fn announce(node: &Node, core: &Core) -> bool {
     if let (None, Some(cluster_id)) = (core.published.image().cluster_id(), node.cluster_id()) {
         commands.push(Command::ClusterCreated { cluster_id: cluster_id.clone(), features: BTreeMap::new() });
     }
+    commands.extend(version_upgrade(node, core));
     commands.push(Command::ControllerElected {
         controller_id: node_id(core.id),
         min_insync_replicas: node.min_insync_replicas,
         unclean_leader_election: node.unclean_leader_election,
     });
     core.raft.client_write(Proposal(commands.into())).await.is_ok()
+}
+
+/// The command that raises the metadata version, once every member has announced support for a newer one.
+fn version_upgrade(node: &Node, core: &Core) -> Option<Command> {
+    let current = core.published.image().metadata_version();
+    if current >= MetadataVersion::LATEST {
+        return None;
+    }
+    let membership = Arc::clone(&core.raft.metrics().borrow().membership_config);
+    let others = membership.nodes().filter(|(id, _)| **id != core.id);
+    let supported = others.map(|(_, member)| node.connections.metadata_version(member));
+    let supported = supported.fold(MetadataVersion::LATEST, Ord::min);
+    (supported > current).then_some(Command::RaiseMetadataVersion(supported))
 }

@@ -24,6 +24,10 @@ impl Image {
                 self.take_rules_of_file(*min_insync_replicas, *unclean_leader_election);
                 Applied::ControllerEpoch(Ok(self.controller_epoch))
             }
+            Command::RaiseMetadataVersion(version) => {
+                self.metadata_version = self.metadata_version.max(*version);
+                Applied::Items(vec![Ok(())])
+            }
             Command::RegisterBroker(registration) => Applied::BrokerEpoch(self.register_broker(registration)),
             Command::CreateTopics(topics) => Applied::Items(self.create_topics(topics)),
             Command::DeleteTopics(ids) => Applied::Items(ids.iter().map(|id| self.delete_topic(*id)).collect()),

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::acls::{AclBinding, AclFilter};
 use super::image::{ConfigResource, Listener};
+use super::metadata_version::MetadataVersion;
 use super::quotas::QuotaAlteration;
 use super::scram::ScramAlteration;
 use super::serde_form;
@@ -37,6 +38,8 @@ pub enum Command {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         unclean_leader_election: bool,
     },
+    /// Every member supports this metadata version. A version below the current one changes nothing.
+    RaiseMetadataVersion(MetadataVersion),
     /// A broker has started.
     RegisterBroker(RegisterBroker),
     /// New topics, each on its own.
@@ -131,6 +134,7 @@ impl Command {
             Command::RenewDelegationToken { .. } | Command::RemoveDelegationTokens(_) => true,
             Command::ElectLeaders { .. } | Command::ReassignPartitions(_) | Command::UnregisterBroker(_) => true,
             Command::ClusterCreated { .. } | Command::ControllerElected { .. } | Command::RegisterBroker(_) => false,
+            Command::RaiseMetadataVersion(_) => false,
             Command::AllocateProducerIds { .. } | Command::AlterPartitions { .. } => false,
             Command::FenceBroker(_) | Command::UnfenceBroker(_) | Command::StopBroker(_) => false,
             Command::GiveUpPartitions { .. } => false,

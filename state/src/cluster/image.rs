@@ -8,6 +8,7 @@ use protocol::Uuid;
 use serde::{Deserialize, Serialize};
 
 use super::acls::AclBinding;
+use super::metadata_version::MetadataVersion;
 use super::partition::PartitionState;
 use super::quotas::{QuotaEntity, Quotas};
 use super::scram::ScramCredentials;
@@ -20,6 +21,7 @@ use super::tokens::DelegationToken;
 pub struct Image {
     pub(super) cluster_id: Option<Arc<str>>,
     pub(super) features: Arc<BTreeMap<String, i16>>,
+    pub(super) metadata_version: MetadataVersion,
     pub(super) controller_id: Option<i32>,
     pub(super) controller_epoch: i32,
     pub(super) brokers: Arc<BTreeMap<i32, Arc<BrokerRegistration>>>,

@@ -19,6 +19,7 @@ mod command;
 mod configs;
 mod election;
 mod image;
+mod metadata_version;
 mod partition;
 mod partitions;
 mod placement;
@@ -39,6 +40,7 @@ pub use command::{
 };
 pub use configs::CLIENT_METRICS_MAX;
 pub use image::{BrokerRegistration, ConfigResource, Configs, Image, Listener, SecurityProtocol, Topic};
+pub use metadata_version::MetadataVersion;
 pub use partition::{NO_LEADER, PartitionState};
 pub use placement::{PartitionCounts, TopicShape, check_replicas, place_more_partitions, place_topic};
 pub use quotas::{CLIENT_ID, IP, QUOTA_ENTITIES_MAX, QuotaAlteration, QuotaEntity, QuotaValue, Quotas, USER};

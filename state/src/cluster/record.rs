@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::acls::AclBinding;
 use super::image::{BrokerRegistration, ConfigResource, Image, Topic};
+use super::metadata_version::MetadataVersion;
 use super::partition::PartitionState;
 use super::quotas::{QuotaEntity, QuotaValue};
 use super::scram::StoredScram;
@@ -40,6 +41,9 @@ pub enum Record {
         /// `unclean.leader.election.enable` where no override says it.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         unclean_leader_election: bool,
+        /// Which commands the log may contain.
+        #[serde(default, skip_serializing_if = "MetadataVersion::is_first")]
+        metadata_version: MetadataVersion,
     },
     /// A registered broker.
     Broker(BrokerRegistration),
@@ -105,6 +109,7 @@ impl Image {
             next_producer_id: self.next_producer_id,
             min_insync_replicas: self.min_insync_replicas,
             unclean_leader_election: self.unclean_leader_election,
+            metadata_version: self.metadata_version,
         };
         let brokers = self.brokers().map(|broker| Record::Broker((**broker).clone()));
         let topics = self.topics().map(|topic| Record::Topic {
@@ -140,6 +145,7 @@ impl Image {
                 next_producer_id,
                 min_insync_replicas,
                 unclean_leader_election,
+                metadata_version,
             } => {
                 self.cluster_id = cluster_id.map(Arc::from);
                 self.features = Arc::new(features);
@@ -149,6 +155,7 @@ impl Image {
                 self.next_producer_id = next_producer_id;
                 self.min_insync_replicas = min_insync_replicas;
                 self.unclean_leader_election = unclean_leader_election;
+                self.metadata_version = metadata_version;
             }
             Record::Broker(broker) => {
                 Arc::make_mut(&mut self.brokers).insert(broker.broker_id, Arc::new(broker));
