@@ -12,6 +12,7 @@ import (
 	"helm.sh/helm/v3/pkg/chartutil"
 	"helm.sh/helm/v3/pkg/engine"
 	apps "k8s.io/api/apps/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -20,12 +21,12 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// installed is a cluster with the StatefulSet of an earlier installation, or with none.
+// installed is a cluster with the objects of an earlier installation, or with none.
 type installed []runtime.Object
 
-func (there installed) GetClientFor(string, string) (dynamic.NamespaceableResourceInterface, bool, error) {
-	sets := schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "statefulsets"}
-	return fake.NewSimpleDynamicClient(runtime.NewScheme(), there...).Resource(sets), true, nil
+func (there installed) GetClientFor(apiVersion, kind string) (dynamic.NamespaceableResourceInterface, bool, error) {
+	resource, _ := meta.UnsafeGuessKindToResource(schema.FromAPIVersionAndKind(apiVersion, kind))
+	return fake.NewSimpleDynamicClient(runtime.NewScheme(), there...).Resource(resource), true, nil
 }
 
 // upgrade answers the StatefulSet that replaces the one that is there.
@@ -83,6 +84,7 @@ func TestAReleaseKeepsItsNumberOfBrokers(t *testing.T) {
 func TestValuesOfAnEarlierChart(t *testing.T) {
 	loaded := load(t)
 	delete(loaded.Values["listeners"].(map[string]any), "controller")
+	delete(loaded.Values, "restartGuard")
 	for _, brokers := range []int{1, 3} {
 		if _, err := upgrade(t, loaded, nil, brokers); err != nil {
 			t.Error(err)

@@ -250,7 +250,7 @@ spec:
       automountServiceAccountToken: false
       # A Service called kafka would put KAFKA_PORT=tcp://... into the environment, and more of that kind.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 630
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -307,8 +307,14 @@ spec:
             preStop:
               exec:
                 command:
-                - sleep
-                - "3"
+                - /bin/sh
+                - -c
+                - |-
+                  ready() { wget -q -Y off -T 2 -O /dev/null "http://$1.kafka-headless.kafka.svc.cluster.local:8080/readyz" 2>/dev/null; }
+                  all_ready() { for pod in kafka-0 kafka-1 kafka-2; do ready "$pod" || return 1; done; }
+                  deadline=$(( $(date +%s) + 600 ))
+                  while ! all_ready && ready "$POD_NAME" && [ "$(date +%s)" -lt "$deadline" ]; do sleep 2; done
+                  sleep 3
           resources:
             limits:
               memory: 64Mi

@@ -183,6 +183,12 @@ terminationGracePeriodSeconds: 30
 updateStrategy:
   type: RollingUpdate
 podManagementPolicy: Parallel
+# With several brokers, keeps a rollout from stopping one while another is down: helm upgrade is refused, and a terminating
+# broker keeps serving until the others are ready. A preStop hook in lifecycleHooks replaces that wait.
+restartGuard:
+  enabled: true
+  # The longest wait. It is added to terminationGracePeriodSeconds.
+  maxWaitSeconds: 600
 initContainers: []
 sidecars: []
 extraVolumes: []

@@ -114,6 +114,7 @@ dnsConfig: map
 terminationGracePeriodSeconds: number
 updateStrategy: map
 podManagementPolicy: string
+restartGuard: { enabled: flag, maxWaitSeconds: number }
 initContainers: list
 sidecars: list
 extraVolumes: list

@@ -124,7 +124,11 @@ an answer until his client gives up; so one of several brokers serves on until t
 {{- define "ottla.lifecycle" -}}
 {{- $hooks := deepCopy .Values.lifecycleHooks -}}
 {{- if and (include "ottla.several" .) (not (hasKey $hooks "preStop")) -}}
-  {{- $_ := set $hooks "preStop" (dict "exec" (dict "command" (list "sleep" "3"))) -}}
+  {{- $command := list "sleep" "3" -}}
+  {{- if ne (include "ottla.guardSeconds" .) "0" -}}
+    {{- $command = list "/bin/sh" "-c" (include "ottla.guardScript" .) -}}
+  {{- end -}}
+  {{- $_ := set $hooks "preStop" (dict "exec" (dict "command" $command)) -}}
 {{- end -}}
 {{- with $hooks }}{{ toYaml . }}{{ end -}}
 {{- end }}

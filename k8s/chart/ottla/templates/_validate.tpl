@@ -113,7 +113,7 @@ on
 {{- if not (has $values.podAntiAffinityPreset (list "" "soft" "hard")) -}}
   {{- $problems = append $problems (printf "podAntiAffinityPreset: %s is not soft, hard or empty" $values.podAntiAffinityPreset) -}}
 {{- end -}}
-{{- range $part := list "cluster" "security" "external" "provisioning" -}}
+{{- range $part := list "cluster" "rollout" "security" "external" "provisioning" -}}
   {{- $problems = concat $problems (include (printf "ottla.disagree.%s" $part) $of.root | fromJsonArray) -}}
 {{- end -}}
 {{- if and (not (include "ottla.several" .root)) (ne (include "ottla.controllerPort" .root) "9093") -}}

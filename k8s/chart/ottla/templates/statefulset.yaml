@@ -34,7 +34,7 @@ spec:
       automountServiceAccountToken: {{ .Values.serviceAccount.automountServiceAccountToken }}
       # A Service called kafka would put KAFKA_PORT=tcp://... into the environment, and more of that kind.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
+      terminationGracePeriodSeconds: {{ add (int .Values.terminationGracePeriodSeconds) (include "ottla.guardSeconds" . | int) }}
       {{- with include "ottla.placement" . }}
       {{- . | nindent 6 }}
       {{- end }}

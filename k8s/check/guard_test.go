@@ -1,0 +1,109 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	apps "k8s.io/api/apps/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"sigs.k8s.io/yaml"
+)
+
+// threeBrokers decodes the StatefulSet of a new release of three brokers into set.
+func threeBrokers(t *testing.T, set any) {
+	t.Helper()
+	text, err := upgrade(t, load(t), nil, 3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := yaml.Unmarshal([]byte(text), set); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// running is a release with one pod for each letter: r is ready, n is not ready, t is terminating, and - is missing.
+func running(t *testing.T, pods string) installed {
+	t.Helper()
+	set := &unstructured.Unstructured{}
+	threeBrokers(t, &set.Object)
+	there := installed{set}
+	for ordinal, state := range pods {
+		metadata := map[string]any{"name": fmt.Sprint("kafka-", ordinal), "namespace": "kafka"}
+		ready := map[string]any{"type": "Ready", "status": "True"}
+		switch state {
+		case '-':
+			continue
+		case 'n':
+			ready["status"] = "False"
+		case 't':
+			metadata["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+		}
+		there = append(there, &unstructured.Unstructured{Object: map[string]any{
+			"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "status": map[string]any{"conditions": []any{ready}},
+		}})
+	}
+	return there
+}
+
+func TestAnUpgradeIsRefusedIfItWouldStopASecondBroker(t *testing.T) {
+	for pods, want := range map[string]string{
+		"rrr": "",
+		"rrn": "",
+		"rnn": "",
+		"nnn": "",
+		"---": "",
+		"nrr": "kafka-0 is not ready",
+		"r-r": "kafka-1 is not ready",
+		"trr": "kafka-0 is not ready",
+		"nrn": "would restart kafka-1 first",
+	} {
+		_, err := upgrade(t, load(t), running(t, pods), 3)
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", pods, err)
+		}
+	}
+	for name, value := range map[string]any{
+		"updateStrategy": map[string]any{"type": "OnDelete"},
+		"restartGuard":   map[string]any{"enabled": false},
+	} {
+		loaded := load(t)
+		loaded.Values[name] = value
+		if _, err := upgrade(t, loaded, running(t, "nrr"), 3); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// TestATerminatingBrokerWaitsForTheOthers runs the preStop hook of kafka-2 with a simulated clock and simulated probes.
+func TestATerminatingBrokerWaitsForTheOthers(t *testing.T) {
+	var set apps.StatefulSet
+	threeBrokers(t, &set)
+	pod := set.Spec.Template.Spec
+	hook := pod.Containers[0].Lifecycle.PreStop.Exec.Command
+	if grace := *pod.TerminationGracePeriodSeconds; grace != 630 {
+		t.Errorf("a grace period of %d s does not cover the wait and the shutdown", grace)
+	}
+	const simulated = `
+date() { cat "$CLOCK"; }
+sleep() { echo $(( $(date) + $1 )) >"$CLOCK"; }
+wget() { case "$*" in *//$DOWN.kafka-headless.kafka.svc.cluster.local:8080/readyz) [ "$(date)" -ge "$UNTIL" ] ;; esac; }
+`
+	for _, scene := range []struct{ down, until, stopsAt string }{
+		{"none", "0", "3"},
+		{"kafka-0", "100", "103"},
+		{"kafka-1", "9999", "603"},
+		{"kafka-2", "9999", "3"},
+		{"*", "9999", "3"},
+	} {
+		clock := filepath.Join(t.TempDir(), "clock")
+		command := exec.Command(hook[0], hook[1], `echo 0 >"$CLOCK"`+simulated+hook[2]+"\ndate")
+		command.Env = append(os.Environ(), "POD_NAME=kafka-2", "CLOCK="+clock, "DOWN="+scene.down, "UNTIL="+scene.until)
+		if said, err := command.CombinedOutput(); err != nil || strings.TrimSpace(string(said)) != scene.stopsAt {
+			t.Errorf("%+v: %v %s", scene, err, said)
+		}
+	}
+}
