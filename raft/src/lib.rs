@@ -40,7 +40,7 @@ pub use directory::{format, format_as};
 pub use error::{ProposeError, RaftError};
 pub use first_users::{FirstUser, leave_users};
 pub use measures::QuorumTotals;
-pub use members::MemberTls;
+pub use members::{MemberDescription, MemberTls, QuorumDescription, StoredMembers, stored_members, wait_for_joiner};
 pub use proposals::MAX_COMMAND_BYTES;
 pub use quorum::Quorum;
 pub use status::{QuorumMember, QuorumStatus};

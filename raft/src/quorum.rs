@@ -210,6 +210,14 @@ impl Quorum {
         QuorumStatus::of(&self.0.core.raft.metrics().borrow())
     }
 
+    /// The quorum as its leader sees it, on any node. `None` if no active controller responds.
+    pub async fn describe(&self) -> Option<crate::QuorumDescription> {
+        match &self.0.node {
+            None => Some(crate::QuorumDescription::of(&self.0.core, &BTreeMap::new())),
+            Some(node) => node.describe(&self.0.core).await,
+        }
+    }
+
     /// What this node did since it started.
     pub fn totals(&self) -> QuorumTotals {
         let appended = self.0.wal.end().saturating_sub(self.0.opened_end);

@@ -33,6 +33,11 @@ impl Majority {
         }
     }
 
+    /// Time since each member last accepted a request from the newest leader.
+    pub(super) fn silences(&self) -> BTreeMap<RaftId, std::time::Duration> {
+        lock(&self.0).iter().flat_map(|accepted| &accepted.sent).map(|(id, sent)| (*id, sent.elapsed())).collect()
+    }
+
     /// The last moment at which a majority of each configuration had accepted `me` as that leader.
     pub(super) fn last(&self, leader: LeaderId, me: RaftId, membership: &Membership, now: Instant) -> Option<Instant> {
         let accepted = lock(&self.0);

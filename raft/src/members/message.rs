@@ -37,6 +37,8 @@ pub(super) enum Request {
     Committed,
     Propose(Command),
     Heartbeat(Heartbeat),
+    /// The progress of all members.
+    Describe,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -49,6 +51,7 @@ pub(super) enum Reply {
     /// Its id from now on.
     Joined(RaftId),
     Committed(u64),
+    Described(super::QuorumDescription),
     Proposed(Result<Done, ProposeError>),
     /// Or Kafka's number of an error.
     Standing(Result<Standing, i16>),

@@ -19,6 +19,7 @@ mod majority;
 mod message;
 mod node;
 mod office;
+mod roles;
 mod stream;
 mod transport;
 mod voters;
@@ -30,6 +31,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 pub(crate) use founding::Settled;
 pub(crate) use majority::Majority;
 pub(crate) use node::Node;
+pub use roles::{MemberDescription, QuorumDescription, StoredMembers, stored_members, wait_for_joiner};
 pub use stream::MemberTls;
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

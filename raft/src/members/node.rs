@@ -167,6 +167,8 @@ impl Node {
     pub(super) async fn answer(&self, request: Request, wire: &mut Wire) -> io::Result<Reply> {
         let starting = || Reply::Refused(format!("node {} is starting", self.me.node_id));
         let Some(core) = self.core() else {
+            // A standalone node waits for this in `wait_for_joiner`.
+            self.came.notify_one();
             return match request {
                 Request::Inquire => Ok(self.known().map_or_else(starting, Reply::Known)),
                 Request::Agree { cluster_id } => Ok(founding::agree(self, cluster_id).await),
@@ -181,6 +183,7 @@ impl Node {
             Request::Inquire => self.known().map_or_else(starting, Reply::Known),
             Request::Agree { cluster_id } => founding::agree(self, cluster_id).await,
             Request::Join(member) => voters::admit(self, core, member).await,
+            Request::Describe => self.describe_here(core),
             Request::Committed => self.committed_here(core).await,
             Request::Propose(command) => self.propose_here(core, command).await,
             Request::Heartbeat(heartbeat) => Reply::Standing(self.hear(core, &heartbeat).map_err(|error| error.0)),
