@@ -1,11 +1,12 @@
 //! `ottla cluster`: the cluster and its brokers, and what is in danger.
 
-use client::condition::{Danger, NO_CONTROLLER, duration};
+use client::condition::{Danger, NO_CONTROLLER, Voter, duration};
 use client::{ClientError, Cluster};
 use protocol::messages::describe_cluster::DescribeClusterBroker;
 use protocol::messages::metadata::MetadataRequest;
 use serde::Serialize;
 
+use crate::admin::quorum::Node;
 use crate::arguments::OutputArgs;
 use crate::condition::{Members, dangers};
 use crate::failure::Outcome;
@@ -17,6 +18,8 @@ struct Described {
     cluster_id: String,
     controller: Option<i32>,
     brokers: Vec<Broker>,
+    /// The voters of the metadata quorum, brokers or not.
+    voters: Vec<Controller>,
     /// Partitions that lack a replica, or a leader.
     dangers: Vec<Danger>,
 }
@@ -32,6 +35,31 @@ struct Broker {
     silent_ms: Option<i64>,
 }
 
+#[derive(Serialize)]
+struct Controller {
+    node: i32,
+    /// Of its quorum listener; a standalone node has none.
+    host: Option<String>,
+    port: Option<u16>,
+    is_broker: bool,
+    /// Why it does not count toward a majority.
+    problem: Option<String>,
+}
+
+impl Controller {
+    fn new(voter: &Voter, endpoints: &[Node]) -> Controller {
+        let listener =
+            endpoints.iter().find(|node| node.node_id == voter.node_id).and_then(|node| node.listeners.first());
+        Controller {
+            node: voter.node_id,
+            host: listener.map(|listener| listener.host.clone()),
+            port: listener.map(|listener| listener.port),
+            is_broker: voter.is_broker,
+            problem: voter.state.problem(),
+        }
+    }
+}
+
 impl Broker {
     fn note(&self, controller: Option<i32>) -> String {
         match (self.fenced, self.silent_ms) {
@@ -45,7 +73,7 @@ impl Broker {
 
 pub(crate) async fn run(cluster: &Cluster, output: OutputArgs) -> Outcome {
     let connection = cluster.any().await?;
-    let Members { cluster: found, controller, silences } = Members::ask(&connection).await?;
+    let Members { cluster: found, controller, silences, voters, endpoints } = Members::ask(&connection).await?;
     let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
     let metadata = connection.send(&request).await?;
     ClientError::check("the topics", metadata.error_code, None)?;
@@ -59,7 +87,8 @@ pub(crate) async fn run(cluster: &Cluster, output: OutputArgs) -> Outcome {
         fenced: broker.is_fenced,
     };
     let brokers = found.brokers.into_iter().map(broker).collect();
-    let described = Described { cluster_id: found.cluster_id, controller, brokers, dangers };
+    let voters = voters.iter().map(|voter| Controller::new(voter, &endpoints)).collect();
+    let described = Described { cluster_id: found.cluster_id, controller, brokers, voters, dangers };
     print_as(output, &described, show)
 }
 
@@ -70,6 +99,16 @@ fn show(described: &Described) -> String {
         table.row([broker.broker.to_string(), broker.host.clone(), broker.port.to_string(), rack, note]);
     }
     let mut text = format!("cluster {}\n{table}", described.cluster_id);
+    if described.voters.iter().any(|voter| !voter.is_broker) {
+        let mut table = Table::new(&["CONTROLLER", "HOST", "PORT", "NOTE"]);
+        for voter in &described.voters {
+            let active = (described.controller == Some(voter.node)).then(|| "active".to_owned());
+            let port = voter.port.map(|port| port.to_string());
+            let row = [Some(voter.node.to_string()), voter.host.clone(), port, active.or(voter.problem.clone())];
+            table.row(row.map(Option::unwrap_or_default));
+        }
+        text.push_str(&table.to_string());
+    }
     if described.controller.is_none() {
         let (what, cure) = NO_CONTROLLER;
         text.push_str(&format!("{what}: {cure}\n"));

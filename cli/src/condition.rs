@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::condition::{self, Danger};
+use client::condition::{self, Danger, Voter};
 use client::{ClientError, Connection};
 use protocol::ErrorCode;
 use protocol::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
@@ -14,13 +14,16 @@ use tokio::time::timeout;
 
 use crate::admin::quorum;
 
-/// Topics whose `min.insync.replicas` is asked for.
+/// Topics per DescribeConfigs request.
 const TOPICS_MAX: usize = 200;
 /// For an answer without which the rest can be said, too.
 const TIMEOUT: Duration = Duration::from_secs(5);
 const MIN_ISR: &str = "min.insync.replicas";
 /// As DescribeConfigs numbers it.
 const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
+/// The settings that list the controllers.
+const CONTROLLER_LISTS: [&str; 2] = ["controller.quorum.voters", "controller.quorum.bootstrap.servers"];
 
 /// Who belongs to a cluster.
 pub(crate) struct Members {
@@ -30,6 +33,10 @@ pub(crate) struct Members {
     pub(crate) controller: Option<i32>,
     /// For how long the controller has not heard them, milliseconds, as far as it knows.
     pub(crate) silences: BTreeMap<i32, i64>,
+    /// Empty if the quorum could not be described.
+    pub(crate) voters: Vec<Voter>,
+    /// The quorum listeners of the voters.
+    pub(crate) endpoints: Vec<quorum::Node>,
 }
 
 impl Members {
@@ -42,13 +49,22 @@ impl Members {
         let mut cluster = connection.send(&request).await?;
         ClientError::check("the cluster", cluster.error_code, cluster.error_message.take())?;
         cluster.brokers.sort_by_key(|broker| broker.broker_id);
-        let (controller, silences) = match quorum::describe_at(connection).await {
-            Ok(quorum) => (Some(quorum.state.leader_id), quorum.silences()),
-            Err(error) if is_untold(&error) => (Some(cluster.controller_id), BTreeMap::new()),
-            Err(ClientError::Kafka { .. }) => (None, BTreeMap::new()),
+        let (controller, quorum) = match quorum::describe_at(connection).await {
+            Ok(quorum) => (Some(quorum.state.leader_id), Some(quorum)),
+            Err(error) if is_untold(&error) => (Some(cluster.controller_id), None),
+            Err(ClientError::Kafka { .. }) => (None, None),
             Err(error) => return Err(error),
         };
-        Ok(Members { cluster, controller: controller.filter(|id| *id >= 0), silences })
+        Ok(Members {
+            controller: controller.filter(|id| *id >= 0),
+            silences: quorum.as_ref().map(quorum::Described::silences).unwrap_or_default(),
+            voters: quorum
+                .as_ref()
+                .map(|quorum| condition::voters(&quorum.state, &cluster.brokers))
+                .unwrap_or_default(),
+            endpoints: quorum.map(|quorum| quorum.nodes).unwrap_or_default(),
+            cluster,
+        })
     }
 }
 
@@ -67,32 +83,57 @@ pub(crate) async fn dangers(
     metadata: &MetadataResponse,
     silences: &BTreeMap<i32, i64>,
 ) -> Vec<Danger> {
+    let lacks = |partition: &MetadataResponsePartition| partition.isr_nodes.len() < partition.replica_nodes.len();
     let min_isrs = match connection {
-        Some(connection) => min_isrs(connection, metadata).await,
+        Some(connection) => min_isrs(connection, metadata, lacks).await,
         None => BTreeMap::new(),
     };
     condition::dangers(metadata, &min_isrs, silences)
 }
 
-/// `min.insync.replicas` of the topics that lack any replica. What is not told counts as 1.
-async fn min_isrs(connection: &Connection, metadata: &MetadataResponse) -> BTreeMap<String, usize> {
-    let lacks = |partition: &MetadataResponsePartition| partition.isr_nodes.len() < partition.replica_nodes.len();
-    let short = metadata.topics.iter().filter(|topic| topic.partitions.iter().any(lacks));
-    let resource = |name: String| DescribeConfigsResource {
-        resource_type: TOPIC,
-        resource_name: name,
-        configuration_keys: Some(vec![MIN_ISR.into()]),
-    };
-    let names = short.filter_map(|topic| topic.name.clone());
-    let resources: Vec<_> = names.take(TOPICS_MAX).map(resource).collect();
-    if resources.is_empty() {
-        return BTreeMap::new();
+/// `min.insync.replicas` of the topics that have a matching partition. Topics whose value cannot be read are left out.
+pub(crate) async fn min_isrs(
+    connection: &Connection,
+    metadata: &MetadataResponse,
+    matches: impl Fn(&MetadataResponsePartition) -> bool,
+) -> BTreeMap<String, usize> {
+    let topics = metadata.topics.iter().filter(|topic| topic.partitions.iter().any(&matches));
+    let names: Vec<String> = topics.filter_map(|topic| topic.name.clone()).collect();
+    let mut found = BTreeMap::new();
+    for names in names.chunks(TOPICS_MAX) {
+        let Some(values) = settings(connection, TOPIC, names, &[MIN_ISR]).await else { break };
+        found.extend(values.into_iter().filter_map(|(topic, value)| Some((topic, value.parse().ok()?))));
     }
-    let request = DescribeConfigsRequest { resources, include_synonyms: false, include_documentation: false };
-    let Ok(Ok(answer)) = timeout(TIMEOUT, connection.send(&request)).await else { return BTreeMap::new() };
-    let found = answer.results.into_iter().filter_map(|result| {
-        let config = result.configs.iter().find(|config| config.name == MIN_ISR)?;
-        Some((result.resource_name, config.value.as_deref()?.parse().ok()?))
-    });
-    found.collect()
+    found
+}
+
+/// The entries of a broker's list of controllers; none if they cannot be read.
+pub(crate) async fn listed_controllers(connection: &Connection, broker_id: i32) -> Vec<String> {
+    let lists = settings(connection, BROKER, &[broker_id.to_string()], &CONTROLLER_LISTS).await.unwrap_or_default();
+    let entries = |list: &str| -> Vec<String> {
+        list.split(',').map(str::trim).filter(|entry| !entry.is_empty()).map(str::to_owned).collect()
+    };
+    lists.iter().map(|(_, list)| entries(list)).max_by_key(Vec::len).unwrap_or_default()
+}
+
+/// The values of `keys`, each with the name of its resource. `None` if the broker does not respond.
+async fn settings(
+    connection: &Connection,
+    resource_type: i8,
+    names: &[String],
+    keys: &[&str],
+) -> Option<Vec<(String, String)>> {
+    let resource = |name: &String| DescribeConfigsResource {
+        resource_type,
+        resource_name: name.clone(),
+        configuration_keys: Some(keys.iter().map(|key| (*key).to_owned()).collect()),
+    };
+    let request = DescribeConfigsRequest { resources: names.iter().map(resource).collect(), ..Default::default() };
+    let response = timeout(TIMEOUT, connection.send(&request)).await.ok()?.ok()?;
+    let mut values = Vec::new();
+    for result in response.results {
+        let wanted = result.configs.into_iter().filter(|config| keys.contains(&&*config.name));
+        values.extend(wanted.filter_map(|config| Some((result.resource_name.clone(), config.value?))));
+    }
+    Some(values)
 }

@@ -3,31 +3,53 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use client::condition::Topology;
 use client::{ClientError, Cluster, Connection, TopicPartition, condition, fetch_committed};
 use protocol::messages::list_groups::ListedGroup;
+use protocol::messages::metadata::MetadataResponse;
 use tokio::time::timeout;
 
+use super::brokers::Visited;
 use super::report::Finding;
 use crate::admin::{groups, topics};
-use crate::condition::Members;
+use crate::condition::{Members, listed_controllers, min_isrs};
 
 /// Groups whose lag is asked for; each takes a few requests.
 const GROUPS_MAX: usize = 200;
 
 const CLUSTER: &str = "cluster";
 
-/// Who leads the cluster, and who is missing; and for how long brokers were not heard.
-pub(super) async fn members(connection: &Connection, limit: Duration) -> (Vec<Finding>, BTreeMap<i32, i64>) {
+/// Who leads the cluster and who is missing, and the members that the findings are about.
+pub(super) async fn members(connection: &Connection, limit: Duration) -> (Vec<Finding>, Option<Members>) {
     let ill = |what: String| vec![Finding::warn(CLUSTER, what, "look into the broker's log")];
     match timeout(limit, Members::ask(connection)).await {
-        Ok(Ok(Members { cluster, controller, silences })) => {
-            (condition::members(&cluster.brokers, controller, &silences), silences)
+        Ok(Ok(members)) => {
+            (condition::members(&members.cluster.brokers, members.controller, &members.silences), Some(members))
         }
         // One that is too old to say it.
         Ok(Err(ClientError::Unsupported { .. })) => Default::default(),
-        Ok(Err(error)) => (ill(error.to_string()), BTreeMap::new()),
-        Err(_) => (ill(format!("no answer within {} ms", limit.as_millis())), BTreeMap::new()),
+        Ok(Err(error)) => (ill(error.to_string()), None),
+        Err(_) => (ill(format!("no answer within {} ms", limit.as_millis())), None),
     }
+}
+
+/// The state of the quorum, and what the failure of each node would lose or stop. Nothing for a single node.
+pub(super) async fn resilience(broker: &Visited, members: &Members, metadata: &MetadataResponse) -> Vec<Finding> {
+    let (connection, voters) = (&broker.connection, &members.voters[..]);
+    let listed = listed_controllers(connection, broker.node_id).await;
+    let min_isrs = min_isrs(connection, metadata, |partition| partition.isr_nodes.len() > 1).await;
+    let topology = Topology { metadata, min_isrs: &min_isrs, brokers: &members.cluster.brokers, voters };
+    if topology.nodes().len() < 2 && listed.len() < 2 {
+        return Vec::new();
+    }
+    let mut findings = if voters.is_empty() {
+        let remedy = "this needs an active controller, and a user who may describe the cluster";
+        vec![Finding::warn("quorum", "the metadata quorum could not be described", remedy)]
+    } else {
+        condition::quorum(voters, &listed)
+    };
+    findings.extend(topology.failures());
+    findings
 }
 
 /// How far groups are behind; `worrying` records and more are warned of.

@@ -14,7 +14,6 @@ mod reach;
 mod report;
 mod round_trip;
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +21,7 @@ use std::time::Duration;
 use clap::Args;
 use client::condition::partitions;
 use client::{Cluster, Target};
+use protocol::messages::metadata::MetadataResponse;
 use tokio::time::timeout;
 
 use crate::CLIENT_ID;
@@ -76,17 +76,7 @@ async fn examine(target: &Target, args: &DoctorArgs, report: &mut Report) -> Out
     for broker in &visited {
         report.add_all(machine::disk(broker, limit).await)?;
     }
-    let silences = match visited.first() {
-        Some(broker) => {
-            let (findings, silences) = health::members(&broker.connection, limit).await;
-            report.add_all(findings)?;
-            silences
-        }
-        None => BTreeMap::new(),
-    };
-    let dangers = dangers(visited.first().map(|broker| &broker.connection), &metadata, &silences).await;
-    let all = metadata.topics.iter().map(|topic| topic.partitions.len()).sum();
-    report.add_all(partitions(dangers, metadata.topics.len(), all))?;
+    examine_cluster(visited.first(), &metadata, limit, report).await?;
     if visited.len() < metadata.brokers.len() {
         // A client needs all of them; it would say the same once more, and slowly.
         return Ok(());
@@ -101,6 +91,28 @@ async fn examine(target: &Target, args: &DoctorArgs, report: &mut Report) -> Out
         }
         Ok(Err(error)) => report.add(Finding::fail("metadata", error.to_string(), "look into the broker's log")),
         Err(_) => report.add(Finding::fail("metadata", "no answer came in time", "look into the broker's log")),
+    }
+}
+
+/// Checks members, partitions and resilience through `broker`, if any could be reached.
+async fn examine_cluster(
+    broker: Option<&brokers::Visited>,
+    metadata: &MetadataResponse,
+    limit: Duration,
+    report: &mut Report,
+) -> Outcome {
+    let (findings, members) = match broker {
+        Some(broker) => health::members(&broker.connection, limit).await,
+        None => Default::default(),
+    };
+    report.add_all(findings)?;
+    let silences = members.as_ref().map(|members| members.silences.clone()).unwrap_or_default();
+    let dangers = dangers(broker.map(|broker| &broker.connection), metadata, &silences).await;
+    let all = metadata.topics.iter().map(|topic| topic.partitions.len()).sum();
+    report.add_all(partitions(dangers, metadata.topics.len(), all))?;
+    match broker.zip(members) {
+        Some((broker, members)) => report.add_all(health::resilience(broker, &members, metadata).await),
+        None => Ok(()),
     }
 }
 

@@ -34,11 +34,13 @@ pub fn members(
     silences: &BTreeMap<i32, i64>,
 ) -> Vec<Finding> {
     let (fenced, serving): (Vec<_>, Vec<_>) = brokers.iter().partition(|broker| broker.is_fenced);
-    let mut findings = vec![match (controller, serving.len()) {
-        (None, _) => Finding::fail(CHECK, NO_CONTROLLER.0, NO_CONTROLLER.1),
-        (Some(controller), 1) => Finding::ok(CHECK, format!("broker {controller} is the controller; 1 broker serves")),
-        (Some(controller), count) => {
-            Finding::ok(CHECK, format!("broker {controller} is the controller; {count} brokers serve"))
+    let mut findings = vec![match controller {
+        None => Finding::fail(CHECK, NO_CONTROLLER.0, NO_CONTROLLER.1),
+        Some(id) => {
+            let kind =
+                if brokers.iter().any(|broker| broker.broker_id == id) { "broker" } else { "controller-only node" };
+            let serve = if serving.len() == 1 { "broker serves" } else { "brokers serve" };
+            Finding::ok(CHECK, format!("{kind} {id} is the controller; {} {serve}", serving.len()))
         }
     }];
     for broker in fenced {

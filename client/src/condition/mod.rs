@@ -4,15 +4,19 @@
 
 mod certificate;
 mod disk;
+mod failures;
 mod members;
 mod partitions;
+mod quorum;
 
 use serde::Serialize;
 
 pub use certificate::{certificate, describe_certificate};
 pub use disk::{log_dir, size};
+pub use failures::Topology;
 pub use members::{NO_CONTROLLER, duration, members, silences};
 pub use partitions::{Danger, Trouble, dangers, is_own_machine, partitions};
+pub use quorum::{Voter, VoterState, quorum, voters};
 
 /// How good it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

@@ -31,6 +31,7 @@ pub(super) struct Members {
     pub(super) controller: Option<i32>,
     /// For how long it has not heard them, milliseconds.
     pub(super) silences: BTreeMap<i32, i64>,
+    quorum: Option<PartitionData>,
 }
 
 impl Members {
@@ -42,10 +43,8 @@ impl Members {
         let quorum = answer.and_then(|answer| answer.topics.into_iter().flat_map(|topic| topic.partitions).next());
         // Who has lost the others cannot say who leads them.
         let quorum = quorum.filter(|quorum: &PartitionData| !quorum.error_code.is_error() && quorum.leader_id >= 0);
-        match quorum {
-            Some(quorum) => Members { controller: Some(quorum.leader_id), silences: condition::silences(&quorum) },
-            None => Members { controller: None, silences: BTreeMap::new() },
-        }
+        let silences = quorum.as_ref().map(condition::silences).unwrap_or_default();
+        Members { controller: quorum.as_ref().map(|quorum| quorum.leader_id), silences, quorum }
     }
 }
 
@@ -67,6 +66,9 @@ pub(super) fn findings(
     };
     let brokers: Vec<DescribeClusterBroker> = image.brokers().map(|one| broker(one)).collect();
     findings.extend(condition::members(&brokers, members.controller, &members.silences));
+    // A voter that is a broker has been reported as one.
+    let voters = members.quorum.iter().flat_map(|quorum| condition::voters(quorum, &brokers));
+    findings.extend(voters.filter(|voter| !voter.is_broker).filter_map(|voter| voter.finding()));
     let may_know = |name: &str| asker.may_see(Operation::Describe, Resource::topic(name));
     let dangers = dangers(&image, &members.silences, may_know);
     findings.extend(condition::partitions(dangers, image.topic_count(), image.partition_count()));

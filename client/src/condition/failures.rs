@@ -1,0 +1,250 @@
+//! What is lost or stops if one node fails, for each node of a cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use protocol::messages::describe_cluster::DescribeClusterBroker;
+use protocol::messages::metadata::{MetadataResponse, MetadataResponsePartition};
+
+use super::Finding;
+use super::partitions::some;
+use super::quorum::{Voter, VoterState};
+
+const CHECK: &str = "failure";
+/// Internal topics, and what they hold.
+const INTERNAL: [(&str, &str); 3] = [
+    ("__consumer_offsets", "the offsets of consumer groups"),
+    ("__transaction_state", "the state of transactions"),
+    ("_schemas", "the schemas and their ids"),
+];
+
+/// A cluster, as far as a client can see it.
+#[derive(Clone, Copy, Debug)]
+pub struct Topology<'a> {
+    /// All topics.
+    pub metadata: &'a MetadataResponse,
+    /// `min.insync.replicas` by topic.
+    pub min_isrs: &'a BTreeMap<String, usize>,
+    /// Including the fenced ones.
+    pub brokers: &'a [DescribeClusterBroker],
+    /// Empty if the quorum could not be described.
+    pub voters: &'a [Voter],
+}
+
+/// What the failure of a node does to a partition, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Impact {
+    OnlyReplica,
+    OnlyInSync,
+    /// It has no leader, and this node is one of the replicas that are down.
+    MaybeOnlyComplete,
+    BelowMinIsr,
+    UnknownMinIsr,
+}
+
+impl Impact {
+    fn of(partition: &MetadataResponsePartition, min_isr: Option<usize>, node_id: i32) -> Option<Impact> {
+        let (replicas, isr) = (&partition.replica_nodes, &partition.isr_nodes);
+        match min_isr {
+            _ if replicas[..] == [node_id] => Some(Impact::OnlyReplica),
+            _ if isr[..] == [node_id] => Some(Impact::OnlyInSync),
+            _ if isr.is_empty() && partition.offline_replicas.contains(&node_id) => Some(Impact::MaybeOnlyComplete),
+            _ if !isr.contains(&node_id) => None,
+            None => Some(Impact::UnknownMinIsr),
+            Some(min_isr) => (isr.len() <= min_isr.min(replicas.len())).then_some(Impact::BelowMinIsr),
+        }
+    }
+
+    fn consequence(self, partitions: &str) -> String {
+        match self {
+            Impact::OnlyReplica => format!("it has the only replica of {partitions}: offline, and lost with its disk"),
+            Impact::OnlyInSync => {
+                format!(
+                    "it has the only in-sync replica of {partitions}: offline, and the newest records are lost with its disk"
+                )
+            }
+            Impact::MaybeOnlyComplete => format!("it may have the only complete replica of {partitions}"),
+            Impact::BelowMinIsr => format!("writes with acks=all stop, below min.insync.replicas, for {partitions}"),
+            Impact::UnknownMinIsr => {
+                format!("min.insync.replicas could not be read, so writes may stop for {partitions}")
+            }
+        }
+    }
+
+    fn remedy(self) -> &'static str {
+        match self {
+            Impact::OnlyReplica => "add replicas with kafka-reassign-partitions",
+            Impact::OnlyInSync | Impact::MaybeOnlyComplete => "keep its disk until the other replicas are in sync",
+            Impact::BelowMinIsr => {
+                "keep more replicas in sync than min.insync.replicas: start brokers, or add replicas"
+            }
+            Impact::UnknownMinIsr => "run the doctor as a user who may describe the configuration of topics",
+        }
+    }
+}
+
+/// The partitions that one impact hits.
+#[derive(Default)]
+struct Affected {
+    count: usize,
+    /// What the internal topics among them hold.
+    internal: BTreeSet<String>,
+    others: Vec<String>,
+}
+
+impl Affected {
+    fn add(&mut self, topic: &str, index: i32) {
+        self.count += 1;
+        match INTERNAL.iter().find(|(name, _)| *name == topic) {
+            Some((name, holds)) => drop(self.internal.insert(format!("{holds} in {name}"))),
+            None => self.others.push(format!("{topic}-{index}")),
+        }
+    }
+
+    fn describe(&self) -> String {
+        let others = (!self.others.is_empty()).then(|| some(&self.others));
+        let names: Vec<String> = self.internal.iter().cloned().chain(others).collect();
+        format!("{} partition{} ({})", self.count, if self.count == 1 { "" } else { "s" }, names.join(", "))
+    }
+}
+
+impl Topology<'_> {
+    /// The ids of all brokers and voters.
+    #[must_use]
+    pub fn nodes(&self) -> BTreeSet<i32> {
+        let brokers = self.brokers.iter().map(|broker| broker.broker_id);
+        brokers.chain(self.voters.iter().map(|voter| voter.node_id)).collect()
+    }
+
+    /// One finding for each node. It is ok only if the failure of that node loses nothing and stops nothing.
+    #[must_use]
+    pub fn failures(&self) -> Vec<Finding> {
+        self.nodes().into_iter().map(|node_id| self.failure_of(node_id)).collect()
+    }
+
+    fn failure_of(&self, node_id: i32) -> Finding {
+        let (mut consequences, mut remedies) = (Vec::new(), Vec::new());
+        for (impact, affected) in self.impacts(node_id) {
+            consequences.push(impact.consequence(&affected.describe()));
+            remedies.push(impact.remedy());
+            if impact == Impact::OnlyReplica && !affected.internal.is_empty() {
+                remedies.push(
+                    "internal topics get replicas automatically, up to offsets.topic.replication.factor and \
+                     transaction.state.log.replication.factor",
+                );
+            }
+        }
+        if let Some((consequence, remedy)) = self.quorum_impact(node_id) {
+            consequences.push(consequence.to_owned());
+            remedies.push(remedy);
+        }
+        remedies.dedup();
+        let is_down = self.brokers.iter().any(|broker| broker.broker_id == node_id && broker.is_fenced)
+            || self.voters.iter().any(|one| one.node_id == node_id && matches!(one.state, VoterState::Down { .. }));
+        let event =
+            if is_down { format!("if node {node_id} never returns") } else { format!("if node {node_id} dies") };
+        match consequences.is_empty() {
+            true => Finding::ok(CHECK, format!("{event}, nothing is lost and nothing stops")),
+            false => Finding::warn(CHECK, format!("{event}: {}", consequences.join("; ")), remedies.join("; ")),
+        }
+    }
+
+    fn impacts(&self, node_id: i32) -> BTreeMap<Impact, Affected> {
+        let mut impacts: BTreeMap<Impact, Affected> = BTreeMap::new();
+        for topic in &self.metadata.topics {
+            let name = topic.name.as_deref().unwrap_or_default();
+            let min_isr = self.min_isrs.get(name).copied();
+            for partition in &topic.partitions {
+                if let Some(impact) = Impact::of(partition, min_isr, node_id) {
+                    impacts.entry(impact).or_default().add(name, partition.partition_index);
+                }
+            }
+        }
+        impacts
+    }
+
+    /// The consequence for the quorum, and its remedy.
+    fn quorum_impact(&self, node_id: i32) -> Option<(&'static str, &'static str)> {
+        const STOPS: &str = "the metadata quorum loses its majority, so the whole cluster stops taking writes";
+        let others = self.voters.iter().filter(|voter| voter.node_id != node_id);
+        let remaining = others.filter(|voter| voter.state == VoterState::CaughtUp).count();
+        match self.voters.len() {
+            0 => Some(("the effect on the metadata quorum is unknown", "see the finding on the quorum")),
+            _ if self.voters.iter().all(|voter| voter.node_id != node_id) => None,
+            count if remaining > count / 2 => None,
+            1 | 2 => Some((STOPS, "run three controllers")),
+            _ => Some((STOPS, "bring back the voters that are down or lagging")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::messages::metadata::MetadataResponseTopic;
+
+    use super::super::Level;
+    use super::*;
+
+    /// A topic with one partition: name, replicas, ISR.
+    type Row<'a> = (&'a str, &'a [i32], &'a [i32]);
+
+    /// The findings for brokers 1 to 3 and these voters, with min.insync.replicas=2.
+    fn failures(topics: &[Row<'_>], voters: &[(i32, VoterState)]) -> Vec<Finding> {
+        let topic = |(name, replicas, isr): &Row<'_>| MetadataResponseTopic {
+            name: Some((*name).to_owned()),
+            partitions: vec![MetadataResponsePartition {
+                replica_nodes: replicas.to_vec(),
+                isr_nodes: isr.to_vec(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let metadata = MetadataResponse { topics: topics.iter().map(topic).collect(), ..Default::default() };
+        let min_isrs = topics.iter().filter(|row| row.0 != "unread").map(|row| (row.0.to_owned(), 2)).collect();
+        let brokers = [1, 2, 3].map(|broker_id| DescribeClusterBroker { broker_id, ..Default::default() });
+        let voter = |&(node_id, state): &(i32, VoterState)| Voter { node_id, is_broker: node_id <= 3, state };
+        let voters: Vec<Voter> = voters.iter().map(voter).collect();
+        Topology { metadata: &metadata, min_isrs: &min_isrs, brokers: &brokers, voters: &voters }.failures()
+    }
+
+    fn levels(findings: &[Finding]) -> Vec<Level> {
+        findings.iter().map(|finding| finding.level).collect()
+    }
+
+    const WELL: VoterState = VoterState::CaughtUp;
+    const THREE: &[(i32, VoterState)] = &[(1, WELL), (2, WELL), (3, WELL)];
+    const ALL: &[i32] = &[1, 2, 3];
+
+    #[test]
+    fn each_node_is_judged_by_the_partitions_that_depend_on_it() {
+        use Level::{Ok, Warn};
+        for (topic, expected, words) in [
+            (("t", ALL, ALL), [Ok, Ok, Ok], "if node 1 dies, nothing is lost"),
+            (("t", &[1], &[1]), [Warn, Ok, Ok], "the only replica of 1 partition (t-0)"),
+            (("_schemas", &[1], &[1]), [Warn, Ok, Ok], "the schemas and their ids in _schemas"),
+            (("t", ALL, &[1]), [Warn, Ok, Ok], "the only in-sync replica"),
+            (("t", ALL, &[1, 2]), [Warn, Warn, Ok], "below min.insync.replicas"),
+            (("t", &[1, 3], &[1, 3]), [Warn, Ok, Warn], "below min.insync.replicas"),
+            (("unread", ALL, ALL), [Warn, Warn, Warn], "could not be read"),
+        ] {
+            let found = failures(&[topic], THREE);
+            assert_eq!(levels(&found), expected, "{found:?}");
+            assert!(found[0].what.contains(words), "{found:?}");
+        }
+    }
+
+    #[test]
+    fn a_voter_may_fail_only_if_a_caught_up_majority_remains() {
+        use Level::{Ok, Warn};
+        let (down, lagging) = (VoterState::Down { silent_ms: None }, VoterState::Lagging { entries: 100 });
+        for (voters, expected) in [
+            (&[(9, WELL)][..], &[Ok, Ok, Ok, Warn][..]),
+            (&[(1, WELL), (2, WELL)], &[Warn, Warn, Ok]),
+            (&[(1, WELL), (2, WELL), (3, down)], &[Warn, Warn, Ok]),
+            (&[(1, WELL), (2, lagging), (3, WELL)], &[Warn, Ok, Warn]),
+            (&[(1, WELL), (2, WELL), (3, WELL), (8, WELL), (9, down)], &[Ok; 5]),
+            (&[], &[Warn; 3]),
+        ] {
+            assert_eq!(levels(&failures(&[], voters)), expected, "{voters:?}");
+        }
+    }
+}
