@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use state::cluster::{NO_LEADER, PartitionState};
 
 use crate::broker::Broker;
+use crate::config::Roles;
 use crate::mutex::lock;
 
 /// What the broker is doing, in the numbers of Kafka's BrokerState.
@@ -97,6 +98,9 @@ impl Health {
             Phase::Running => {}
         }
         let Some(broker) = self.broker() else { return Err("shutting down".into()) };
+        if broker.config().roles() == Roles::Controller {
+            return has_quorum(&broker);
+        }
         if !broker.partitions().is_in_service() {
             return Err(why_fenced(&broker));
         }
@@ -139,12 +143,23 @@ fn lags(partition: &PartitionState, broker_id: i32) -> bool {
     is_replica && partition.leader != NO_LEADER && !partition.isr.contains(&broker_id)
 }
 
+/// A controller-only node is ready while it leads the quorum or follows a leader.
+fn has_quorum(broker: &Broker) -> Result<(), String> {
+    let quorum = broker.cluster().quorum();
+    let status = quorum.status();
+    if status.leader_id.is_some_and(|id| id != status.node_id || quorum.is_controller()) {
+        return Ok(());
+    }
+    let voters: Vec<i32> = status.voters.iter().map(|voter| voter.node_id).collect();
+    Err(format!("no quorum: this controller reaches no majority of the voters {voters:?}; start the missing ones"))
+}
+
 fn why_fenced(broker: &Broker) -> String {
     let quorum = broker.cluster().quorum();
     let status = quorum.status();
     match status.leader_id.filter(|id| *id != status.node_id || quorum.is_controller()) {
         Some(controller) => format!(
-            "fenced: the active controller, broker {controller}, does not hear this broker, or has just been elected; \
+            "fenced: the active controller, node {controller}, is down, does not hear this broker, or has just been elected; \
              others lead meanwhile"
         ),
         None => {

@@ -27,6 +27,10 @@ type Place = (Vec<SocketAddr>, Option<Arc<ClientConfig>>);
 /// Asks the broker at `address`, or the one that was configured like this process, whether it serves. Answers 0 if it
 /// does; otherwise says on standard error why not and answers 1. Every broker answers this before anybody logs in.
 pub fn healthcheck(address: Option<&str>, input: &ConfigInput) -> ExitCode {
+    let controller = || ConfigSource::load(input).ok()?.0.controller_only_addresses();
+    if let Some(addresses) = address.is_none().then(controller).flatten() {
+        return report(connect_any(addresses));
+    }
     let place = match address {
         Some(address) => resolve(address).map(|addresses| {
             // It may be a listener of a broker that was configured like this process.
@@ -35,7 +39,11 @@ pub fn healthcheck(address: Option<&str>, input: &ConfigInput) -> ExitCode {
         }),
         None => configured(input, None),
     };
-    match place.and_then(|(addresses, tls)| ask_any(&addresses, tls.as_ref())) {
+    report(place.and_then(|(addresses, tls)| ask_any(&addresses, tls.as_ref())))
+}
+
+fn report(outcome: Result<(), String>) -> ExitCode {
+    match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(reason) => {
             // Nobody is left to tell if standard error is gone.
@@ -45,10 +53,17 @@ pub fn healthcheck(address: Option<&str>, input: &ConfigInput) -> ExitCode {
     }
 }
 
-/// Where the broker listens that has this configuration.
-fn configured(input: &ConfigInput, port: Option<u16>) -> Result<Place, String> {
-    let (source, _) = ConfigSource::load(input).map_err(|error| error.to_string())?;
-    let (mut addresses, security) = source.answering_listener(port)?;
+/// A controller-only node does not speak Kafka's protocol. It is healthy once it listens, even without a quorum: Compose may
+/// start the other nodes only after that.
+fn connect_any(mut addresses: Vec<SocketAddr>) -> Result<(), String> {
+    use_loopback(&mut addresses);
+    match addresses.iter().any(|address| TcpStream::connect_timeout(address, TIMEOUT).is_ok()) {
+        true => Ok(()),
+        false => Err(format!("the controller does not listen on {addresses:?}")),
+    }
+}
+
+fn use_loopback(addresses: &mut [SocketAddr]) {
     for address in addresses.iter_mut().filter(|address| address.ip().is_unspecified()) {
         let loopback = match address {
             SocketAddr::V4(_) => IpAddr::V4(Ipv4Addr::LOCALHOST),
@@ -56,6 +71,13 @@ fn configured(input: &ConfigInput, port: Option<u16>) -> Result<Place, String> {
         };
         address.set_ip(loopback);
     }
+}
+
+/// Where the broker listens that has this configuration.
+fn configured(input: &ConfigInput, port: Option<u16>) -> Result<Place, String> {
+    let (source, _) = ConfigSource::load(input).map_err(|error| error.to_string())?;
+    let (mut addresses, security) = source.answering_listener(port)?;
+    use_loopback(&mut addresses);
     let tls = security.get("enable.ssl.certificate.verification").is_some();
     let load = || ClientTls::load(&TlsSettings::of_client(&|key| security.get(key))?);
     Ok((addresses, if tls { Some(load()?.config()) } else { None }))

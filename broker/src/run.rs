@@ -1,12 +1,15 @@
 //! A broker as a process: its runtime, its signals, its exit code.
 
-use std::process::ExitCode;
+use std::os::unix::process::CommandExt;
+use std::pin::pin;
+use std::process::{Command, ExitCode};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::timeout;
 use tracing::{error, info, warn};
 
 use crate::config::{ConfigInput, ConfigSource};
@@ -44,12 +47,33 @@ pub fn run(input: ConfigInput) -> ExitCode {
     let result = runtime.block_on(serve(source));
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     match result {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(Ending::Stopped) => ExitCode::SUCCESS,
+        Ok(Ending::Joined) => {
+            let error = restart();
+            error!(%error, "cannot restart as a member of the cluster; start this node again");
+            ExitCode::FAILURE
+        }
         Err(error) => {
             error!("{error}");
             ExitCode::FAILURE
         }
     }
+}
+
+/// Why a node stopped cleanly.
+enum Ending {
+    Stopped,
+    /// It was standalone, and another node asked to join it.
+    Joined,
+}
+
+/// Replaces this process with a new run of the same command, under the same process id. Unlike a restart within the process,
+/// this leaves no task, lock or mapping of the standalone run behind. Returns only on failure.
+fn restart() -> std::io::Error {
+    // The link still works after an upgrade has replaced the file, but would rename the process.
+    let program = std::env::current_exe().ok().filter(|path| path.exists()).unwrap_or_else(|| "/proc/self/exe".into());
+    let mut arguments = std::env::args_os();
+    Command::new(program).arg0(arguments.next().unwrap_or_default()).args(arguments).exec()
 }
 
 /// As the JVM does: shells and services begin with 1,024 for the sake of old programs, and each client and each log takes one.
@@ -71,7 +95,7 @@ fn runtime() -> std::io::Result<Runtime> {
         .build()
 }
 
-async fn serve(source: ConfigSource) -> Result<(), BrokerError> {
+async fn serve(source: ConfigSource) -> Result<Ending, BrokerError> {
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     let ready_lines = source.start_text("ottla.ready.lines") == "true";
     let given_up = async {
@@ -83,17 +107,25 @@ async fn serve(source: ConfigSource) -> Result<(), BrokerError> {
     let running = match start_unless(source, given_up).await {
         Err(error @ BrokerError::GivenUp) => {
             info!("{error}");
-            return Ok(());
+            return Ok(Ending::Stopped);
         }
         started => started?,
     };
     if ready_lines {
         ready_lines::print(running.node_id());
     }
+    let mut signalled = pin!(async {
+        tokio::select! {
+            _ = terminate.recv() => info!("SIGTERM: stopping"),
+            _ = interrupt.recv() => info!("SIGINT: stopping"),
+        }
+    });
     tokio::select! {
-        _ = terminate.recv() => info!("SIGTERM: stopping"),
-        _ = interrupt.recv() => info!("SIGINT: stopping"),
+        () = &mut signalled => return running.stop().await.map(|()| Ending::Stopped),
+        () = running.joined() => {}
         error = running.failed() => return Err(error),
     }
-    running.stop().await
+    running.stop().await?;
+    // A signal that arrived during the shutdown cancels the restart.
+    Ok(if timeout(Duration::ZERO, signalled).await.is_ok() { Ending::Stopped } else { Ending::Joined })
 }

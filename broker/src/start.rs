@@ -1,5 +1,6 @@
 //! Starting a broker: everything assembled, started in order, stopped in reverse.
 
+mod mode;
 mod ports;
 mod registration;
 
@@ -13,15 +14,14 @@ use std::time::{Duration, Instant};
 
 use raft::{METADATA_DIR, Members, Quorum};
 use security::Secret;
-use state::cluster::Image;
 use storage::{LogDir, OsDisk};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 
 use crate::broker::Broker;
-use crate::cluster::{Cluster, PeerKeys, Session, follow_images, forget_expired_tokens};
-use crate::config::{BrokerConfig, ConfigSource, HttpListener, MadeCertificates};
+use crate::cluster::{Cluster, PeerKeys, Session, follow_images, forget_expired_tokens, replicate_internal_topics};
+use crate::config::{BrokerConfig, ConfigSource, HttpListener, MadeCertificates, Roles};
 use crate::coordinator::follow_leadership;
 use crate::health::{Health, Phase};
 use crate::http::{self, HttpServer, Pages, Routes, Schemas};
@@ -30,11 +30,15 @@ use crate::metrics;
 use crate::partition::{Cleaner, Flusher, Partitions, housekeeping, keep_checkpoints};
 use crate::replication;
 use crate::server::{self, BoundListener};
+use mode::Chosen;
 use ports::{bind_all, bind_controllers, turn_away};
 use registration::register;
 
 /// How often clients are looked for that were silent for long.
 const FORGETTING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The broker epoch of a controller-only node. No registration has it, so no image gives the node a partition.
+const UNREGISTERED: i64 = i64::MIN;
 
 /// Why a broker did not start, or had to stop.
 #[derive(Debug, thiserror::Error)]
@@ -92,8 +96,10 @@ pub enum BrokerError {
 pub struct RunningBroker {
     broker: Arc<Broker>,
     addresses: Vec<SocketAddr>,
+    /// Whether it is standalone and the only voter of a quorum that other nodes may join.
+    is_joinable: bool,
     stop: watch::Sender<bool>,
-    /// None when it is alone.
+    /// None on a standalone or controller-only node.
     session: Option<Session>,
     flusher: Flusher,
     flusher_thread: JoinHandle<()>,
@@ -120,8 +126,7 @@ pub(crate) async fn start_unless(
     given_up: impl Future<Output = ()>,
 ) -> Result<RunningBroker, BrokerError> {
     let started = Instant::now();
-    let source = if source.is_alone() { source } else { find_itself(source).await? };
-    let config = source.resolve(&Image::default(), -1).map_err(BrokerError::Config)?;
+    let Chosen { source, config, is_joinable } = mode::choose(source).await?;
     // Ports first: a second broker on the same machine must fail before it touches the data.
     let listeners = bind_all(&config)?;
     refuse_foreign(config.data_dir())?;
@@ -158,8 +163,10 @@ pub(crate) async fn start_unless(
     let others = listeners.iter().flat_map(|bound| bound.sockets.iter().skip(1));
     let ipv6: Vec<_> = others.filter_map(|socket| socket.local_addr().ok()).collect();
     let ipv6 = (!ipv6.is_empty()).then(|| tracing::field::debug(ipv6));
-    broker.cluster().create_first_topics().await;
-    broker.cluster().make_declared_topics().await;
+    if config.roles() != Roles::Controller {
+        broker.cluster().create_first_topics().await;
+        broker.cluster().make_declared_topics().await;
+    }
     login::fetch_keys(broker.logins()).await;
     let images = broker.cluster().followed();
     tokio::spawn(login::renew(Arc::clone(broker.logins()), Arc::clone(&partitions), images, stopped.clone()));
@@ -174,7 +181,19 @@ pub(crate) async fn start_unless(
     if let Some(lines) = addresses.first().and_then(|address| config.client_lines(address.port())) {
         info!("{lines}");
     }
-    Ok(RunningBroker { broker, addresses, stop, session, flusher, flusher_thread, cleaner, health, http, registry })
+    Ok(RunningBroker {
+        broker,
+        addresses,
+        is_joinable,
+        stop,
+        session,
+        flusher,
+        flusher_thread,
+        cleaner,
+        health,
+        http,
+        registry,
+    })
 }
 
 /// A broker whose logs are open, and which the cluster lets serve.
@@ -195,7 +214,8 @@ async fn enter(
     listeners: &[BoundListener],
     health: &Arc<Health>,
 ) -> Result<Entered, BrokerError> {
-    let (node_id, nodes) = (config.node_id, config.membership.as_ref().map(|membership| membership.nodes.len()));
+    let (node_id, is_broker) = (config.node_id, config.roles() != Roles::Controller);
+    let needs_session = is_broker && config.membership.is_some();
     let quorum = Quorum::start(config.quorum(members)).await?;
     // As while it runs: what was set then must not keep the broker from starting, or nobody could take it back.
     let config = Arc::new(source.resolve(&quorum.image(), node_id).unwrap_or_else(|problem| {
@@ -206,13 +226,14 @@ async fn enter(
     let peer_keys = PeerKeys::load(&config.inter_broker, secret.map(Secret::reveal)).map_err(BrokerError::Config)?;
     let (flusher, flusher_thread) = Flusher::start()?;
     let log_dir = Arc::new(LogDir::open(Arc::new(OsDisk), config.data_dir(), config.shared_limits())?);
-    let broker_epoch = register(&quorum, &config, listeners, &log_dir).await?;
-    if nodes.is_some() {
+    let is_new = quorum.image().broker(node_id).is_none();
+    let broker_epoch = if is_broker { register(&quorum, &config, listeners, &log_dir).await? } else { UNREGISTERED };
+    if needs_session {
         log_dir.remember_machine_start()?;
     }
     let partitions = Arc::new(Partitions::new(node_id, log_dir, quorum.image(), config, flusher.clone()));
     partitions.registered(broker_epoch);
-    if nodes.is_some() {
+    if needs_session {
         // Others may lead what this broker led, until the controller says that it serves.
         partitions.renew_lease(0);
     }
@@ -224,21 +245,30 @@ async fn enter(
     health.watch(&broker);
     health.enter(Phase::Recovering);
     let (stop, stopped) = watch::channel(false);
-    let session = nodes.map(|_| Session::start(&cluster, stopped.clone()));
+    let session = needs_session.then(|| Session::start(&cluster, stopped.clone()));
     tokio::task::spawn_blocking(move || partitions.open_existing()).await.map_err(io::Error::other)??;
+    if !is_broker {
+        tokio::spawn(follow_images(Arc::clone(&cluster), stopped.clone()));
+        tokio::spawn(metrics::count_elections(cluster, stopped));
+        return Ok(Entered { broker, session, flusher, flusher_thread, stop });
+    }
     broker.groups().start_existing();
     broker.transactions().start_existing();
-    if let (Some(session), Some(nodes)) = (&session, nodes) {
+    if let Some(session) = &session {
         cluster.follow().await;
         tokio::spawn(follow_images(Arc::clone(&cluster), stopped.clone()));
         let (groups, transactions) = (Arc::clone(broker.groups()), Arc::clone(broker.transactions()));
         tokio::spawn(follow_leadership(groups, transactions, cluster.followed(), stopped.clone()));
         tokio::spawn(metrics::count_elections(Arc::clone(&cluster), stopped.clone()));
+        tokio::spawn(replicate_internal_topics(Arc::clone(&cluster), stopped.clone()));
         replication::start(Arc::clone(&cluster), stopped);
         health.wait_for("the active controller, which has not let this broker serve yet".to_owned());
         session.serve(&cluster).await;
-        health.wait_for("the other brokers of the cluster to register for the first time".to_owned());
-        cluster.gather(nodes).await;
+        cluster.publish_min_isr().await;
+        if is_new {
+            health.wait_for("the other brokers of the cluster to register for the first time".to_owned());
+            cluster.gather().await;
+        }
     }
     Ok(Entered { broker, session, flusher, flusher_thread, stop })
 }
@@ -266,12 +296,6 @@ async fn prepare_certificates(config: &BrokerConfig) -> Result<Vec<Arc<Certifica
         login::load_certificates(&config)
     });
     prepared.await.map_err(io::Error::other)?.map_err(BrokerError::Config)
-}
-
-async fn find_itself(source: ConfigSource) -> Result<ConfigSource, BrokerError> {
-    // It may ask for the addresses of names.
-    let found = tokio::task::spawn_blocking(|| source.find_itself()).await.map_err(io::Error::other)?;
-    found.map_err(BrokerError::Config)
 }
 
 /// Forgets what clients used and pushed that were silent for long. Runs until `stop` changes.
@@ -328,6 +352,15 @@ impl RunningBroker {
     /// Where the Schema Registry is served, if it is.
     pub fn registry_address(&self) -> Option<SocketAddr> {
         self.registry.as_ref().map(HttpServer::address)
+    }
+
+    /// Resolves when another node has asked to join this standalone node, which must then be restarted to admit it.
+    pub(crate) async fn joined(&self) {
+        if !self.is_joinable {
+            return pending().await;
+        }
+        let cluster = self.broker.cluster();
+        mode::until_joined(cluster.config_source().clone(), !cluster.quorum().status().observers.is_empty()).await;
     }
 
     /// Resolves if the broker cannot go on: the process must exit, and be started again.

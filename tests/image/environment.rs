@@ -146,7 +146,7 @@ fn what_would_only_look_protected_stops_the_start() {
 }
 
 #[test]
-fn a_controller_serves_alone_and_says_so() {
+fn a_controller_is_healthy_without_brokers() {
     let environment = [
         ("KAFKA_PROCESS_ROLES", "controller"),
         ("KAFKA_CONTROLLER_QUORUM_VOTERS", "1@a:9093"),
@@ -154,9 +154,7 @@ fn a_controller_serves_alone_and_says_so() {
         ("KAFKA_LISTENERS", "CONTROLLER://:9093"),
     ];
     let Some(container) = ready(&[], &environment) else { return };
-    container.round_trip("localhost:9093");
-    let (_, err) = container.logs();
-    assert_eq!(err.matches("serves alone").count(), 1, "{err}");
+    assert_eq!(container.sh("ottla healthcheck && wget -qO- http://127.0.0.1:8080/readyz").trim(), "ready");
 }
 
 #[test]

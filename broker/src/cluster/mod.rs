@@ -4,6 +4,7 @@
 //! a broker needs itself, `declared.rs` those that a file of topics asks for.
 
 mod declared;
+mod internal_replicas;
 mod peer_keys;
 mod peers;
 mod producer_ids;
@@ -39,6 +40,7 @@ use crate::telemetry::Telemetry;
 use peers::Peers;
 use producer_ids::ProducerIds;
 
+pub(crate) use internal_replicas::replicate_internal_topics;
 pub(crate) use peer_keys::PeerKeys;
 pub(crate) use peers::{Answers, PEER_CLIENT_ID};
 pub(crate) use random_id::{new_id, random_uuid};
@@ -48,6 +50,8 @@ pub(crate) use tokens::forget_expired_tokens;
 
 /// How long the first start of a cluster waits for all brokers to have registered.
 const GATHERING_TIMEOUT: Duration = Duration::from_secs(5);
+/// The same where the list does not name the brokers, so there may be no others.
+const UNLISTED_GATHERING_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How often the configuration in the metadata could not be put in force.
 pub(crate) static METADATA_ERRORS: Counter = Counter::new();
@@ -193,13 +197,19 @@ impl Cluster {
         self.followed.subscribe()
     }
 
-    /// Waits until so many brokers have registered: a topic that is made before has fewer replicas than it should.
-    pub(crate) async fn gather(&self, brokers: usize) {
+    /// Waits briefly for brokers that are starting at the same time: a topic that is created before they have registered
+    /// gets fewer replicas than it should.
+    pub(crate) async fn gather(&self) {
+        let expected = self.source.expected_brokers();
+        let wanted = expected.unwrap_or(usize::try_from(self.config().default_replication_factor).unwrap_or(1));
         let mut images = self.followed();
-        let gathered = images.wait_for(|image| image.brokers().count() >= brokers);
-        if timeout(GATHERING_TIMEOUT, gathered).await.is_err() {
+        let gathered = images.wait_for(|image| image.brokers().count() >= wanted);
+        let limit = if expected.is_some() { GATHERING_TIMEOUT } else { UNLISTED_GATHERING_TIMEOUT };
+        if timeout(limit, gathered).await.is_err() && expected.is_some() {
             let known = self.image().brokers().count();
-            warn!("{known} of the {brokers} nodes of the cluster have come; new topics get their replicas there");
+            warn!(
+                "{known} of the {wanted} listed nodes have registered as brokers; new topics get their replicas there"
+            );
         }
     }
 

@@ -18,7 +18,7 @@ use crate::config::{
 use crate::telemetry::Subscription;
 
 /// As many as registries of others give it.
-const SCHEMAS_REPLICAS: i16 = 3;
+pub(super) const SCHEMAS_REPLICAS: i16 = 3;
 /// Leaves both numbers to the broker (KIP-464).
 const BROKERS_DEFAULT: TopicShape<'static> = TopicShape { partitions: -1, replication_factor: -1, assignments: &[] };
 
@@ -123,10 +123,9 @@ impl Cluster {
     /// its replicas.
     fn possible_replicas(&self, image: &Image, wanted: i16, key: Option<&str>) -> i16 {
         let alive = image.brokers().filter(|broker| !broker.fenced).count();
-        let brokers = match self.quorum.status().voters.len() {
-            0 | 1 => alive,
-            members => members.max(image.brokers().count()),
-        };
+        let brokers = if self.quorum.is_alone() { alive } else { image.brokers().count() };
+        // Where the list does not name the brokers, the default is only an upper bound.
+        let key = key.filter(|key| self.source.expected_brokers().is_some() || self.source.get(key).is_some());
         let possible = i16::try_from(brokers).unwrap_or(i16::MAX).max(1);
         if let Some(key) = key.filter(|_| wanted > possible) {
             warn!("{key}={wanted} needs as many brokers; a new topic gets {possible}");

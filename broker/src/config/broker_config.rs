@@ -234,6 +234,12 @@ impl BrokerConfig {
         if problems.is_empty() { Ok(config) } else { Err(problems) }
     }
 
+    /// Everything to warn about at startup.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let [_, of_security] = self.strays();
+        self.doubts().into_iter().chain(of_security).collect()
+    }
+
     /// What is allowed and probably not meant; one sentence each.
     pub(crate) fn doubts(&self) -> Vec<String> {
         let mut doubts = Vec::new();
@@ -269,8 +275,8 @@ impl BrokerConfig {
             ("offsets.topic.replication.factor", self.offsets_topic_replication_factor),
             ("transaction.state.log.replication.factor", self.transactions_topic.replication_factor),
         ] {
-            let nodes = self.membership.as_ref().map_or(1, |membership| membership.nodes.len());
-            if usize::try_from(replicas).unwrap_or(0) > nodes {
+            let expected = self.layers.source().expected_brokers();
+            if let Some(nodes) = expected.filter(|nodes| usize::try_from(replicas).unwrap_or(0) > *nodes) {
                 doubts.push(format!(
                     "{key}={replicas} needs as many brokers; while there are fewer, new topics get {nodes}"
                 ));

@@ -33,15 +33,15 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
         "controller.listener.names",
         List,
         "",
-        "Names of those of `listeners` on which nodes of a cluster reach each other's controllers. A node that is alone \
-         does not open them.",
+        "Names of those of `listeners` on which nodes of a cluster reach each other's controllers. A node without \
+         a list of controllers does not open them.",
     ),
     Key::broker(
         "controller.quorum.bootstrap.servers",
         List,
         "",
-        "The nodes of the cluster, `host:port` of each one's controller listener, the same list on every node; without a \
-         port it is 9093. With one node or none this node is alone. `--cluster` sets it.",
+        "The controllers of the cluster, as `host:port` of each one's controller listener; the same list on every controller. \
+         Without a port it is 9093. Without a list this node is standalone. `--cluster` sets it.",
     ),
     Key::broker(
         "controller.quorum.voters",
@@ -88,8 +88,8 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
         "process.roles",
         List,
         "",
-        "What the node is. Every node is broker and controller at once; `broker` alone is for one that is not in the list \
-         of those that vote.",
+        "What the node is: `broker` hosts partitions and joins the listed controllers, `controller` votes in the metadata \
+         quorum and hosts no partitions. The default is both.",
     )
     .check(Check::Text(role, "broker, controller")),
     Key::broker(

@@ -4,11 +4,15 @@
 use std::net::{IpAddr, ToSocketAddrs, UdpSocket};
 use std::path::Path;
 
+use client::condition::is_own_machine as is_loopback;
 use declared::properties;
 use raft::MemberAddress;
 use state::cluster::Image;
 
-use super::membership::Membership;
+use super::broker_config::BrokerConfig;
+use super::listeners::{self, Listener};
+use super::membership::{Membership, Unlisted, VOTERS, parse_node};
+use super::roles::Roles;
 use super::source::{ConfigSource, Origin, Setting};
 
 /// The name of the machine, or of the container or pod.
@@ -53,9 +57,18 @@ impl ConfigSource {
             port: listener.map(|listener| listener.port),
             host: listener.map_or("", |listener| &listener.host),
         };
-        let name = std::fs::read_to_string(NAME_FILE).unwrap_or_default();
-        let machine = Machine { name: name.trim(), has: &is_local };
-        let (node_id, own) = find(membership, known, &machine)?;
+        let name = machine_name();
+        let machine = Machine { name: &name, has: &is_local };
+        let is_listed = match self.running_roles() {
+            Roles::Broker => false,
+            _ => membership.nodes.len() > 1 || self.lists_itself(&config),
+        };
+        let (node_id, own) = match (is_listed, &membership.nodes[..]) {
+            (true, [only]) => (known.node_id.or(known.stored_id).or(only.node_id).unwrap_or(1), Some(only.clone())),
+            (true, _) => find(membership, known, &machine)?,
+            (false, _) => (unlisted_id(membership, known, &machine)?, None),
+        };
+        self.unlisted = (!is_listed).then(|| unlisted(&config, membership, &machine));
         self.own_node = own;
         self.machine = machine.name.to_owned();
         if known.node_id.is_none() {
@@ -64,6 +77,103 @@ impl ConfigSource {
         }
         Ok(self)
     }
+
+    /// Whether a list with one entry names this node. A malformed entry names no other node. May block on the resolver.
+    pub(super) fn lists_itself(&self, config: &BrokerConfig) -> bool {
+        let Some((key, entries)) = self.listed() else { return true };
+        let Ok(entry) = parse_node(&entries[0], key == VOTERS) else { return true };
+        if entry.node_id.is_some_and(|id| !config.has_node_id || id == config.node_id) {
+            return true;
+        }
+        let names = self.controller_names();
+        let endpoints =
+            |key: &str| self.get(key).map(|setting| listeners::endpoints(&setting.value)).unwrap_or_default();
+        let is_controller = |listener: &&Listener| listeners::is_among(&names, &listener.name);
+        let is_entry = |listener: &Listener| listener.host.eq_ignore_ascii_case(&entry.host);
+        let (bound, advertised) = (endpoints("listeners"), endpoints("advertised.listeners"));
+        if advertised.iter().filter(is_controller).any(|listener| is_entry(listener) && listener.port == entry.port) {
+            return true;
+        }
+        let is_this_machine =
+            || advertised.iter().any(is_entry) || is_named(&entry.host, &machine_name()) || is_local(&entry.host);
+        match bound.iter().find(is_controller) {
+            Some(own) if own.port != entry.port => false,
+            Some(own) if !is_wildcard(&own.host) => {
+                let own_addresses = addresses(&own.host);
+                is_entry(own) || addresses(&entry.host).iter().any(|address| own_addresses.contains(address))
+            }
+            _ => is_this_machine(),
+        }
+    }
+}
+
+impl BrokerConfig {
+    /// `node.id`, or else the id in the data directory.
+    pub(crate) fn configured_or_stored_node_id(&self) -> i32 {
+        if self.has_node_id { self.node_id } else { stored_id(self.data_dir()).unwrap_or(self.node_id) }
+    }
+}
+
+/// The id of a member that is not in the list.
+fn unlisted_id(membership: &Membership, known: Known<'_>, machine: &Machine<'_>) -> Result<i32, String> {
+    let is_free = |id: &i32| membership.nodes.iter().all(|node| node.node_id != Some(*id));
+    let by_name = || ordinal(machine.name).map(|n| n + 1).filter(is_free);
+    known.node_id.or(known.stored_id).or_else(by_name).ok_or_else(|| {
+        format!(
+            "node.id is not set, and this node is not one of {membership}: set node.id, another number on each node"
+        )
+    })
+}
+
+/// Where a member that is not in the list listens for the controllers, and how they find it.
+fn unlisted(config: &BrokerConfig, membership: &Membership, machine: &Machine<'_>) -> Unlisted {
+    let first = &membership.nodes[0];
+    let is_inter_broker = |name: &str| config.inter_broker_listener.as_deref().is_none_or(|wanted| wanted == name);
+    let inter_broker = config.listeners.iter().map(|one| &**one).find(|listener| is_inter_broker(&listener.name));
+    let all_loopback = membership.nodes.iter().all(|node| is_loopback(&node.host));
+    let is_routable = |host: &&str| !is_wildcard(host) && (all_loopback || !is_loopback(host));
+    let bound = membership.listeners.first().or(inter_broker).map(|listener| &*listener.host).filter(is_routable);
+    let bound = bound.or(all_loopback.then_some("localhost"));
+    // An advertised name may belong to a proxy or to the Docker host, which forward only the client port. A certificate is
+    // checked against the name, though, so with TLS an address is of no use.
+    let has_tls = membership.listeners().iter().any(|listener| listener.security.tls.is_some());
+    let advertised = inter_broker.and_then(|listener| listener.advertised.as_ref()).map(|(host, _)| &**host);
+    let advertised = advertised.filter(is_routable).filter(|host| has_tls || (machine.has)(host));
+    let name = if has_tls { advertised.or(bound).or(Some(machine.name)) } else { bound.or(advertised) };
+    let advertised_host = name.map(str::to_owned).or_else(|| own_address(membership, machine.name));
+    // A controller on this machine may start later, and needs its port.
+    let is_taken = membership.nodes.iter().any(|node| (machine.has)(&node.host))
+        || config.listeners.iter().any(|listener| listener.port == first.port);
+    Unlisted {
+        bind_host: bound.unwrap_or_default().to_owned(),
+        port: if is_taken { 0 } else { first.port },
+        advertised_host: advertised_host.unwrap_or_else(|| machine.name.to_owned()),
+    }
+}
+
+/// The address from which this machine reaches a controller, or else the address of its name. No packet is sent.
+fn own_address(membership: &Membership, machine_name: &str) -> Option<String> {
+    let route_to = |address: IpAddr| {
+        let any = if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
+        let socket = UdpSocket::bind(any).ok()?;
+        socket.connect((address, membership.nodes[0].port)).ok()?;
+        Some(socket.local_addr().ok()?.ip())
+    };
+    let routed = membership.nodes.iter().flat_map(|node| addresses(&node.host)).filter_map(route_to);
+    let named = std::iter::once(machine_name).flat_map(addresses);
+    routed.chain(named).find(|address| !address.is_loopback()).map(|address| address.to_string())
+}
+
+fn machine_name() -> String {
+    std::fs::read_to_string(NAME_FILE).unwrap_or_default().trim().to_owned()
+}
+
+fn addresses(host: &str) -> Vec<IpAddr> {
+    (host, 0).to_socket_addrs().map(|all| all.map(|address| address.ip()).collect()).unwrap_or_default()
+}
+
+fn is_wildcard(host: &str) -> bool {
+    host.is_empty() || host.parse().is_ok_and(|address: IpAddr| address.is_unspecified())
 }
 
 /// The number of this node, and its entry in the list, if it has one.
@@ -180,6 +290,29 @@ mod tests {
         assert_eq!(found("k-0.k,k-1.k,k-2.k", nothing, "k-3"), told(4, ""));
         let error = found("a,b,c", nothing, "x").unwrap_err();
         assert!(error.contains("a:9093, b:9093, c:9093 is this machine, x: set node.id"), "{error}");
+    }
+
+    #[test]
+    fn a_broker_only_node_listens_where_the_controllers_reach_it() {
+        let machine = Machine { name: "box.invalid", has: &|host| ["localhost", "kafka-4"].contains(&host) };
+        let advertised =
+            |host: &str| format!("listeners=PLAINTEXT://:9092 advertised.listeners=PLAINTEXT://{host}:9092");
+        let (remote, bound) = ("1@c.invalid:9093", |address: &str| format!("listeners=PLAINTEXT://{address}"));
+        for (voters, listeners, expected) in [
+            (remote, advertised("kafka-4"), ("", 9093, "kafka-4")),
+            (remote, advertised("localhost"), ("", 9093, "box.invalid")),
+            (remote, advertised("proxy"), ("", 9093, "box.invalid")),
+            (remote, bound("10.0.0.2:9092"), ("10.0.0.2", 9093, "10.0.0.2")),
+            (remote, bound("10.0.0.2:9093"), ("10.0.0.2", 0, "10.0.0.2")),
+            ("1@localhost:9093", advertised("kafka-4"), ("localhost", 0, "localhost")),
+        ] {
+            let settings = format!("process.roles=broker node.id=4 controller.quorum.voters={voters} {listeners}");
+            let set = settings.split(' ').map(str::to_owned).collect();
+            let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
+            let config = source.resolve(&Image::default(), -1).unwrap();
+            let found = unlisted(&config, config.membership.as_ref().unwrap(), &machine);
+            assert_eq!((&*found.bind_host, found.port, &*found.advertised_host), expected, "{settings}");
+        }
     }
 
     #[test]

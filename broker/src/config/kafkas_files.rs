@@ -2,7 +2,7 @@
 
 use super::broker_config::BrokerConfig;
 use super::layers::Layers;
-use super::{ConfigInput, ConfigSource};
+use super::{ConfigInput, ConfigSource, Roles};
 
 /// What every file that Kafka ships sets, besides who the node is and where it listens.
 const ALL: &str = "\
@@ -27,10 +27,10 @@ const PROTOCOLS: &str =
 
 /// What came of settings.
 struct Outcome {
-    /// As clients find them: where it listens, and what they are told.
+    /// Bound and advertised addresses: for clients, or on a controller-only node for the quorum.
     listeners: Vec<String>,
-    /// What the log says of this node's place among others.
-    alone: Vec<String>,
+    /// The roles that it runs with.
+    roles: Roles,
     /// What the log says of names that nobody knows.
     unknown: Vec<String>,
 }
@@ -49,17 +49,12 @@ fn load(file: &str, environment: &[(&str, &str)]) -> Outcome {
     };
     let with = |words: &str| warnings.iter().filter(|warning| warning.contains(words)).cloned().collect();
     Outcome {
-        listeners: config.listeners.iter().map(|listener| told(listener)).collect(),
-        alone: with("serves alone"),
+        listeners: match config.membership.as_ref().filter(|_| config.listeners.is_empty()) {
+            Some(membership) => membership.listeners().iter().map(told).collect(),
+            None => config.listeners.iter().map(|listener| told(listener)).collect(),
+        },
+        roles: config.roles(),
         unknown: with("is not known"),
-    }
-}
-
-#[track_caller]
-fn assert_told(alone: &[String], words: Option<&str>, of: &str) {
-    match words {
-        Some(words) => assert!(alone.len() == 1 && alone[0].contains(words), "{of}: {alone:?}"),
-        None => assert_eq!(alone, [""; 0], "{of}"),
     }
 }
 
@@ -73,7 +68,7 @@ fn files_of_kafkas_releases() {
     let servers = "controller.quorum.bootstrap.servers=localhost:9093\n";
     let everywhere = "PLAINTEXT://:9092 told localhost:9092";
     let here = "PLAINTEXT://localhost:9092 told localhost:9092";
-    for (release, settings, listener, words) in [
+    for (release, settings, listener, expected_roles) in [
         (
             "4.3 server",
             format!(
@@ -81,9 +76,9 @@ fn files_of_kafkas_releases() {
                  advertised.listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093\n"
             ),
             everywhere,
-            None,
+            Roles::Combined,
         ),
-        ("4.3 broker", format!("{broker}{servers}{names}"), here, Some("process.roles=broker ")),
+        ("4.3 broker", format!("{broker}{servers}{names}"), here, Roles::Broker),
         (
             "4.3 controller",
             format!(
@@ -91,7 +86,7 @@ fn files_of_kafkas_releases() {
                  advertised.listeners=CONTROLLER://localhost:9093\ncontroller.listener.names=CONTROLLER\n"
             ),
             "CONTROLLER://:9093 told localhost:9093",
-            Some("process.roles=controller "),
+            Roles::Controller,
         ),
         (
             "3.9 kraft/server",
@@ -100,9 +95,9 @@ fn files_of_kafkas_releases() {
                  advertised.listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093\n"
             ),
             everywhere,
-            None,
+            Roles::Combined,
         ),
-        ("3.9 kraft/broker", format!("{broker}{voters}{names}"), here, Some("does not join 1@localhost:9093")),
+        ("3.9 kraft/broker", format!("{broker}{voters}{names}"), here, Roles::Broker),
         (
             "2.8 kraft/server",
             format!(
@@ -110,7 +105,7 @@ fn files_of_kafkas_releases() {
                  advertised.listeners=PLAINTEXT://localhost:9092\n"
             ),
             everywhere,
-            None,
+            Roles::Combined,
         ),
         (
             "2.8 kraft/controller",
@@ -118,7 +113,7 @@ fn files_of_kafkas_releases() {
                 "process.roles=controller\nnode.id=1\n{voters}listeners=PLAINTEXT://:9093\ncontroller.listener.names=PLAINTEXT\n"
             ),
             "PLAINTEXT://:9093",
-            Some("process.roles=controller "),
+            Roles::Controller,
         ),
         (
             "2.8 server",
@@ -126,12 +121,12 @@ fn files_of_kafkas_releases() {
              zookeeper.connection.timeout.ms=18000\ngroup.initial.rebalance.delay.ms=0\n"
                 .into(),
             "PLAINTEXT://localhost:9092",
-            None,
+            Roles::Combined,
         ),
     ] {
-        let Outcome { listeners, alone, unknown } = load(&format!("{settings}{ALL}"), &[]);
+        let Outcome { listeners, roles, unknown } = load(&format!("{settings}{ALL}"), &[]);
         assert_eq!((listeners, unknown), (vec![listener.to_owned()], vec![]), "{release}");
-        assert_told(&alone, words, release);
+        assert_eq!(roles, expected_roles, "{release}");
     }
 }
 
@@ -139,8 +134,8 @@ const MAP: &str = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAIN
 const VOTER: &str = "1@controller-1:9093";
 const TOLD: &[&str] = &["PLAINTEXT_HOST://:9092 told localhost:9092", "PLAINTEXT://:19092 told broker:19092"];
 
-/// Variables, what clients find then, and words of what the log says when the node should not be alone.
-type Image = (&'static str, &'static [(&'static str, &'static str)], &'static [&'static str], Option<&'static str>);
+/// Variables, what clients find then, and the roles of the node.
+type Image = (&'static str, &'static [(&'static str, &'static str)], &'static [&'static str], Roles);
 
 const IMAGES: &[Image] = &[
     (
@@ -157,7 +152,7 @@ const IMAGES: &[Image] = &[
             ("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw"),
         ],
         TOLD,
-        None,
+        Roles::Combined,
     ),
     (
         "apache/kafka, a broker with its controller elsewhere",
@@ -171,7 +166,7 @@ const IMAGES: &[Image] = &[
             ("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER"),
         ],
         TOLD,
-        Some(VOTER),
+        Roles::Broker,
     ),
     (
         "apache/kafka and cp-server, a controller",
@@ -187,7 +182,7 @@ const IMAGES: &[Image] = &[
             ("KAFKA_ADVERTISED_LISTENERS", ""),
         ],
         &["CONTROLLER://:9093"],
-        Some("process.roles=controller "),
+        Roles::Controller,
     ),
     (
         "cp-kafka with a ZooKeeper",
@@ -201,7 +196,7 @@ const IMAGES: &[Image] = &[
             ("CLUSTER_ID", ""),
         ],
         &["PLAINTEXT_HOST://0.0.0.0:9092 told localhost:9092", "PLAINTEXT://0.0.0.0:19092 told broker:19092"],
-        None,
+        Roles::Combined,
     ),
     (
         "bitnami/kafka",
@@ -220,7 +215,7 @@ const IMAGES: &[Image] = &[
             ("KAFKA_HEAP_OPTS", "-Xmx1g"),
         ],
         &["PLAINTEXT://:9092 told kafka:9092"],
-        None,
+        Roles::Combined,
     ),
     (
         "wurstmeister/kafka",
@@ -230,7 +225,7 @@ const IMAGES: &[Image] = &[
             ("DOCKER_API_VERSION", "1.22"),
         ],
         &["PLAINTEXT://:9092 told 192.0.2.1:9092"],
-        None,
+        Roles::Combined,
     ),
     (
         "Strimzi's",
@@ -244,16 +239,16 @@ const IMAGES: &[Image] = &[
             ("KAFKA_HEAP_OPTS", "-Xms128M"),
         ],
         &["PLAINTEXT://localhost:9092"],
-        None,
+        Roles::Combined,
     ),
 ];
 
 #[test]
 fn environments_of_kafkas_images() {
-    for (image, environment, expected, words) in IMAGES {
-        let Outcome { listeners, alone, unknown } = load("", environment);
+    for (image, environment, expected, expected_roles) in IMAGES {
+        let Outcome { listeners, roles, unknown } = load("", environment);
         assert_eq!((listeners, unknown), (expected.iter().map(ToString::to_string).collect(), vec![]), "{image}");
-        assert_told(&alone, *words, image);
+        assert_eq!(roles, *expected_roles, "{image}");
     }
 }
 

@@ -191,6 +191,12 @@ pub(super) fn names(text: &str) -> Vec<String> {
     entries(text).filter_map(|entry| Some(entry.split_once("://")?.0.to_owned())).collect()
 }
 
+/// Name, host and port of each well-formed entry in such a list.
+pub(super) fn endpoints(text: &str) -> Vec<Listener> {
+    let parsed = entries(text).filter_map(|entry| parse_entry(&entry).ok());
+    parsed.map(|(name, host, port)| Listener::new(&name, &host, port)).collect()
+}
+
 fn parse_entry(entry: &str) -> Result<(String, String, u16), String> {
     let malformed = |why: &str| format!("{entry} is not written as NAME://host:port{why}");
     let (name, address) = entry.split_once("://").filter(|(name, _)| is_name(name)).ok_or_else(|| malformed(""))?;

@@ -17,6 +17,7 @@ use super::broker_config::BrokerConfig;
 use super::key::Kind;
 use super::layers::Layers;
 use super::peer_security::PeerSecurity;
+use super::roles::{Mode, Roles};
 use super::source::{ConfigSource, Origin, Setting, visible};
 use super::unenforced::{self, Verdict};
 use super::{cgroup, environment, first_topics, image_security, limits, one_listener, size, table};
@@ -99,16 +100,15 @@ impl ConfigSource {
             }
         }
         reader.take_users();
-        reader.warnings.extend(reader.config.doubt_of_membership());
         reader.warn_of_hidden_names();
         reader.config.cgroup_bytes = cgroup::memory_limit(Path::new("/"));
         reader.check_memory();
         if reader.problems.is_empty() {
             // What single values cannot show: listeners, directories, numbers that contradict each other.
-            match BrokerConfig::build(Layers::fixed(&reader.config)) {
+            match reader.build() {
                 Ok(config) => {
-                    let [refused, told] = config.strays();
-                    reader.warnings.extend(config.doubts().into_iter().chain(told));
+                    let [refused, _] = config.strays();
+                    reader.warnings.extend(config.warnings());
                     reader.problems = config.contradictions().into_iter().chain(refused).collect();
                     if config.listeners.iter().all(|listener| listener.security.sasl.is_none()) {
                         reader.problems.append(&mut reader.strangers);
@@ -140,6 +140,15 @@ impl ConfigSource {
         Layers::fixed(self).value(name).map(|value| value.to_string()).unwrap_or_default()
     }
 
+    /// The addresses of the quorum listener, if this node is controller-only.
+    pub(crate) fn controller_only_addresses(&self) -> Option<Vec<SocketAddr>> {
+        if self.running_roles() != Roles::Controller {
+            return None;
+        }
+        let config = self.clone().find_itself().ok()?.resolve(&Image::default(), -1).ok()?;
+        config.membership.as_ref()?.listeners().first()?.addresses().ok()
+    }
+
     /// Where to ask whether this broker answers: the addresses of the listener with that port, or of the first without TLS
     /// if there is one, and what it takes to ask there.
     ///
@@ -167,6 +176,18 @@ struct Reader {
 }
 
 impl Reader {
+    /// Builds the configuration in the mode that the settings suggest.
+    fn build(&mut self) -> Result<BrokerConfig, Vec<String>> {
+        self.config.mode = self.config.apparent_mode();
+        let built = BrokerConfig::build(Layers::fixed(&self.config));
+        if built.is_ok() || self.config.is_alone() || self.config.listed_count() > 1 {
+            return built;
+        }
+        // A directory that has served standalone must keep starting. With any other, startup reports these problems.
+        self.config.mode = Mode::Standalone;
+        BrokerConfig::build(Layers::fixed(&self.config)).or(built)
+    }
+
     /// All settings by name, the strongest of each.
     fn collect(&mut self, input: &ConfigInput) -> BTreeMap<String, Setting> {
         let mut given = self.read(input.file.as_deref());

@@ -1,28 +1,27 @@
 //! Who takes part in the cluster, as Kafka's files and images say it: `process.roles` and `controller.quorum.*`.
 //!
-//! A list that names several nodes makes them one cluster, and it is the same on each. A node that is told of none, or of
-//! one, is alone: broker and controller at once, whatever half of a node its file speaks of, and the log says so.
+//! The list names the controllers, which vote. Any other member observes the quorum. `roles.rs` decides whether a node is a
+//! member at all.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use client::condition::is_own_machine as is_loopback;
 use raft::MemberAddress;
 use security::Secret;
 
 use super::key::split_list;
-use super::listener_security::ListenerSecurity;
 use super::listeners::{self, Listener, split_address};
 use super::peer_security::PeerSecurity;
-use super::source::{ConfigSource, Setting};
+use super::roles::{Mode, Roles};
+use super::source::ConfigSource;
 
-const ROLES: &str = "process.roles";
+pub(super) const ROLES: &str = "process.roles";
 const LISTENER_NAMES: &str = "controller.listener.names";
-const USUAL_NAME: &str = "CONTROLLER";
-const VOTERS: &str = "controller.quorum.voters";
-const SERVERS: &str = "controller.quorum.bootstrap.servers";
+pub(super) const USUAL_NAME: &str = "CONTROLLER";
+pub(super) const VOTERS: &str = "controller.quorum.voters";
+pub(super) const SERVERS: &str = "controller.quorum.bootstrap.servers";
 /// Where Kafka's files have controllers listen.
 const DEFAULT_PORT: u16 = 9093;
 /// Replicas of a topic for which nobody says how many: one may be lost while another is restarted.
@@ -36,6 +35,18 @@ pub(crate) fn address(node: &MemberAddress) -> String {
     }
 }
 
+/// The quorum listener of a member that is not in the list and has no controller listener. The leader sends the metadata log
+/// to its members, so unlike a Kafka broker, such a node must accept connections from the controllers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Unlisted {
+    /// The host to bind; empty for all addresses.
+    pub(super) bind_host: String,
+    /// The port to try first; 0 for any.
+    pub(super) port: u16,
+    /// The host by which the controllers reach this node.
+    pub(super) advertised_host: String,
+}
+
 /// How this node is one of several.
 #[derive(Clone, Debug)]
 pub(crate) struct Membership {
@@ -45,8 +56,9 @@ pub(crate) struct Membership {
     pub(crate) own: Option<MemberAddress>,
     /// Where `listeners` says that it listens for controllers.
     pub(super) listeners: Vec<Listener>,
-    /// What is asked of controllers where it says nothing.
-    pub(super) usual_security: Arc<ListenerSecurity>,
+    /// Name and security of the quorum listener if `listeners` has none.
+    pub(super) usual: Listener,
+    pub(super) unlisted: Option<Unlisted>,
     /// What this machine is called, by itself.
     pub(super) machine: String,
     /// What all nodes know, and nobody else.
@@ -64,6 +76,16 @@ impl Membership {
     /// What others call this machine.
     pub(crate) fn own_host(&self) -> &str {
         self.own.as_ref().map_or(&self.machine, |own| &own.host)
+    }
+
+    /// The host by which other members reach this node's quorum listener.
+    pub(crate) fn quorum_host(&self) -> &str {
+        self.unlisted.as_ref().map_or(self.own_host(), |unlisted| &unlisted.advertised_host)
+    }
+
+    /// Whether a node has to prove a secret or show a certificate to join.
+    pub(crate) fn authenticates_nodes(&self) -> bool {
+        self.secret.is_some() || self.listeners().iter().any(|listener| listener.security.tls.is_some())
     }
 
     /// What keeps brokers on other machines from finding this one, if they look for it on `listener`.
@@ -86,10 +108,13 @@ impl Membership {
         if !self.listeners.is_empty() {
             return self.listeners.clone();
         }
+        if let Some(unlisted) = &self.unlisted {
+            return vec![Listener { host: unlisted.bind_host.clone(), port: unlisted.port, ..self.usual.clone() }];
+        }
         let (own, others) = (self.own.as_ref(), self.nodes.first());
         let port = own.or(others).map_or(DEFAULT_PORT, |node| node.port);
         let host = own.filter(|own| is_loopback(&own.host)).map_or("", |own| &own.host);
-        vec![Listener { security: Arc::clone(&self.usual_security), ..Listener::new(USUAL_NAME, host, port) }]
+        vec![Listener { host: host.to_owned(), port, ..self.usual.clone() }]
     }
 }
 
@@ -100,9 +125,9 @@ impl fmt::Display for Membership {
 }
 
 impl ConfigSource {
-    /// Whether this node is told of no other.
+    /// Whether this node runs standalone.
     pub(crate) fn is_alone(&self) -> bool {
-        self.several().is_none()
+        self.mode == Mode::Standalone
     }
 
     /// Names of `controller.listener.names`, whoever is served there. Where nothing says so, a listener among others that is
@@ -114,33 +139,44 @@ impl ConfigSource {
         }
         let listeners = self.get("listeners").map(|setting| listeners::names(&setting.value)).unwrap_or_default();
         let is_usual = |name: &String| name.eq_ignore_ascii_case(USUAL_NAME);
-        if listeners.iter().any(is_usual) && !listeners.iter().all(is_usual) {
+        let needs_no_other = self.running_roles() == Roles::Controller;
+        if listeners.iter().any(is_usual) && (needs_no_other || !listeners.iter().all(is_usual)) {
             return vec![USUAL_NAME.to_owned()];
         }
         Vec::new()
     }
 
-    fn names(&self, key: &str) -> Vec<String> {
+    pub(super) fn names(&self, key: &str) -> Vec<String> {
         let names = self.get(key).map(|setting| split_list(&setting.value)).unwrap_or_default();
         names.into_iter().filter(|name| !name.is_empty()).collect()
     }
 
-    fn lacks(&self, role: &str) -> bool {
-        let roles = self.names(ROLES);
-        !roles.is_empty() && !roles.iter().any(|name| name == role)
+    /// The setting that lists the controllers, and its entries. If both are set, one with several entries wins.
+    pub(super) fn listed(&self) -> Option<(&'static str, Vec<String>)> {
+        let lists = [VOTERS, SERVERS].map(|key| (key, self.names(key)));
+        let with = |least: usize| lists.iter().find(|(_, entries)| entries.len() >= least).cloned();
+        with(2).or_else(|| with(1))
     }
 
-    /// Every node that votes, if there are several.
-    fn several(&self) -> Option<(&'static str, Vec<String>)> {
-        [VOTERS, SERVERS].into_iter().map(|key| (key, self.names(key))).find(|(_, nodes)| nodes.len() > 1)
+    pub(super) fn listed_count(&self) -> usize {
+        self.listed().map_or(0, |(_, entries)| entries.len())
     }
 
-    /// The nodes of the cluster; none when this one is alone.
+    /// The controllers of the cluster; none on a standalone node.
     ///
     /// # Errors
     /// What is wrong with the list, or with this node's part.
     pub(super) fn nodes(&self) -> Result<Vec<MemberAddress>, String> {
-        let Some((key, entries)) = self.several() else { return Ok(Vec::new()) };
+        if self.is_alone() {
+            return Ok(Vec::new());
+        }
+        let Some((key, entries)) = self.listed() else {
+            return Err(format!(
+                "{} gives this node one role, and the configuration names no controller: set {VOTERS} or {SERVERS}, or remove \
+                 {ROLES} to run a single node",
+                self.place(ROLES)
+            ));
+        };
         let place = self.place(key);
         let wrong = |problem| format!("{place}: {problem}");
         let mut nodes: Vec<MemberAddress> = Vec::with_capacity(entries.len());
@@ -156,38 +192,16 @@ impl ConfigSource {
             }
             nodes.push(node);
         }
-        if self.lacks("broker") {
-            return Err(format!(
-                "{}: a node that is controller only is not built yet: every node of a cluster is a broker too; say \
-                 broker,controller, and give it a listener for clients",
-                self.place(ROLES)
-            ));
-        }
         Ok(nodes)
     }
 
     /// Names of listeners that are not for clients. A node that is alone and was to be a controller only has no others,
     /// and serves clients there.
     pub(super) fn controller_listeners(&self) -> Vec<String> {
-        match self.is_alone() && self.lacks("broker") {
+        match self.is_alone() && self.roles() == Roles::Controller {
             true => Vec::new(),
             false => self.controller_names(),
         }
-    }
-
-    /// What is not as somebody may expect who speaks of one half of a node.
-    pub(super) fn doubt_of_membership(&self) -> Option<String> {
-        if !self.is_alone() || !(self.lacks("broker") || self.lacks("controller")) {
-            return None;
-        }
-        let Setting { value, origin } = self.get(ROLES)?;
-        let other =
-            [VOTERS, SERVERS].into_iter().find_map(|key| self.names(key).pop()).filter(|_| self.lacks("controller"));
-        let other = other.map(|other| format!("; it does not join {other}")).unwrap_or_default();
-        Some(format!(
-            "{ROLES}={value} ({origin}): this node is broker and controller at once, and serves alone, with topics of its \
-             own{other}; nodes are one cluster when {SERVERS} names all of them on each"
-        ))
     }
 
     /// Where clients are served when nobody says where: the other nodes have to get there, too.
@@ -199,11 +213,23 @@ impl ConfigSource {
         }
     }
 
+    /// The number of brokers, if the list suggests one. It does not where brokers and controllers are separate nodes.
+    pub(crate) fn expected_brokers(&self) -> Option<usize> {
+        match self.mode {
+            Mode::Standalone => Some(1),
+            Mode::Member(Roles::Combined) => Some(self.listed_count()).filter(|count| *count > 1),
+            Mode::Member(_) => None,
+        }
+    }
+
     /// Defaults that are others when there are several nodes: whoever has three wants to lose none of their records with one
     /// of them.
     pub(super) fn defaults_of_clusters(&self) -> BTreeMap<&'static str, String> {
-        let Some((_, nodes)) = self.several() else { return BTreeMap::new() };
-        let replicas = nodes.len().min(REPLICAS);
+        if self.is_alone() {
+            return BTreeMap::new();
+        }
+        // A new topic gets no more replicas than there are brokers, and needs no more in sync than it has.
+        let replicas = self.expected_brokers().unwrap_or(REPLICAS).min(REPLICAS);
         let in_sync = if replicas == REPLICAS { 2 } else { 1 };
         BTreeMap::from([
             ("default.replication.factor", replicas.to_string()),
@@ -216,7 +242,7 @@ impl ConfigSource {
 }
 
 /// Reads `id@host:port`, or `host:port`; people leave out the port.
-fn parse_node(entry: &str, has_id: bool) -> Result<MemberAddress, String> {
+pub(super) fn parse_node(entry: &str, has_id: bool) -> Result<MemberAddress, String> {
     let malformed = |why: &str| {
         let form = if has_id { "id@host:port" } else { "host:port" };
         format!("{entry} is not written as {form}{why}")
@@ -263,21 +289,12 @@ mod tests {
     }
 
     #[test]
-    fn halves_of_a_lone_node_are_told_once() {
-        let names = "controller.listener.names=CONTROLLER";
-        for (set, words, unopened) in [
-            (&["process.roles=broker", "controller.quorum.voters=1@a:1", names][..], "does not join 1@a:1", 1),
-            (&["process.roles=broker", names], "broker and controller at once", 1),
-            (
-                &["process.roles=controller", "controller.quorum.voters=1@a:1", names, "listeners=CONTROLLER://:9093"],
-                "at once",
-                0,
-            ),
-        ] {
-            let (source, warnings) = load(set).unwrap();
-            assert!(warnings.len() == 1 && warnings[0].contains(words), "{warnings:?}");
-            assert!(warnings[0].contains("serves alone"), "{warnings:?}");
-            assert_eq!(source.controller_listeners().len(), unopened, "{set:?}");
+    fn a_node_with_one_role_is_a_member_whatever_the_length_of_the_list() {
+        for roles in ["process.roles=broker", "process.roles=controller"] {
+            let (source, warnings) = load(&[roles, "controller.quorum.voters=1@a:1"]).unwrap();
+            assert_eq!((source.nodes().unwrap().len(), warnings), (1, vec![]), "{roles}");
+            let defaults = source.defaults_of_clusters();
+            assert_eq!((&*defaults["default.replication.factor"], &*defaults["min.insync.replicas"]), ("3", "2"));
         }
     }
 
@@ -319,8 +336,6 @@ mod tests {
             assert!(error.starts_with("controller.quorum.") && error.contains("(--set): "), "{error}");
             assert!(error.contains(words), "{set}: {error}");
         }
-        let controller = load(&["process.roles=controller", "controller.quorum.bootstrap.servers=a,b"]).unwrap_err();
-        assert!(controller.contains("controller only is not built yet"), "{controller}");
     }
 
     #[test]

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
 
 use security::Secret;
 
@@ -11,9 +10,10 @@ use super::http_listener::{HEALTH, HttpAddress, HttpListener, HttpLogin, HttpSer
 use super::key::split_list;
 use super::layers::{Layers, Source};
 use super::listeners::{self, Listener};
-use super::membership::Membership;
+use super::membership::{Membership, USUAL_NAME};
 use super::peer_security::PeerSecurity;
 use super::reader::{Reader, or_told};
+use super::roles::Roles;
 use super::secured::Secured;
 use super::security_config::{Listeners, SecurityConfig};
 use super::source::Origin;
@@ -58,7 +58,12 @@ impl Reader<'_> {
         let security = SecurityConfig::read(self.0, to_secure, data_dir, problems);
         let is_secured = problems.len() == before;
         let membership = or_told(self.membership(of_controllers, is_secured), problems);
-        let http = [HEALTH, SCHEMAS].map(|service| or_told(self.http(service, listeners.first()), problems));
+        let http = if self.0.source().running_roles() == Roles::Controller {
+            let beside = membership.as_ref().and_then(|membership| membership.listeners().into_iter().next());
+            [or_told(self.http(HEALTH, beside.as_ref()), problems), None]
+        } else {
+            [HEALTH, SCHEMAS].map(|service| or_told(self.http(service, listeners.first()), problems))
+        };
         let over_http = http.iter().flatten().map(|wish| &*wish.listener.listener);
         let made = MadeCertificates::for_listeners(data_dir, listeners.iter().chain(over_http));
         let secure =
@@ -87,6 +92,9 @@ impl Reader<'_> {
         // A node that is alone is reached by no controller.
         let unopened = if source.nodes()?.is_empty() { &controllers[..] } else { &[] };
         let found = listeners::parse_listeners(&text, &protocols(self.0)?, unopened).map_err(place("listeners"))?;
+        if source.running_roles() == Roles::Controller {
+            return self.controller_only_listeners(found, &controllers).map(|found| (Vec::new(), found));
+        }
         if !found.iter().any(is_of_clients) {
             return Err(place("listeners")(listeners::NO_CLIENTS.to_owned()));
         }
@@ -105,6 +113,17 @@ impl Reader<'_> {
         }
         outcome.map_err(place("advertised.listeners"))?;
         Ok(found.into_iter().partition(is_of_clients))
+    }
+
+    /// A controller-only node serves no clients. Compose files often share the listener settings of the brokers with it.
+    fn controller_only_listeners(&self, mut found: Vec<Listener>, names: &[String]) -> Result<Vec<Listener>, String> {
+        const KEY: &str = "advertised.listeners";
+        let source = self.0.source();
+        found.retain(|listener| listeners::is_among(names, &listener.name));
+        let advertised = source.get(KEY).map_or("", |setting| &setting.value);
+        listeners::advertise(advertised, &mut found, &listeners::names(advertised))
+            .map_err(|problem| format!("{}: {problem}", source.place(KEY)))?;
+        Ok(found)
     }
 
     /// On which brokers reach each other. A node that is alone reaches nobody, whatever it says.
@@ -160,12 +179,25 @@ impl Reader<'_> {
         }
         let secret = self.text("ottla.cluster.secret").filter(|secret| !secret.is_empty()).map(Secret::new);
         let (own, machine) = (source.own_node.clone(), source.machine.clone());
-        let (usual_security, security) = (Arc::default(), PeerSecurity::default());
-        let mut membership = Membership { nodes, own, listeners, usual_security, machine, secret, security };
+        let (usual, unlisted, security) = (self.usual_listener()?, source.unlisted.clone(), PeerSecurity::default());
+        let mut membership = Membership { nodes, own, listeners, usual, unlisted, machine, secret, security };
         if is_secured {
             membership.secure(self.0)?;
         }
         Ok(Some(membership))
+    }
+
+    /// The quorum listener if `listeners` has none. As in Kafka, a broker-only node takes the security protocol of the
+    /// controllers from `controller.listener.names` and the protocol map.
+    fn usual_listener(&self) -> Result<Listener, String> {
+        let source = self.0.source();
+        let names = source.controller_names();
+        let name = names.first().map_or(USUAL_NAME.to_owned(), |name| name.to_uppercase());
+        let protocols = protocols(self.0)?;
+        if source.running_roles() != Roles::Broker || !protocols.contains_key(&name) {
+            return Ok(Listener::new(USUAL_NAME, "", 0));
+        }
+        Ok(listeners::parse_listeners(&format!("{name}://:0"), &protocols, &[])?.remove(0))
     }
 
     /// Where a service is to be found. The default is its usual port beside the first listener.

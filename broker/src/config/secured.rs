@@ -86,6 +86,21 @@ impl Secured<'_> {
         Ok(())
     }
 
+    /// The same for a quorum listener that `listeners` does not name. SASL between nodes comes down to a shared secret, so
+    /// the server-side SASL settings, which a Kafka broker would not have for this listener, are not needed.
+    ///
+    /// # Errors
+    /// A sentence with the missing key.
+    pub(super) fn secure_outgoing(&self, listener: &mut Listener) -> Result<(), String> {
+        let (protocol, own) = (listener.security.protocol, OneListener::new(self.layers, &listener.name));
+        let has_sasl = matches!(protocol, SaslPlaintext | SaslSsl);
+        let tls = matches!(protocol, Ssl | SaslSsl).then(|| self.tls(&own, has_sasl)).transpose();
+        let tls = tls.map_err(|problem| format!("listener {}: {problem}", listener.name))?;
+        let sasl = has_sasl.then(SaslSettings::default);
+        listener.security = Arc::new(ListenerSecurity { protocol, tls, sasl, ..ListenerSecurity::default() });
+        Ok(())
+    }
+
     fn tls(&self, own: &OneListener<'_>, has_sasl: bool) -> Result<TlsSettings, String> {
         TlsSettings::of_server(&|key| match key {
             // As in Kafka: who logs in by SASL needs no certificate, unless this very listener wants one.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use security::Secret;
-use state::cluster::SecurityProtocol::Ssl;
+use state::cluster::SecurityProtocol::{Plaintext, Ssl};
 
 use super::access_config::{AuthorizerConfig, TokenConfig};
 use super::certificates::MadeCertificates;
@@ -116,15 +116,15 @@ impl Membership {
     /// A sentence with the missing key.
     pub(super) fn secure(&mut self, layers: &Layers) -> Result<(), String> {
         let secured = Secured { layers, certificates: None };
-        let mut usual = Listener::new("CONTROLLER", "", 0);
-        if self.listeners.is_empty() && layers.source().accounts.are_owners {
-            // What nobody on the network may do, nobody should read either.
-            usual.security = Arc::new(ListenerSecurity { protocol: Ssl, ..ListenerSecurity::default() });
-            secured.secure(&mut usual)?;
+        let usual = &mut self.usual;
+        if self.listeners.is_empty() {
+            if usual.security.protocol == Plaintext && layers.source().accounts.are_owners {
+                // What nobody on the network may do, nobody should read either.
+                usual.security = Arc::new(ListenerSecurity { protocol: Ssl, ..ListenerSecurity::default() });
+            }
+            secured.secure_outgoing(usual)?;
         }
-        self.usual_security = Arc::clone(&usual.security);
-        let (security, secret) =
-            secured.controllers(self.listeners.first().unwrap_or(&usual), self.secret.is_some())?;
+        let (security, secret) = secured.controllers(self.listeners.first().unwrap_or(usual), self.secret.is_some())?;
         self.security = security;
         self.secret = self.secret.take().or(secret.map(Secret::new));
         Ok(())

@@ -10,6 +10,8 @@ use security::JaasModule;
 
 use super::accounts::Accounts;
 use super::first_topics::FirstTopic;
+use super::membership::Unlisted;
+use super::roles::Mode;
 
 const TYPOGRAPHIC_QUOTES: [char; 9] = ['“', '”', '„', '‟', '‘', '’', '‚', '«', '»'];
 /// Spaces that do not break lines, and characters without a width.
@@ -104,9 +106,12 @@ pub struct ConfigSource {
     pub(super) settings: BTreeMap<&'static str, Setting>,
     /// Under `listener.name.`. Those of security count there; of others, which hold for all listeners here, nothing is made.
     pub(super) of_listeners: BTreeMap<String, Setting>,
+    pub(super) mode: Mode,
     /// Which of the cluster's nodes this one is, and what its machine is called; nothing for a node that is alone.
     pub(super) own_node: Option<MemberAddress>,
     pub(super) machine: String,
+    /// Where a member that is not in the list of controllers listens for them.
+    pub(super) unlisted: Option<Unlisted>,
     /// Who may log in, as far as settings say it.
     pub(super) accounts: Accounts,
     /// Entries of the file that a JVM would be told of for its logins.

@@ -11,6 +11,7 @@ use super::access_config::AUTHORIZER;
 use super::broker_config::BrokerConfig;
 use super::listeners::Listener;
 use super::one_listener::{OneListener, listener_of, own_key};
+use super::roles::Roles;
 use super::secured::{JAAS, STORES, Secured};
 use super::source::{Origin, Setting};
 use super::{listeners, reach, table};
@@ -65,6 +66,10 @@ impl BrokerConfig {
                 "there are users with passwords, and no listener has SASL, where they could log in; {cure}"
             ));
         }
+        if self.roles() == Roles::Controller {
+            // It has no clients to protect, and often shares its settings with the brokers.
+            told.append(&mut refused);
+        }
         told.extend(self.settings_of_nobody());
         told.extend(self.doubts_of_security());
         [refused, told]
@@ -115,7 +120,8 @@ impl BrokerConfig {
             let protocol = map.get(&name.to_uppercase())?;
             [Ssl, SaslPlaintext, SaslSsl].into_iter().find(|known| known.name() == protocol)
         });
-        opened.chain(named).collect()
+        let of_quorum = self.membership.as_ref().map(|membership| membership.usual.security.protocol);
+        opened.chain(named).chain(of_quorum).collect()
     }
 
     /// What is allowed and probably not meant.
@@ -149,19 +155,26 @@ impl BrokerConfig {
         };
         if let (Some(rules), Some(_), Some(broker)) = (&self.authorizer, &self.membership, broker)
             && !rules.super_users.contains(&broker)
+            && self.roles() != Roles::Controller
         {
             doubts.push(format!(
                 "brokers are {broker} to each other, which is not in super.users: they cannot follow each other unless an ACL \
                  allows it ClusterAction on the cluster"
             ));
         }
-        let is_open = self.membership.as_ref().is_some_and(|nodes| {
-            nodes.secret.is_none() && nodes.listeners().iter().all(|listener| listener.security.tls.is_none())
-        });
+        let is_open = self.membership.as_ref().is_some_and(|nodes| !nodes.authenticates_nodes());
         if self.authorizer.is_some() && is_open {
             doubts.push(
                 "whoever reaches the port of the controllers may do everything, whatever ACLs say: set ottla.cluster.secret to \
                  the same on all nodes"
+                    .to_owned(),
+            );
+        }
+        let by_certificate = self.membership.as_ref().is_some_and(|nodes| nodes.secret.is_none()) && !is_open;
+        if by_certificate && self.roles() == Roles::Broker {
+            doubts.push(
+                "without a secret, controllers accept only certificates that name a listed controller: unless this broker's \
+                 does, set ottla.cluster.secret to the same value on every node"
                     .to_owned(),
             );
         }

@@ -4,13 +4,10 @@
 //!
 //! Kafka's name of the metadata log is `__cluster_metadata`, with partition 0 only: that is what clients ask for.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-use protocol::ErrorCode;
 use protocol::messages::DescribeQuorumRequest;
 use protocol::messages::describe_quorum::*;
-use raft::{QuorumMember, QuorumStatus};
+use protocol::{ErrorCode, Uuid};
+use raft::{MemberDescription, QuorumDescription};
 use state::acl::Operation;
 use state::cluster::Refusal;
 
@@ -20,6 +17,7 @@ use crate::context::Context;
 
 const METADATA_TOPIC: &str = "__cluster_metadata";
 const METADATA_PARTITION: i32 = 0;
+const LISTENER_NAME: &str = "CONTROLLER";
 /// Answered where nothing is known.
 const UNKNOWN: i64 = -1;
 
@@ -36,23 +34,25 @@ pub(crate) async fn handle(context: Context, request: DescribeQuorumRequest) -> 
     }
     let quorum = context.broker.cluster().quorum();
     let status = quorum.status();
-    // One that was cut off from the others believes that it leads.
-    if !quorum.is_controller() {
-        let leader = status.leader_id.filter(|leader| *leader != status.node_id && !context.is_from_broker());
-        let answer = match leader {
-            Some(leader) => ask(&context, leader, &request).await,
-            None => None,
-        };
-        return answer.unwrap_or_else(|| refused(request.topics, ErrorCode::NOT_LEADER_OR_FOLLOWER));
-    }
-    // No listener is a controller's own: what there is to ask of it is asked of the broker.
-    let nodes = status.voters.iter().map(|voter| Node { node_id: voter.node_id, listeners: Vec::new() });
+    // A leader that is a broker is asked in Kafka's protocol, which every release understands.
+    let is_other_broker = |id: &i32| *id != status.node_id && context.broker.image().is_active(*id);
+    let answer = match status.leader_id.filter(is_other_broker) {
+        Some(_) if context.is_from_broker() => None,
+        Some(leader) => ask(&context, leader, &request).await,
+        None => quorum.describe().await.map(|description| respond(&description)),
+    };
+    answer.unwrap_or_else(|| refused(request.topics, ErrorCode::NOT_LEADER_OR_FOLLOWER))
+}
+
+fn respond(description: &QuorumDescription) -> DescribeQuorumResponse {
+    let node = |voter: &MemberDescription| {
+        let listener = |(host, port): (String, u16)| Listener { name: LISTENER_NAME.into(), host, port };
+        Node { node_id: voter.node_id, listeners: voter.address.clone().map(listener).into_iter().collect() }
+    };
+    let partitions = vec![describe(description, clock::wall_ms())];
     DescribeQuorumResponse {
-        nodes: nodes.collect(),
-        topics: vec![TopicData {
-            topic_name: METADATA_TOPIC.into(),
-            partitions: vec![describe(&status, &quorum.silences(), clock::wall_ms())],
-        }],
+        nodes: description.voters.iter().map(node).collect(),
+        topics: vec![TopicData { topic_name: METADATA_TOPIC.into(), partitions }],
         ..Default::default()
     }
 }
@@ -87,16 +87,15 @@ fn refused(topics: Vec<RequestedTopicData>, error_code: ErrorCode) -> DescribeQu
     DescribeQuorumResponse { topics: topics.into_iter().map(topic).collect(), ..Default::default() }
 }
 
-/// `silences` says for how long the others have not been heard.
-fn describe(status: &QuorumStatus, silences: &BTreeMap<i32, Duration>, now_ms: i64) -> PartitionData {
-    let replica = |member: &QuorumMember| {
+fn describe(description: &QuorumDescription, now_ms: i64) -> PartitionData {
+    let replica = |member: &MemberDescription| {
         // The leader has what it has now. Followers ask for nothing, entries are sent to them: what counts is when they
         // were heard. Who is heard is caught up within a moment.
-        let silence = if Some(member.node_id) == status.leader_id { Some(0) } else { silence_ms(silences, member) };
-        let timestamp = silence.map_or(UNKNOWN, |silence_ms| now_ms - silence_ms);
+        let silence_ms = member.silence.and_then(|silence| i64::try_from(silence.as_millis()).ok());
+        let timestamp = silence_ms.map_or(UNKNOWN, |silence_ms| now_ms - silence_ms);
         ReplicaState {
             replica_id: member.node_id,
-            replica_directory_id: member.directory_id,
+            replica_directory_id: Uuid(member.directory_id),
             log_end_offset: offset_after(member.last_log_index),
             last_fetch_timestamp: timestamp,
             last_caught_up_timestamp: timestamp,
@@ -104,17 +103,13 @@ fn describe(status: &QuorumStatus, silences: &BTreeMap<i32, Duration>, now_ms: i
     };
     PartitionData {
         partition_index: METADATA_PARTITION,
-        leader_id: status.leader_id.unwrap_or(-1),
-        leader_epoch: i32::try_from(status.term).unwrap_or(i32::MAX),
-        high_watermark: offset_after(status.last_applied_index),
-        current_voters: status.voters.iter().map(replica).collect(),
-        observers: status.observers.iter().map(replica).collect(),
+        leader_id: description.leader_id,
+        leader_epoch: i32::try_from(description.term).unwrap_or(i32::MAX),
+        high_watermark: offset_after(description.last_applied_index),
+        current_voters: description.voters.iter().map(replica).collect(),
+        observers: description.observers.iter().map(replica).collect(),
         ..Default::default()
     }
-}
-
-fn silence_ms(silences: &BTreeMap<i32, Duration>, member: &QuorumMember) -> Option<i64> {
-    i64::try_from(silences.get(&member.node_id)?.as_millis()).ok()
 }
 
 /// An index says which entry is the last; Kafka's offsets say where the next one goes.
@@ -124,24 +119,26 @@ fn offset_after(index: Option<u64>) -> i64 {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
-    use protocol::Uuid;
 
     #[test]
     fn the_leader_is_caught_up_now_and_others_are_as_far_as_they_are() {
-        let member = |node_id, last_log_index| QuorumMember { node_id, directory_id: Uuid::ZERO, last_log_index };
-        let status = QuorumStatus {
-            node_id: 1,
-            leader_id: Some(1),
-            term: 3,
-            last_log_index: Some(9),
-            last_applied_index: Some(8),
-            snapshot_index: None,
-            purged_index: None,
-            voters: vec![member(1, Some(9)), member(2, Some(4)), member(4, Some(9))],
-            observers: vec![member(3, None)],
+        let member = |node_id, last_log_index, silence_ms: Option<u64>| MemberDescription {
+            node_id,
+            last_log_index,
+            silence: silence_ms.map(Duration::from_millis),
+            ..Default::default()
         };
-        let described = describe(&status, &BTreeMap::from([(2, Duration::from_millis(600))]), 1000);
+        let description = QuorumDescription {
+            leader_id: 1,
+            term: 3,
+            last_applied_index: Some(8),
+            voters: vec![member(1, Some(9), Some(0)), member(2, Some(4), Some(600)), member(4, Some(9), None)],
+            observers: vec![member(3, None, None)],
+        };
+        let described = describe(&description, 1000);
         assert_eq!((described.leader_id, described.leader_epoch, described.high_watermark), (1, 3, 9));
         let shown = |replica: &ReplicaState| (replica.replica_id, replica.log_end_offset, replica.last_fetch_timestamp);
         let voters: Vec<_> = described.current_voters.iter().map(shown).collect();

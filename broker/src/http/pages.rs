@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use super::console;
 use super::response::Response;
 use super::routes::{Answering, Guard, Request, Right, Routes, Terms};
-use crate::config::{HttpListener, Listener};
+use crate::config::{HttpListener, Listener, Roles};
 use crate::health::Health;
 use crate::metrics;
 
@@ -45,7 +45,7 @@ impl Pages {
         }
         match request.path() {
             // Whoever answers lives: what is wrong with the disk is not healed by killing the process again and again.
-            "/livez" => Response::text(200, "ok\n"),
+            "/livez" | "/healthz" => Response::text(200, "ok\n"),
             "/readyz" => match self.health.ready() {
                 Ok(()) => Response::text(200, "ready\n"),
                 Err(reason) => Response::text(503, format!("{reason}\n")),
@@ -70,6 +70,9 @@ impl Pages {
         if request.header("Sec-Fetch-Site").is_some_and(|site| !["same-origin", "none"].contains(&site)) {
             // It could not read the answer, but tell from its time what is in a topic.
             return Response::text(403, "a page of another site asks for it\n");
+        }
+        if self.health.broker().is_some_and(|broker| broker.config().roles() == Roles::Controller) {
+            return Response::text(404, "this node is controller-only: open the console on a broker\n");
         }
         if self.are_others_closed {
             return console::answer(&self.health, request).await;
@@ -119,7 +122,7 @@ impl Routes for Pages {
     fn terms(&self, _method: &str, path: &str) -> Terms {
         let is_closed = match path {
             // The kubelet knows no password.
-            "/livez" | "/readyz" => false,
+            "/livez" | "/healthz" | "/readyz" => false,
             "/metrics" | "/public_metrics" | "/version" => self.are_metrics_closed,
             // The console's files tell nothing; each thing that it shows asks for a right of its own.
             path if path == "/" || path.starts_with("/console/") => false,

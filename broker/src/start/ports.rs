@@ -53,7 +53,7 @@ pub(super) fn bind_controllers(
         for socket in of_listener {
             sockets.push(socket.into_std()?);
         }
-        let host = || membership.own_host().to_owned();
+        let host = || membership.quorum_host().to_owned();
         reached.get_or_insert_with(|| listener.advertised.unwrap_or_else(|| (host(), address.port())));
     }
     let own = membership.own.as_ref().map(|own| (own.host.clone(), own.port));

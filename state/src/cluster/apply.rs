@@ -49,6 +49,7 @@ impl Image {
                 Applied::Items(self.alter_partitions(*leader, partitions))
             }
             Command::ElectLeaders { kind, partitions } => Applied::Items(self.elect_leaders(*kind, partitions)),
+            Command::AddReplicas(partitions) => Applied::Items(self.add_replicas(partitions)),
             Command::ReassignPartitions(partitions) => Applied::Items(self.reassign_partitions(partitions)),
             Command::UnregisterBroker(broker_id) => Applied::Items(vec![self.unregister_broker(*broker_id)]),
             Command::CreateAcls(acls) => Applied::Items(acls.iter().map(|acl| self.create_acl(acl)).collect()),

@@ -83,6 +83,9 @@ pub enum Command {
     },
     /// Other replicas, each partition on its own.
     ReassignPartitions(Vec<Reassignment>),
+    /// More replicas, each partition on its own. Refused unless the partition is not being reassigned and the new list begins
+    /// with its current replicas, so it never overrides another reassignment. Needs [`MetadataVersion::V2`].
+    AddReplicas(Vec<Reassignment>),
     /// A broker, by its id, that is fenced and does not come back: the cluster forgets it.
     UnregisterBroker(i32),
     /// New access rules, each on its own.
@@ -134,6 +137,7 @@ impl Command {
             Command::RenewDelegationToken { .. } | Command::RemoveDelegationTokens(_) => true,
             Command::ElectLeaders { .. } | Command::ReassignPartitions(_) | Command::UnregisterBroker(_) => true,
             Command::ClusterCreated { .. } | Command::ControllerElected { .. } | Command::RegisterBroker(_) => false,
+            Command::AddReplicas(_) => false,
             Command::RaiseMetadataVersion(_) => false,
             Command::AllocateProducerIds { .. } | Command::AlterPartitions { .. } => false,
             Command::FenceBroker(_) | Command::UnfenceBroker(_) | Command::StopBroker(_) => false,

@@ -166,6 +166,21 @@ impl Image {
         self.change_each(partitions, |asked| asked.partition, change)
     }
 
+    pub(super) fn add_replicas(&mut self, partitions: &[Reassignment]) -> Vec<Result<(), Refusal>> {
+        let change = |image: &Image, rules: ElectionRules, partition: &mut PartitionState, asked: &Reassignment| {
+            let target = asked.replicas.as_deref().unwrap_or_default();
+            if partition.is_reassigning() || !target.starts_with(&partition.replicas) {
+                return Err(Refusal::new(ErrorCode::REASSIGNMENT_IN_PROGRESS, "The replicas have changed meanwhile."));
+            }
+            image.check_replicas(target)?;
+            let mut next = partition.clone();
+            next.reassign(target);
+            *partition = image.settle(rules, partition, next);
+            Ok(())
+        };
+        self.change_each(partitions, |asked| asked.partition, change)
+    }
+
     /// Changes partitions one by one. Each topic is copied once, however many of its partitions change.
     fn change_each<T>(
         &mut self,

@@ -1,0 +1,126 @@
+//! Decides at startup whether a node is standalone or a member, and lets the only voter change from one to the other.
+
+use std::future::pending;
+use std::io;
+use std::path::Path;
+
+use raft::RaftError;
+use state::cluster::Image;
+use storage::{LogDir, OsDisk, files};
+use tokio::task::spawn_blocking;
+use tracing::{info, warn};
+
+use super::ports::bind_controllers;
+use super::{BrokerError, prepare_certificates};
+use crate::config::{BrokerConfig, ConfigSource, Layout, Roles};
+
+/// Exists in the data directory of an only voter once another node has asked to join it.
+const JOINED_FILE: &str = "ottla-joined";
+
+/// The settings that a node starts with.
+pub(super) struct Chosen {
+    pub(super) source: ConfigSource,
+    pub(super) config: BrokerConfig,
+    /// Whether it starts standalone, and other nodes may join it later.
+    pub(super) is_joinable: bool,
+}
+
+/// Reads the metadata log only if the node has one role, names another node, or has been joined.
+pub(super) async fn choose(source: ConfigSource) -> Result<Chosen, BrokerError> {
+    let config = resolve(&source)?;
+    let (source, config, layout) = blocking(move || {
+        let layout = source.layout(&config);
+        (source, config, layout)
+    })
+    .await?;
+    let source = match layout {
+        Layout::Single => return Ok(Chosen { source, config, is_joinable: false }),
+        Layout::OnlyVoter if !config.data_dir().join(JOINED_FILE).exists() => {
+            return Ok(Chosen { source, config, is_joinable: true });
+        }
+        Layout::Listed => find_itself(source).await?,
+        Layout::OnlyVoter | Layout::Dependent => reconcile(source, &config, layout).await?,
+    };
+    let loaded = config;
+    let config = resolve(&source)?;
+    if config.membership.is_some() != loaded.membership.is_some() {
+        // The settings were checked for the other mode when they were loaded.
+        let logged = loaded.warnings();
+        config.warnings().iter().filter(|warning| !logged.contains(warning)).for_each(|warning| warn!("{warning}"));
+    }
+    if config.roles() == Roles::Controller {
+        refuse_partitions(config.data_dir())?;
+    }
+    Ok(Chosen { source, config, is_joinable: false })
+}
+
+async fn reconcile(source: ConfigSource, config: &BrokerConfig, layout: Layout) -> Result<ConfigSource, BrokerError> {
+    let mut quorum = config.quorum(None);
+    quorum.node_id = config.configured_or_stored_node_id();
+    let node_id = quorum.node_id;
+    let stored = match raft::stored_members(quorum).await {
+        // The quorum repairs a damaged log from the other members, or reports it.
+        Err(RaftError::Corrupt { .. }) => None,
+        stored => stored?,
+    };
+    // The only voter takes its standalone log into the cluster.
+    let stored = stored.filter(|stored| !(stored.is_standalone && layout == Layout::OnlyVoter));
+    let (source, warning) = source.reconcile(node_id, stored.as_ref()).map_err(BrokerError::Config)?;
+    if let Some(warning) = warning {
+        warn!("{warning}");
+    }
+    if source.is_alone() { Ok(source) } else { find_itself(source).await }
+}
+
+/// Partitions on a controller-only node would never be served or deleted.
+fn refuse_partitions(path: &Path) -> Result<(), BrokerError> {
+    let Some(partition) = LogDir::any_partition(&OsDisk, path)? else { return Ok(()) };
+    Err(BrokerError::Config(format!(
+        "process.roles is controller, but the data directory {} holds partitions, such as {partition}: start with \
+         process.roles=broker,controller and move them away with kafka-reassign-partitions first",
+        path.display()
+    )))
+}
+
+/// Resolves when another node has asked to join this standalone node and that is recorded, so that the next start is as a
+/// member. If the node cannot be joined, this logs why and never resolves: it must keep serving in any case.
+pub(super) async fn until_joined(source: ConfigSource, has_observers: bool) {
+    match listen_for_joiner(source, has_observers).await {
+        Ok(()) => info!("another node is joining; restarting as a member of the cluster"),
+        Err(reason) => {
+            info!("serving standalone; broker-only nodes cannot join this node: {reason}");
+            pending().await
+        }
+    }
+}
+
+async fn listen_for_joiner(source: ConfigSource, has_observers: bool) -> Result<(), BrokerError> {
+    let config = resolve(&find_itself(source.into_member()).await?)?;
+    if let Some(membership) = config.membership.as_deref().filter(|_| !has_observers) {
+        if config.restricts_clients() && !membership.authenticates_nodes() {
+            return Err(BrokerError::Config(
+                "clients must authenticate and nodes would not, so the controller listener stays closed; set \
+                 ottla.cluster.secret to the same value on every node"
+                    .to_owned(),
+            ));
+        }
+        let members = bind_controllers(&config, membership, &prepare_certificates(&config).await?)?;
+        raft::wait_for_joiner(config.quorum(None), members).await?;
+    }
+    let path = config.data_dir().join(JOINED_FILE);
+    let note = b"Other nodes have joined this one, so it starts as a member of their cluster.\n";
+    Ok(blocking(move || files::write_file(&OsDisk, &path, note)).await??)
+}
+
+fn resolve(source: &ConfigSource) -> Result<BrokerConfig, BrokerError> {
+    source.resolve(&Image::default(), -1).map_err(BrokerError::Config)
+}
+
+async fn find_itself(source: ConfigSource) -> Result<ConfigSource, BrokerError> {
+    blocking(|| source.find_itself()).await?.map_err(BrokerError::Config)
+}
+
+/// For work that may wait for the resolver or the disk.
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
+    spawn_blocking(work).await.map_err(io::Error::other)
+}
