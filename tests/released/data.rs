@@ -1,7 +1,7 @@
 //! The second promise: what a release has stored opens in every later one, whole.
 //!
 //! `samples/VERSION` has the data directories of that release, one that was stopped and one that was killed, and beside
-//! each what a client has to find in it. `sample.rs` makes them.
+//! each what a client has to find in it. `sample.rs` makes them; `three_nodes.rs` does both for a cluster.
 
 mod contents;
 mod coordinated;
@@ -9,6 +9,7 @@ mod filling;
 mod groups;
 mod sample;
 mod settings;
+mod three_nodes;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,8 +19,8 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use client::{
-    Cluster, Connection, GroupConfig, GroupConsumer, Isolation, Producer, StartOffset, TopicPartition,
-    TransactionalProducer, fetch_committed,
+    Cluster, GroupConfig, GroupConsumer, Isolation, Producer, StartOffset, TopicPartition, TransactionalProducer,
+    fetch_committed,
 };
 use protocol::ErrorCode;
 use protocol::messages::end_txn::EndTxnRequest;
@@ -27,7 +28,7 @@ use protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicPro
 use protocol::records::{Batch, BatchBuilder, Codec, patch};
 use protocol::wire::Records;
 
-use self::contents::everything;
+use self::contents::{everything, leader};
 use self::coordinated::{producers, transaction_of, transactions_settle};
 use crate::broker_process::{BrokerProcess, DEADLINE, OTTLA};
 use crate::transactional::read;
@@ -41,6 +42,9 @@ const OPEN: &str = "open";
 /// How the directories ended.
 const STOPPED: &str = "stopped";
 const KILLED: &str = "killed";
+/// Keeps the group members of a sample alive during a test, and accepts records with its timestamps, which are far ahead.
+const PATIENT: [&str; 2] =
+    ["group.consumer.session.timeout.ms=600000", "log.message.timestamp.after.max.ms=9223372036854775807"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_was_stopped_opens_whole() {
@@ -86,11 +90,8 @@ async fn opens_whole(sample: &Path) {
     compare(&changed, &everything(&cluster).await, sample);
 }
 
-/// Members of groups in a sample are awaited for as long as a test may take, and records of its day, which is far ahead,
-/// may be sent again.
 fn patient(mut command: Command) -> Command {
-    command.args(["--set", "group.consumer.session.timeout.ms=600000"]);
-    command.args(["--set", "log.message.timestamp.after.max.ms=9223372036854775807"]);
+    command.args(PATIENT.iter().flat_map(|setting| ["--set", setting]));
     command
 }
 
@@ -105,14 +106,13 @@ fn compare(expected: &[String], found: &[String], sample: &Path) {
 
 /// Whoever wrote to the directory before does so again.
 async fn goes_on(cluster: &Cluster) {
-    let connection = cluster.any().await.unwrap();
-    an_idempotent_producer(cluster, &connection).await;
-    an_open_transaction(cluster, &connection).await;
+    an_idempotent_producer(cluster).await;
+    an_open_transaction(cluster).await;
     let minute = Duration::from_secs(60);
     let mut producer = TransactionalProducer::new(cluster, Codec::None, "first", minute).await.unwrap();
     producer.send(TRANSACTIONS, 1, &[Default::default()]).await.unwrap();
     producer.end(true).await.unwrap();
-    transactions_settle(&connection).await;
+    transactions_settle(cluster).await;
 
     let place = TopicPartition::new(NUMBERED, 0);
     let committed = fetch_committed(cluster, CLASSIC, None).await.unwrap()[&place].offset;
@@ -123,10 +123,10 @@ async fn goes_on(cluster: &Cluster) {
 }
 
 /// What it sends again is known, and what comes next is new.
-async fn an_idempotent_producer(cluster: &Cluster, connection: &Connection) {
+async fn an_idempotent_producer(cluster: &Cluster) {
     let place = TopicPartition::new(NUMBERED, 0);
-    let producer = producers(connection, NUMBERED, 0).await.remove(0);
-    let written = contents::read(connection, &place, 0).await;
+    let producer = producers(cluster, &place).await.remove(0);
+    let written = contents::read(&*leader(cluster, &place).await, &place, 0).await;
     let (last, end) = (written.last().unwrap(), Batch::parse(written.last().unwrap()).unwrap().next_offset());
     let sender = Producer::new(cluster, client::Acks::All, Codec::None);
     let mut again = BytesMut::from(&last[..]);
@@ -151,23 +151,25 @@ fn one_record(mut batch: BatchBuilder) -> Bytes {
 }
 
 /// Its producer writes one more record, and commits all of them.
-async fn an_open_transaction(cluster: &Cluster, connection: &Connection) {
-    let transaction = transaction_of(connection, OPEN).await;
+async fn an_open_transaction(cluster: &Cluster) {
+    let place = TopicPartition::new(TRANSACTIONS, 0);
+    let transaction = transaction_of(cluster, OPEN).await;
     let (producer_id, producer_epoch) = (transaction.producer_id, transaction.producer_epoch);
-    let known = producers(connection, TRANSACTIONS, 0).await;
+    let known = producers(cluster, &place).await;
     let sequence = known.iter().find(|known| known.producer_id == producer_id).unwrap().last_sequence + 1;
     let batch = one_record(BatchBuilder::new(0).producer(producer_id, producer_epoch, sequence).transactional());
     let data = PartitionProduceData { index: 0, records: Some(Records::from(batch)) };
     let topic = TopicProduceData { name: TRANSACTIONS.into(), partition_data: vec![data], ..Default::default() };
     let transactional_id = Some(OPEN.to_owned());
     let request = ProduceRequest { transactional_id, acks: -1, timeout_ms: 10_000, topic_data: vec![topic] };
-    let answer = connection.send_version(&request, 12).await.unwrap();
+    let answer = leader(cluster, &place).await.send_version(&request, 12).await.unwrap();
     assert_eq!(answer.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
 
     let hidden = read(cluster, TRANSACTIONS, 0, Isolation::ReadCommitted).await;
     let end = EndTxnRequest { transactional_id: OPEN.into(), producer_id, producer_epoch, committed: true };
-    assert_eq!(connection.send(&end).await.unwrap().error_code, ErrorCode::NONE);
-    transactions_settle(connection).await;
+    let coordinator = cluster.transaction_coordinator(OPEN).await.unwrap();
+    assert_eq!(coordinator.send(&end).await.unwrap().error_code, ErrorCode::NONE);
+    transactions_settle(cluster).await;
     let shown = read(cluster, TRANSACTIONS, 0, Isolation::ReadCommitted).await;
     assert_eq!(shown[hidden.len()..], [OPEN, "more", "behind what is open", "more"]);
 }

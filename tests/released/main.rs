@@ -5,9 +5,10 @@
 //!
 //! 1. `UPDATE=1 cargo test --test released programs` adds to `programs.txt` what the release offers and the one before did
 //!    not. It takes nothing back, and the diff is what to read before others rely on it.
-//! 2. `OTTLA_BIN=path/to/ottla cargo test --test released -- --ignored` makes `samples/VERSION` with the release's own
-//!    program. The samples of earlier releases stay, and are read for ever. Between two numbers, a version with a date behind
-//!    it, as `0.1.0+2026-12-21`, is what people had that day.
+//! 2. `OTTLA_BIN=path/to/ottla OTTLA_SAMPLE=VERSION cargo test --test released -- --ignored` writes `samples/VERSION` with
+//!    the release's own program: one node and three nodes, each stopped and killed. The program must be dynamically linked,
+//!    as `cargo build` makes it. Existing samples are never overwritten, and every later release must read them. Between
+//!    two version numbers, VERSION carries a date, as in `0.1.0+2026-12-21`.
 //!
 //! A format that the release before would misread has a new version: `raft/src/format_version.rs`.
 
@@ -22,6 +23,9 @@ mod format_version;
 #[allow(dead_code, reason = "shared with other tests")]
 mod http_client;
 mod programs;
+#[path = "../cluster/supervisor.rs"]
+#[allow(dead_code, reason = "shared with other tests")]
+mod supervisor;
 #[path = "../system/transactional.rs"]
 #[allow(dead_code, reason = "shared with other tests")]
 mod transactional;

@@ -39,8 +39,8 @@ pub(super) async fn everything(cluster: &Cluster) -> Vec<String> {
 }
 
 async fn partition_lines(cluster: &Cluster, topic: &TopicMetadata, index: i32, lines: &mut Vec<String>) {
-    let connection = cluster.any().await.unwrap();
     let place = TopicPartition::new(Arc::clone(&topic.name), index);
+    let connection = leader(cluster, &place).await;
     let start = offset_at(&connection, &place, EARLIEST).await;
     let PartitionData { high_watermark: end, last_stable_offset: stable, .. } = fetch(&connection, &place, start).await;
     lines.push(format!("partition {place} start={start} end={end} stable={stable}"));
@@ -55,6 +55,12 @@ async fn partition_lines(cluster: &Cluster, topic: &TopicMetadata, index: i32, l
         lines.push(format!("time {place} {time} is={}", offset_at(&connection, &place, time).await));
     }
     lines.push(format!("committed {place}{}", committed(cluster, &place).await));
+}
+
+/// A connection to the leader of a partition.
+pub(super) async fn leader(cluster: &Cluster, place: &TopicPartition) -> Arc<Connection> {
+    let leader = cluster.topic(&place.topic).await.unwrap().leader(place.partition).unwrap();
+    cluster.broker(leader).await.unwrap()
 }
 
 /// The batches of a partition as they are stored.

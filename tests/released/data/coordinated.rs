@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use client::{Cluster, Connection, fetch_committed};
+use client::{Cluster, Connection, TopicPartition, fetch_committed};
 use protocol::messages::consumer_group_describe::ConsumerGroupDescribeRequest;
 use protocol::messages::describe_client_quotas::*;
 use protocol::messages::describe_configs::*;
@@ -13,7 +13,7 @@ use protocol::messages::list_config_resources::ListConfigResourcesRequest;
 use protocol::messages::list_groups::ListGroupsRequest;
 use protocol::messages::list_transactions::ListTransactionsRequest;
 
-use super::contents::text;
+use super::contents::{leader, text};
 use crate::broker_process::DEADLINE;
 
 const BROKER: i8 = 4;
@@ -22,14 +22,17 @@ const BROKER_LOGGERS: i8 = 8;
 const NOT_STORED: [i8; 2] = [4, 5];
 
 pub(super) async fn lines(cluster: &Cluster) -> Vec<String> {
-    let connection = cluster.any().await.unwrap();
-    let mut lines = groups(cluster, &connection).await;
-    lines.extend(transactions(&connection).await);
-    lines.extend(settings(&connection).await);
-    lines.extend(quotas(&connection).await);
+    let mut lines = Vec::new();
+    // Each broker lists only the groups and transactions that it coordinates, and only its own settings.
+    for connection in cluster.brokers().await.unwrap() {
+        lines.extend(groups(cluster, &connection).await);
+        lines.extend(transactions(cluster, &connection).await);
+        lines.extend(settings(&connection).await);
+        lines.extend(quotas(&connection).await);
+    }
     for topic in cluster.topics(None).await.unwrap().into_iter().map(Result::unwrap).filter(|t| !t.is_internal) {
         for partition in 0..topic.partition_count() {
-            for producer in producers(&connection, &topic.name, partition).await {
+            for producer in producers(cluster, &TopicPartition::new(&*topic.name, partition)).await {
                 let ProducerState { producer_id, producer_epoch, last_sequence, .. } = producer;
                 let (coordinator_epoch, open) = (producer.coordinator_epoch, producer.current_txn_start_offset);
                 lines.push(format!(
@@ -44,8 +47,9 @@ pub(super) async fn lines(cluster: &Cluster) -> Vec<String> {
 }
 
 /// The producers that a partition remembers.
-pub(super) async fn producers(connection: &Connection, topic: &str, partition: i32) -> Vec<ProducerState> {
-    let topic = TopicRequest { name: topic.into(), partition_indexes: vec![partition] };
+pub(super) async fn producers(cluster: &Cluster, place: &TopicPartition) -> Vec<ProducerState> {
+    let topic = TopicRequest { name: place.topic.to_string(), partition_indexes: vec![place.partition] };
+    let connection = leader(cluster, place).await;
     let mut answer = connection.send(&DescribeProducersRequest { topics: vec![topic] }).await.unwrap();
     answer.topics.remove(0).partitions.remove(0).active_producers
 }
@@ -95,11 +99,11 @@ async fn consumer_members(connection: &Connection, id: &str) -> Vec<String> {
     lines
 }
 
-async fn transactions(connection: &Connection) -> Vec<String> {
+async fn transactions(cluster: &Cluster, connection: &Connection) -> Vec<String> {
     let listed = connection.send(&ListTransactionsRequest::default()).await.unwrap().transaction_states;
     let mut lines = Vec::new();
     for transaction in listed {
-        let state = transaction_of(connection, &transaction.transactional_id).await;
+        let state = transaction_of(cluster, &transaction.transactional_id).await;
         let topics: Vec<String> = state.topics.iter().map(|t| format!(" {}{:?}", t.topic, t.partitions)).collect();
         lines.push(format!(
             "transaction {} {} producer={}/{} timeout={} since={}{}",
@@ -116,10 +120,13 @@ async fn transactions(connection: &Connection) -> Vec<String> {
 }
 
 /// Waits until every partition knows how each transaction has ended.
-pub(super) async fn transactions_settle(connection: &Connection) {
+pub(super) async fn transactions_settle(cluster: &Cluster) {
     let begun = Instant::now();
     loop {
-        let listed = connection.send(&ListTransactionsRequest::default()).await.unwrap().transaction_states;
+        let mut listed = Vec::new();
+        for broker in cluster.brokers().await.unwrap() {
+            listed.extend(broker.send(&ListTransactionsRequest::default()).await.unwrap().transaction_states);
+        }
         if !listed.iter().any(|transaction| transaction.transaction_state.starts_with("Prepare")) {
             return;
         }
@@ -128,7 +135,8 @@ pub(super) async fn transactions_settle(connection: &Connection) {
 }
 
 /// Where the transaction of an id stands.
-pub(super) async fn transaction_of(connection: &Connection, transactional_id: &str) -> TransactionState {
+pub(super) async fn transaction_of(cluster: &Cluster, transactional_id: &str) -> TransactionState {
+    let connection = cluster.transaction_coordinator(transactional_id).await.unwrap();
     let request = DescribeTransactionsRequest { transactional_ids: vec![transactional_id.to_owned()] };
     let state = connection.send(&request).await.unwrap().transaction_states.remove(0);
     assert!(!state.error_code.is_error(), "{state:?}");

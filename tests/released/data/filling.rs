@@ -14,7 +14,7 @@ use protocol::records::legacy::{DownConversion, MessageFormat, down_convert};
 use protocol::records::{Batch, BatchBuilder, Codec, Header, TimestampType};
 use protocol::wire::Records;
 
-use super::contents::record_line;
+use super::contents::{leader, record_line};
 use super::coordinated::transactions_settle;
 use super::{NUMBERED, OPEN, TRANSACTIONS, settings};
 use crate::broker_process::BrokerProcess;
@@ -82,6 +82,22 @@ pub(super) async fn fill(broker: &BrokerProcess, cluster: &Cluster) -> Ledger {
     ledger
 }
 
+/// The same for a cluster, without what only concerns the files of a single replica.
+pub(super) async fn fill_cluster(cluster: &Cluster) -> Ledger {
+    let mut ledger = Ledger::default();
+    segments(cluster, &mut ledger).await;
+    numbered(cluster, &mut ledger).await;
+    topics_that_change(cluster).await;
+    settings::fill(cluster).await;
+    super::groups::fill(cluster).await;
+    ended_transactions(cluster, &mut ledger).await;
+    let mut open = TransactionalProducer::new(cluster, Codec::None, OPEN, Duration::from_secs(900)).await.unwrap();
+    let records = [OPEN, "more"].map(|value| record(None, Some(value.into()), 0));
+    ledger.note(TRANSACTIONS, 0, open.send(TRANSACTIONS, 0, &records).await.unwrap(), &records);
+    behind_the_open_transaction(cluster, &mut ledger).await;
+    ledger
+}
+
 async fn create(cluster: &Cluster, name: &str, partitions: i32, configs: &[(&str, &str)]) {
     let configs = configs
         .iter()
@@ -89,7 +105,7 @@ async fn create(cluster: &Cluster, name: &str, partitions: i32, configs: &[(&str
     let topic = CreatableTopic {
         name: name.into(),
         num_partitions: partitions,
-        replication_factor: 1,
+        replication_factor: -1,
         configs: configs.collect(),
         ..Default::default()
     };
@@ -160,7 +176,7 @@ async fn segments(cluster: &Cluster, ledger: &mut Ledger) {
     let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: first }];
     let topics = vec![DeleteRecordsTopic { name: "segments".into(), partitions }];
     let request = DeleteRecordsRequest { topics, timeout_ms: 10_000 };
-    let answer = cluster.any().await.unwrap().send(&request).await.unwrap();
+    let answer = leader(cluster, &TopicPartition::new("segments", 0)).await.send(&request).await.unwrap();
     assert!(!answer.topics[0].partitions[0].error_code.is_error(), "{answer:?}");
 }
 
@@ -216,8 +232,8 @@ async fn topics_that_change(cluster: &Cluster) {
     assert!(!answer.responses[0].error_code.is_error(), "{answer:?}");
 }
 
-/// Transactions of either protocol that were committed and aborted, and one that is open.
-async fn transactions(cluster: &Cluster, ledger: &mut Ledger) {
+/// Transactions that were committed and aborted.
+async fn ended_transactions(cluster: &Cluster, ledger: &mut Ledger) {
     create(cluster, TRANSACTIONS, 2, &[]).await;
     for id in ["first", "second"] {
         let minute = Duration::from_secs(60);
@@ -231,6 +247,11 @@ async fn transactions(cluster: &Cluster, ledger: &mut Ledger) {
             producer.end(committed).await.unwrap();
         }
     }
+}
+
+/// Transactions of either protocol that have ended, and one that is open.
+async fn transactions(cluster: &Cluster, ledger: &mut Ledger) {
+    ended_transactions(cluster, ledger).await;
     for (id, understanding) in [("old", Understanding::Old), (OPEN, Understanding::New)] {
         let mut producer = Transactional::init(cluster, id, understanding, 60_000).await;
         for partition in [0, 1] {
@@ -241,8 +262,12 @@ async fn transactions(cluster: &Cluster, ledger: &mut Ledger) {
             assert!(!producer.end(true).await.is_error());
         }
     }
+    behind_the_open_transaction(cluster, ledger).await;
+}
+
+async fn behind_the_open_transaction(cluster: &Cluster, ledger: &mut Ledger) {
     let records = [record(None, Some("behind what is open".into()), 0)];
     let written = Producer::new(cluster, Acks::All, Codec::None).send(TRANSACTIONS, 0, &records).await.unwrap();
     ledger.note(TRANSACTIONS, 0, written, &records);
-    transactions_settle(&cluster.any().await.unwrap()).await;
+    transactions_settle(cluster).await;
 }

@@ -10,9 +10,8 @@ use client::{Cluster, TopicPartition};
 use protocol::records::{Codec, compress, decompress};
 
 use super::contents::{self, everything};
-use super::{KILLED, NUMBERED, STOPPED, compare, filling, patient, settings};
+use super::{KILLED, NUMBERED, STOPPED, compare, filling, patient, settings, three_nodes};
 use crate::broker_process::BrokerProcess;
-use crate::http_client::get;
 
 /// The best that zstd does in a reasonable time.
 const LEVEL: i32 = 19;
@@ -38,13 +37,16 @@ int clock_gettime(clockid_t clock, struct timespec *now) {
 #[ignore = "a release makes its samples once"]
 async fn a_sample_is_made() {
     let program = PathBuf::from(std::env::var_os("OTTLA_BIN").expect("OTTLA_BIN names the release's program"));
+    let version = std::env::var("OTTLA_SAMPLE").expect("OTTLA_SAMPLE names the release's version");
+    let release = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/samples").join(version);
+    fs::create_dir(&release).unwrap_or_else(|error| panic!("{}: {error}", release.display()));
     for ending in [STOPPED, KILLED] {
-        let sample = make(&program, ending).await;
-        println!("{}", sample.display());
+        make(&program, &release, ending).await;
     }
+    three_nodes::make(&program, &release).await;
 }
 
-async fn make(program: &Path, ending: &str) -> PathBuf {
+async fn make(program: &Path, release: &Path, ending: &str) {
     let directory = Arc::new(tempfile::tempdir().unwrap());
     let clock = later_clock(directory.path());
     let mut command = Command::new(program);
@@ -53,15 +55,13 @@ async fn make(program: &Path, ending: &str) -> PathBuf {
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
     let acknowledged = filling::fill(&broker, &cluster).await.0;
     if ending == STOPPED {
-        settings::change_often(&cluster).await;
+        settings::change_often(&cluster, "formats").await;
     }
     let stored = everything(&cluster).await;
     let lost: Vec<_> = acknowledged.iter().filter(|line| stored.binary_search(line).is_err()).collect();
     assert!(lost.is_empty(), "acknowledged, and not there: {lost:#?}");
 
-    let version: serde_json::Value = serde_json::from_str(&get(&broker.http_address(), "/version").body).unwrap();
-    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/samples");
-    let sample = samples.join(version["version"].as_str().unwrap()).join(ending);
+    let sample = release.join(ending);
     if ending == STOPPED {
         assert_eq!(broker.stop().code(), Some(0));
     } else {
@@ -70,7 +70,6 @@ async fn make(program: &Path, ending: &str) -> PathBuf {
         broker.crash();
         tear(&broker.data_dir().join(place.to_string()), &batches[0]);
     }
-    fs::create_dir_all(sample.parent().unwrap()).unwrap();
     pack(&broker.data_dir(), &sample);
     fs::write(sample.with_extension("txt"), stored.join("\n") + "\n").unwrap();
 
@@ -78,10 +77,9 @@ async fn make(program: &Path, ending: &str) -> PathBuf {
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
     compare(&stored, &everything(&cluster).await, &sample);
-    sample
 }
 
-fn later_clock(directory: &Path) -> PathBuf {
+pub(super) fn later_clock(directory: &Path) -> PathBuf {
     let (source, library) = (directory.join("clock.c"), directory.join("clock.so"));
     fs::write(&source, CLOCK).unwrap();
     let status = Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(&library).arg(&source).status().unwrap();
@@ -90,14 +88,14 @@ fn later_clock(directory: &Path) -> PathBuf {
 }
 
 /// Leaves the half of a batch at the end of a log, as a machine without power does.
-fn tear(partition: &Path, batch: &[u8]) {
+pub(super) fn tear(partition: &Path, batch: &[u8]) {
     let names = fs::read_dir(partition).unwrap().map(|entry| entry.unwrap().path());
     let newest = names.filter(|path| path.extension().is_some_and(|found| found == "log")).max().unwrap();
     let mut log = OpenOptions::new().append(true).open(newest).unwrap();
     log.write_all(&batch[..batch.len() / 2]).unwrap();
 }
 
-fn pack(data: &Path, sample: &Path) {
+pub(super) fn pack(data: &Path, sample: &Path) {
     let mut tar = Command::new("tar");
     tar.args(["--create", "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--directory"]);
     let output = tar.arg(data.parent().unwrap()).arg(data.file_name().unwrap()).output().unwrap();

@@ -17,10 +17,10 @@ pub(super) async fn fill(cluster: &Cluster) {
     quotas(cluster).await;
 }
 
-/// Changes settings until the controller has taken a snapshot.
-pub(super) async fn change_often(cluster: &Cluster) {
+/// Changes a setting of `topic` until the controller has taken a snapshot.
+pub(super) async fn change_often(cluster: &Cluster, topic: &str) {
     for change in 0..CHANGES {
-        set(cluster, TOPIC, "formats", &[("retention.bytes", &(1_000_000 + change % 2).to_string())]).await;
+        set(cluster, TOPIC, topic, &[("retention.bytes", &(1_000_000 + change % 2).to_string())]).await;
     }
 }
 
