@@ -3,6 +3,7 @@
 mod append;
 mod checkpoints;
 mod cleaner;
+mod damage;
 mod disk_space;
 mod feed;
 mod flush_turns;
