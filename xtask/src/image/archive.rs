@@ -4,8 +4,11 @@
 use super::layer::{GID, UID};
 use super::sha256;
 use super::tar::{Access, Kind, Tar};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use std::io::Write;
 
-const LAYER_TYPE: &str = "application/vnd.oci.image.layer.v1.tar";
+const LAYER_TYPE: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
 const CONFIG_TYPE: &str = "application/vnd.oci.image.config.v1+json";
 const MANIFEST_TYPE: &str = "application/vnd.oci.image.manifest.v1+json";
 
@@ -22,13 +25,15 @@ pub(crate) struct Facts {
     pub(crate) mtime_s: u64,
 }
 
-/// The archive, named `ottla:VERSION` and `ottla:latest`.
+/// The archive, named `ottla:VERSION` and `ottla:latest`, of an uncompressed layer.
 ///
 /// # Errors
 /// None that a loader could not show; a path that does not fit into a tar header.
 pub(crate) fn build(layer: &[u8], facts: &Facts) -> Result<Vec<u8>, String> {
+    // The configuration names the layer by its content, and the manifests by its compressed form.
+    let config = config(facts, &sha256::hex(layer));
+    let layer = &gzip(layer).map_err(|e| format!("compressing the layer: {e}"))?[..];
     let layer_digest = sha256::hex(layer);
-    let config = config(facts, &layer_digest);
     let config_digest = sha256::hex(config.as_bytes());
     let manifest = format!(
         "{{\"schemaVersion\":2,\"mediaType\":\"{MANIFEST_TYPE}\",\
@@ -56,8 +61,15 @@ pub(crate) fn build(layer: &[u8], facts: &Facts) -> Result<Vec<u8>, String> {
     Ok(tar.finish())
 }
 
+/// Every engine loads gzip; zstd needs Docker 23. The header has no name and no time, so the bytes are reproducible.
+fn gzip(layer: &[u8]) -> std::io::Result<Vec<u8>> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+    encoder.write_all(layer)?;
+    encoder.finish()
+}
+
 /// How to start it, in the form that Docker and OCI share.
-fn config(facts: &Facts, layer_digest: &str) -> String {
+fn config(facts: &Facts, diff_id: &str) -> String {
     let packaged: String =
         facts.packaged.iter().map(|(program, version)| format!(",\"ottla.{program}.version\":\"{version}\"")).collect();
     let Facts { architecture, version, revision, created, .. } = facts;
@@ -77,7 +89,7 @@ fn config(facts: &Facts, layer_digest: &str) -> String {
          \"org.opencontainers.image.licenses\":\"Apache-2.0 AND GPL-2.0-only AND GPL-3.0-or-later AND MPL-2.0\",\
          \"org.opencontainers.image.version\":\"{version}\",\
          \"org.opencontainers.image.revision\":\"{revision}\"{packaged}}}}},\
-         \"rootfs\":{{\"type\":\"layers\",\"diff_ids\":[\"sha256:{layer_digest}\"]}},\
+         \"rootfs\":{{\"type\":\"layers\",\"diff_ids\":[\"sha256:{diff_id}\"]}},\
          \"history\":[{{\"created\":\"{created}\",\"created_by\":\"cargo xtask image\"}}]}}"
     )
 }
@@ -102,4 +114,34 @@ fn docker_manifest(facts: &Facts, config_digest: &str, layer_digest: &str) -> St
         "[{{\"Config\":\"blobs/sha256/{config_digest}\",\"RepoTags\":[\"ottla:{version}\",\"ottla:latest\"],\
          \"Layers\":[\"blobs/sha256/{layer_digest}\"]}}]"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Read;
+
+    #[test]
+    fn the_layer_is_compressed_reproducibly_and_named_by_both_digests() {
+        let facts = Facts {
+            architecture: "amd64",
+            version: "1.2.3".to_owned(),
+            revision: String::new(),
+            packaged: Vec::new(),
+            created: "1970-01-01T00:00:00Z".to_owned(),
+            mtime_s: 0,
+        };
+        let layer = b"the layer ".repeat(100_000);
+        let compressed = gzip(&layer).unwrap();
+        assert_eq!(compressed[3..8], [0; 5], "the header has no name and no time");
+        let mut restored = Vec::new();
+        flate2::read::GzDecoder::new(&compressed[..]).read_to_end(&mut restored).unwrap();
+        assert!(restored == layer);
+
+        let archive = build(&layer, &facts).unwrap();
+        assert!(archive.len() < layer.len() / 10);
+        let text = String::from_utf8_lossy(&archive);
+        assert!(text.contains(&format!("\"diff_ids\":[\"sha256:{}\"]", sha256::hex(&layer))));
+        assert!(text.contains(&format!("\"Layers\":[\"blobs/sha256/{}\"]", sha256::hex(&compressed))));
+    }
 }

@@ -23,10 +23,10 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// Larger than this is a defect.
-const IMAGE_BYTES_MAX: usize = 25 << 20;
-/// The same with the program that each test run builds, which is optimised less and therefore larger.
-const TESTED_IMAGE_BYTES_MAX: usize = 29 << 20;
+/// A shipped image, with its compressed layer, that is larger than this is a defect.
+const IMAGE_BYTES_MAX: usize = 13 << 20;
+/// The profile of the shipped image. Every full test run builds that image, and the client suites use its program.
+const SHIPPED_PROFILE: &str = "release";
 /// For the tests that run the image.
 const TEST_TIMEOUT: Duration = Duration::from_secs(900);
 
@@ -111,21 +111,17 @@ fn tools_for_another_machine(triple: &str, compiler: String, target: Target) -> 
     Ok(vec![(compiler, gcc.to_owned()), (linker, gcc.to_owned())])
 }
 
-/// The profile of the image that each test run builds: the release with the first optimisations only, and none while linking,
-/// which would take several times as long.
-pub(crate) const TESTED_PROFILE: &str = "fast";
-
-/// What the tested image of this machine runs, once it was built.
+/// What the shipped image of this machine runs, once it was built.
 pub(crate) fn program() -> PathBuf {
-    programs::directory(Target::of_this_machine(), TESTED_PROFILE).join("ottla")
+    programs::directory(Target::of_this_machine(), SHIPPED_PROFILE).join("ottla")
 }
 
 /// Builds `package` as the image's program is built, so that both share what they are made of; answers where it is.
 pub(crate) fn build_beside(package: &str) -> Result<PathBuf, String> {
     let target = Target::of_this_machine();
     let words: Vec<&str> = programs::OTTLA.into_iter().chain(["-p", package, "--bin", package]).collect();
-    programs::compile(target, TESTED_PROFILE, &words)?;
-    Ok(programs::directory(target, TESTED_PROFILE).join(package))
+    programs::compile(target, SHIPPED_PROFILE, &words)?;
+    Ok(programs::directory(target, SHIPPED_PROFILE).join(package))
 }
 
 #[derive(Default)]
@@ -146,9 +142,9 @@ struct Request {
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let request = parse(args)?;
     let target = request.target.unwrap_or(Target::of_this_machine());
-    let profile = request.profile.as_deref().unwrap_or("release");
+    let profile = request.profile.as_deref().unwrap_or(SHIPPED_PROFILE);
     if request.twice {
-        if profile != "release" {
+        if profile != SHIPPED_PROFILE {
             return Err("image: twice is about the release; other profiles compile piecemeal, and no two alike".into());
         }
         again::require_clean()?;
@@ -170,9 +166,8 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let path = paths::target().join("image").join(format!("ottla-{}-{}.tar", facts.version, target.debian()));
     fs::write(&path, &image).map_err(|e| format!("{}: {e}", path.display()))?;
     println!("{} {} bytes sha256:{}", path.display(), image.len(), sha256::hex(&image));
-    let bytes_max = if profile == TESTED_PROFILE { TESTED_IMAGE_BYTES_MAX } else { IMAGE_BYTES_MAX };
-    if image.len() > bytes_max {
-        return Err(format!("image: {} bytes, at most {bytes_max}", image.len()));
+    if profile == SHIPPED_PROFILE && image.len() > IMAGE_BYTES_MAX {
+        return Err(format!("image: {} bytes, at most {IMAGE_BYTES_MAX}", image.len()));
     }
     if request.twice {
         again::compare(&path, target, profile)?;

@@ -181,7 +181,7 @@ const TABLE: &[Row] = &[
     },
     Row {
         name: "image",
-        command: &["cargo", "xtask", "image", "test", "--profile", image::TESTED_PROFILE],
+        command: &["cargo", "xtask", "image", "test"],
         needs: &["musl-gcc", "apt-get", "podman", "runc"],
         budget_s: 240,
         lane: Lane::Alone,
@@ -205,18 +205,10 @@ const TABLE: &[Row] = &[
         when: When::Long("each planted bug is a build of its own; they try the tests, which seldom change"),
     },
     Row {
-        name: "image-release",
-        command: &["cargo", "xtask", "image", "test"],
-        needs: &["musl-gcc", "apt-get", "podman", "runc"],
-        budget_s: 1200,
-        lane: Lane::Alone,
-        when: When::Long("the same program, optimised while it is linked, which takes as long as compiling it"),
-    },
-    Row {
         name: "image-arm",
-        command: &["cargo", "xtask", "image", "test", "--target", "aarch64", "--profile", image::TESTED_PROFILE],
+        command: &["cargo", "xtask", "image", "test", "--target", "aarch64"],
         needs: &["aarch64-linux-gnu-gcc", "apt-get", "qemu-aarch64-static"],
-        budget_s: 900,
+        budget_s: 1200,
         lane: Lane::Alone,
         when: When::Long("compiles everything for another machine, of which only checksums have code of their own"),
     },
@@ -288,15 +280,15 @@ struct Broker {
     build: Check,
 }
 
-/// The tested image's own program, so that nothing is compiled for the clients alone; where musl's tools are missing, that of
+/// The shipped image's own program, so that nothing is compiled for the clients alone; where musl's tools are missing, that of
 /// `cargo build --release`.
 fn broker() -> Broker {
     let (program, command) = if is_installed("musl-gcc") {
-        (image::program(), &["cargo", "xtask", "image", "program", "--profile", image::TESTED_PROFILE][..])
+        (image::program(), &["cargo", "xtask", "image", "program"][..])
     } else {
         (paths::target().join("release/ottla"), &["cargo", "build", "--locked", "--release", "--bin", "ottla"][..])
     };
-    let row = Row { name: BUILD, command, needs: &[], budget_s: 480, lane: Lane::Compile, when: When::Each };
+    let row = Row { name: BUILD, command, needs: &[], budget_s: 600, lane: Lane::Compile, when: When::Each };
     Broker { program: program.display().to_string(), build: from_row(&row) }
 }
 

@@ -1,0 +1,29 @@
+//! A Go suite of `tests/clients` as one static program, which runs in a container beside the broker.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use crate::podman::skip;
+
+/// Builds `SUITE.test` against one release of its client and returns the directory that holds it, or `None` without Go.
+pub(crate) fn build(suite: &str, release: &str) -> Option<PathBuf> {
+    if Command::new("go").arg("version").stdout(Stdio::null()).status().is_err() {
+        skip("go is not installed");
+        return None;
+    }
+    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients").join(suite);
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(suite);
+    fs::create_dir_all(&directory).unwrap();
+    let tests = fs::read_dir(&sources).unwrap().flatten();
+    let tests = tests.filter(|file| file.path().extension().is_some_and(|extension| extension == "go"));
+    for file in tests.chain(fs::read_dir(sources.join("versions").join(release)).unwrap().flatten()) {
+        fs::copy(file.path(), directory.join(file.file_name())).unwrap();
+    }
+    let mut go = Command::new("go");
+    go.args(["test", "-c", "-ldflags=-s", "-o", &format!("{suite}.test"), "."]);
+    go.env("CGO_ENABLED", "0").env("GOTOOLCHAIN", "local").env("GOFLAGS", "-mod=readonly");
+    let built = go.current_dir(&directory).stdin(Stdio::null()).output().unwrap();
+    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    Some(directory)
+}
