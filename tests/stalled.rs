@@ -76,9 +76,9 @@ impl Probe {
         eprintln!("{:<12} {count} answers, p99 {p99:.1?} (undisturbed {before:.1?}), worst {worst:.1?}", self.name);
         let told =
             || format!("{}: p99 of {count} answers is {p99:?}, before {before:?}, the worst {worst:?}", self.name);
-        assert!(p99 < P99_MAX + before, "{}", told());
+        assert!(p99 < P99_MAX + before, "[timeout] {}", told());
         // One that waits for a flush waits for two seconds, however rare it is.
-        assert!(worst < STALL / 2, "{}", told());
+        assert!(worst < STALL / 2, "[timeout] {}", told());
     }
 }
 

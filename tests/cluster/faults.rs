@@ -40,7 +40,7 @@ async fn the_loss_of_any_broker_is_survived() {
     eprintln!("{written:?}");
     check(&cluster, TOPIC, &written).await;
     for written in &written {
-        assert!(written.longest_gap < GAP_MAX, "nothing was acknowledged for {:?}", written.longest_gap);
+        assert!(written.longest_gap < GAP_MAX, "[timeout] nothing was acknowledged for {:?}", written.longest_gap);
     }
     (1..=3).for_each(|id| nodes.stop(id));
     check_replicas(&nodes, TOPIC, PARTITIONS);
@@ -113,7 +113,7 @@ async fn brokers_are_restarted_one_by_one() {
     eprintln!("{written:?}");
     check(&cluster, TOPIC, &written).await;
     for written in &written {
-        assert!(written.longest_gap < GAP_MAX, "nothing was acknowledged for {:?}", written.longest_gap);
+        assert!(written.longest_gap < GAP_MAX, "[timeout] nothing was acknowledged for {:?}", written.longest_gap);
     }
 }
 

@@ -97,7 +97,7 @@ async fn a_consumer_reads_in_its_own_rack() {
     nodes.kill(leader);
     let begun = Instant::now();
     while reader.error(0, leader_epoch).await != ErrorCode::FENCED_LEADER_EPOCH {
-        assert!(begun.elapsed() < DEADLINE, "the reader is not told that there is another leader");
+        assert!(begun.elapsed() < DEADLINE, "[timeout] the reader is not told that there is another leader");
         sleep(Duration::from_millis(20)).await; // as clients do
     }
 }

@@ -152,10 +152,13 @@ impl Nodes {
 
     /// Takes those in that were started together. If one did not come, the others' logs may say why.
     fn came(&mut self, started: Vec<std::thread::Result<(i32, BrokerProcess)>>) {
-        let all_came = started.iter().all(Result::is_ok);
+        let failure = started.iter().find_map(|result| result.as_ref().err());
+        let failure = failure.map(|panic| panic.downcast_ref::<String>().cloned().unwrap_or_default());
         let came: BTreeMap<i32, BrokerProcess> = started.into_iter().flatten().collect();
-        let logs = came.iter().map(|(id, node)| format!("broker {id}:\n{}", node.log()));
-        assert!(all_came, "others came, and say:\n{}", logs.collect::<Vec<_>>().join("\n"));
+        if let Some(failure) = failure {
+            let logs: Vec<String> = came.iter().map(|(id, node)| format!("broker {id}:\n{}", node.log())).collect();
+            panic!("{}\nthe other brokers' logs:\n{}", failure.lines().next().unwrap_or_default(), logs.join("\n"));
+        }
         self.up.extend(came);
     }
 
@@ -256,7 +259,7 @@ impl Nodes {
             if !seen.is_empty() && is_wanted(&seen) {
                 return;
             }
-            assert!(begun.elapsed() < DEADLINE, "broker {asked} goes on seeing {seen:?}");
+            assert!(begun.elapsed() < DEADLINE, "[timeout] broker {asked} still sees {seen:?}");
             tokio::time::sleep(LOOK_INTERVAL).await;
         }
     }

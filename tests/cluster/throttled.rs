@@ -51,7 +51,7 @@ async fn a_partition_moves_as_slowly_as_it_is_told_to() {
     reassign(&nodes, &plan, &["--execute", "--additional", "--throttle", "100000000"]);
     let begun = Instant::now();
     while !reassign(&nodes, &plan, &["--verify", "--preserve-throttles"]).contains("is completed") {
-        assert!(begun.elapsed() < DEADLINE, "the partition does not arrive");
+        assert!(begun.elapsed() < DEADLINE, "[timeout] the partition does not arrive");
         sleep(Duration::from_millis(50)).await;
     }
     let said = reassign(&nodes, &plan, &["--verify"]);

@@ -34,7 +34,7 @@ async fn until(nodes: &Nodes, wanted: &[(String, f64)]) {
             if found == *value {
                 break;
             }
-            assert!(begun.elapsed() < DEADLINE, "{name} is {found}, not {value}");
+            assert!(begun.elapsed() < DEADLINE, "[timeout] {name} is {found}, not {value}");
             sleep(LOOK_INTERVAL).await;
         }
     }
@@ -44,7 +44,7 @@ async fn until(nodes: &Nodes, wanted: &[(String, f64)]) {
 async fn until_counted(nodes: &Nodes, name: &str, least: f64) {
     let begun = Instant::now();
     while sum(nodes, name) < least {
-        assert!(begun.elapsed() < DEADLINE, "{name} is {}, below {least}", sum(nodes, name));
+        assert!(begun.elapsed() < DEADLINE, "[timeout] {name} is {}, below {least}", sum(nodes, name));
         sleep(LOOK_INTERVAL).await;
     }
 }

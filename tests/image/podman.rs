@@ -125,7 +125,7 @@ impl Container {
             if out.contains(awaited) {
                 return out;
             }
-            assert!(Instant::now() < deadline, "no {awaited:?} within {DEADLINE:?}:\n{out}\n{err}");
+            assert!(Instant::now() < deadline, "[timeout] no {awaited:?} within {DEADLINE:?}:\n{out}\n{err}");
             assert!(self.is_running() || self.logs().0.contains(awaited), "it ended:\n{out}\n{err}");
             std::thread::sleep(POLL);
         }
@@ -135,7 +135,7 @@ impl Container {
     pub(crate) fn wait_for_end(&self) -> i32 {
         let deadline = Instant::now() + DEADLINE;
         while self.is_running() {
-            assert!(Instant::now() < deadline, "still running after {DEADLINE:?}: {:?}", self.logs());
+            assert!(Instant::now() < deadline, "[timeout] still running after {DEADLINE:?}: {:?}", self.logs());
             std::thread::sleep(POLL);
         }
         self.inspect("{{.State.ExitCode}}").parse().expect("podman says a number")
@@ -306,7 +306,12 @@ impl Drop for Beside<'_> {
 
 impl Drop for Container {
     fn drop(&mut self) {
+        let (_, log) = self.logs();
         // What runs in its network goes with it.
         podman(&["rm", "--force", "--volumes", "--depend", "--time", "0", &self.name]);
+        if log.contains("panicked at") {
+            eprintln!("the broker panicked:\n{log}");
+            assert!(std::thread::panicking(), "the broker in {} panicked", self.name);
+        }
     }
 }

@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader};
 use std::iter;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::mpsc::{self, Receiver};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -16,7 +16,8 @@ use tempfile::TempDir;
 
 /// The binary under test.
 pub(crate) const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
-/// For anything to happen, on a machine that is busy with other tests.
+/// For anything to happen, on a machine that is busy with other tests. A wait that exceeds it may start its panic message
+/// with `[timeout]`, and `cargo xtask test` then retries the test once. An assertion about data must not do that.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 
 /// A running broker. It is killed when the test ends.
@@ -64,7 +65,9 @@ impl BrokerProcess {
             command.args(["--set", setting]);
         }
         // They are ours, and to the broker they look like keys of its own.
-        command.env_remove("OTTLA_SEED").env_remove("OTTLA_CYCLES");
+        for name in ["OTTLA_SEED", "OTTLA_CYCLES", "OTTLA_BIN", "OTTLA_SAMPLE", "OTTLA_PREVIOUS_BIN"] {
+            command.env_remove(name);
+        }
         let mut process = command.stderr(Stdio::piped()).stdin(Stdio::null()).spawn().expect("the broker starts");
         let log = Arc::<Mutex<String>>::default();
         let (ready, follower) = follow(process.stderr.take().expect("it is piped"), Arc::clone(&log));
@@ -73,9 +76,14 @@ impl BrokerProcess {
                 let (follower, ready_after) = (Some(follower), begun.elapsed());
                 BrokerProcess { process, address, log, follower, directory, program, settings, ready_after }
             }
-            Err(_) => {
+            Err(error) => {
                 let _ = process.kill();
-                panic!("the broker does not say where it listens:\n{}", log.lock().expect("nobody panicked"))
+                let cause = match error {
+                    RecvTimeoutError::Timeout => "[timeout] the broker does not say where it listens",
+                    RecvTimeoutError::Disconnected => "the broker exited before it was ready",
+                };
+                let log = log.lock().expect("nobody panicked").clone();
+                panic!("{cause}:\n{log}")
             }
         }
     }
@@ -108,7 +116,7 @@ impl BrokerProcess {
             if let Some(line) = log.lines().find(|line| words.iter().all(|word| line.contains(word))) {
                 return line.to_string();
             }
-            assert!(begun.elapsed() < DEADLINE, "no line with {words:?} in:\n{log}");
+            assert!(begun.elapsed() < DEADLINE, "[timeout] no line with {words:?} in:\n{log}");
             std::thread::yield_now();
         }
     }
@@ -150,7 +158,7 @@ impl BrokerProcess {
             if let Some(status) = self.process.try_wait().expect("it is our child") {
                 return status;
             }
-            assert!(begun.elapsed() < DEADLINE, "it does not stop:\n{}", self.log());
+            assert!(begun.elapsed() < DEADLINE, "[timeout] it does not stop:\n{}", self.log());
             std::thread::yield_now();
         }
     }
@@ -190,10 +198,12 @@ impl Drop for BrokerProcess {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
-        // A second panic would hide the first.
         if !std::thread::panicking() {
             self.finish_log();
             assert!(!self.log().contains("panicked at"), "the broker panicked:\n{}", self.log());
+        } else if self.log().contains("panicked at") {
+            // A second panic would abort the test binary. The line keeps a timeout that the broker caused from being retried.
+            eprintln!("the broker panicked:\n{}", self.log());
         }
     }
 }

@@ -118,7 +118,7 @@ async fn ask_in_time(connection: &Connection, id: Uuid) -> GetTelemetrySubscript
         if granted.error_code != ErrorCode::THROTTLING_QUOTA_EXCEEDED {
             return granted;
         }
-        assert!(begun.elapsed() < DEADLINE, "still too early");
+        assert!(begun.elapsed() < DEADLINE, "[timeout] still too early");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -164,7 +164,10 @@ async fn what_a_client_pushes_is_told_while_it_lasts() {
 
     let begun = Instant::now();
     while scrape(&broker).value("kafka_server_client_metrics_instance_count") != 1.0 {
-        assert!(begun.elapsed() < DEADLINE, "the others' connection is gone, and so should be what is known of them");
+        assert!(
+            begun.elapsed() < DEADLINE,
+            "[timeout] the others' connection is gone, and so should be what is known of them"
+        );
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 

@@ -78,7 +78,7 @@ fn those_who_keep_connections_lock_nobody_out() {
             assert_eq!(&answer, b"HTTP/1.1 200");
             break;
         }
-        assert!(begun.elapsed() < DEADLINE, "200 silent connections keep everybody else out");
+        assert!(begun.elapsed() < DEADLINE, "[timeout] 200 silent connections keep everybody else out");
         std::thread::sleep(Duration::from_millis(20));
     }
     drop(silent);

@@ -26,7 +26,7 @@ async fn until(broker: &BrokerProcess, wanted: &[(String, f64)]) -> Samples {
         let Some((name, value)) = wanted.iter().find(|(name, value)| samples.value(name) != *value) else {
             return samples;
         };
-        assert!(begun.elapsed() < DEADLINE, "{name}: {} instead of {value}", samples.value(name));
+        assert!(begun.elapsed() < DEADLINE, "[timeout] {name}: {} instead of {value}", samples.value(name));
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

@@ -157,7 +157,7 @@ async fn transactions_are_counted_however_they_end() {
     loop {
         let samples = scrape(&broker);
         let Some((name, value)) = wanted.iter().find(|(name, value)| samples.value(name) != *value) else { break };
-        assert!(begun.elapsed() < DEADLINE, "{name}: {} instead of {value}", samples.value(name));
+        assert!(begun.elapsed() < DEADLINE, "[timeout] {name}: {} instead of {value}", samples.value(name));
     }
     assert!(scrape(&broker).value("kafka_server_transaction_coordinator_metrics_partition_load_time_max") >= 0.0);
 }

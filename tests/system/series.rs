@@ -184,7 +184,7 @@ async fn busy(seen: &mut Seen) {
     let begun = Instant::now();
     // Windows turn every 15 seconds.
     while seen.value("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent") < 2 {
-        assert!(begun.elapsed() < DEADLINE, "workers are said to have done nothing at all");
+        assert!(begun.elapsed() < DEADLINE, "[timeout] workers are said to have done nothing at all");
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;
         seen.look(&broker);
     }
@@ -277,7 +277,7 @@ async fn transactions(broker: &BrokerProcess, cluster: &Cluster, seen: &mut Seen
     }
     let begun = Instant::now();
     while seen.value("ottla_transactions_timed_out_total") < 2 {
-        assert!(begun.elapsed() < DEADLINE, "no transaction times out");
+        assert!(begun.elapsed() < DEADLINE, "[timeout] no transaction times out");
         seen.look(broker);
     }
 }
@@ -331,7 +331,7 @@ async fn halfway(broker: &BrokerProcess, seen: &mut Seen) {
     loop {
         seen.look(broker);
         let Some(still) = wanted.iter().find(|sample| seen.value(sample) < 2) else { return };
-        assert!(begun.elapsed() < DEADLINE, "{still} does not move");
+        assert!(begun.elapsed() < DEADLINE, "[timeout] {still} does not move");
     }
 }
 
@@ -361,7 +361,7 @@ async fn uncleanable(broker: &BrokerProcess, seen: &mut Seen) {
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     let begun = Instant::now();
     while seen.value("ottla_cleaner_failures_total") < 2 {
-        assert!(begun.elapsed() < DEADLINE, "the cleaner writes all the same");
+        assert!(begun.elapsed() < DEADLINE, "[timeout] the cleaner writes all the same");
         let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
         let again = OutgoingRecord { key: Some("key".into()), timestamp_ms: now_ms(), ..Default::default() };
         producer.send("latest", 0, &[again]).await.unwrap();
@@ -394,7 +394,7 @@ async fn crowded(seen: &mut Seen) {
     }
     let begun = Instant::now();
     while seen.value("ottla_log_lines_left_out_total") < 2 || seen.value("ottla_connections_refused_total") < 2 {
-        assert!(begun.elapsed() < DEADLINE, "nothing is refused, or all of it is written down");
+        assert!(begun.elapsed() < DEADLINE, "[timeout] nothing is refused, or all of it is written down");
         seen.look(&broker);
     }
 }

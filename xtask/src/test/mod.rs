@@ -3,8 +3,8 @@
 //! First what compiles, with what only downloads and waits beside it; then what measures, alone; then, two at a time, the
 //! other tests and the suites of real clients against the program of the image. The output of each goes to
 //! `target/test-logs`; the screen shows one line a check, a table at the end with the slowest things, and for each
-//! failure the tail of its log with the line that reproduces it. A test that is red by luck gets a second try, which is
-//! told (`second_try.rs`). What takes too long for each run is left to `--long` (`plan.rs` says why).
+//! failure the tail of its log with the line that reproduces it. Timeouts and listed third-party suites get one
+//! retry (`second_try.rs`). What takes too long for each run is left to `--long` (`plan.rs` says why).
 
 mod plan;
 pub(crate) mod process;
@@ -72,7 +72,9 @@ fn side_by_side<const N: usize>(rows: [Vec<&Check>; N]) -> Vec<Finished> {
 /// other into their time-outs on a small machine.
 fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, before: &[Finished]) -> Vec<Finished> {
     let (mut finished, mut waiting) = (Vec::new(), VecDeque::from(clients));
-    if let Some(build) = before.iter().find(|done| done.name == plan::BUILD && done.verdict == Verdict::Failed) {
+    if let Some(build) =
+        before.iter().find(|done| done.name == plan::BUILD && matches!(done.verdict, Verdict::Failed | Verdict::Killed))
+    {
         let reason = format!("{} failed", build.name);
         finished.extend(waiting.drain(..).map(|check| Finished::skipped(&check.name, &reason)));
     }

@@ -33,7 +33,7 @@ pub(crate) fn run(check: &Check) -> Finished {
             (Verdict::Passed, over_budget(took, check.budget))
         }
         Ok(Some(status)) => (Verdict::Failed, status.to_string()),
-        Ok(None) => (Verdict::Failed, format!("not done after {} s", check.timeout.as_secs())),
+        Ok(None) => (Verdict::Killed, format!("not done after {} s", check.timeout.as_secs())),
         Err(reason) => (Verdict::Failed, reason),
     };
     Finished {
@@ -188,7 +188,7 @@ mod tests {
     fn counts_are_summed_over_both_kinds_of_lines() {
         let text = "test result: ok. 12 passed; 0 failed; 3 ignored; 0 measured; 0 filtered out\n\
                     noise\nRESULT passed=40 failed=2 skipped=1\n";
-        assert_eq!(counts(text), Counts { passed: 52, failed: 2, skipped: 4 });
+        assert_eq!(counts(text), Counts { passed: 52, flaky: 0, failed: 2, skipped: 4 });
     }
 
     #[test]

@@ -1,21 +1,29 @@
-//! A second try for a test that was red once, alone on the machine.
+//! One retry, alone on the machine, for failures that say nothing about correctness.
 //!
-//! Some 2,000 tests drive a dozen foreign clients, each with races of its own, on machines that stall. One of them that is red by
-//! such luck says nothing of the change at hand, and one that is red for a reason is red again. What passed only now
-//! is told in the table, with the words of the first try: it is a bug to be found, in the test or in the broker. Lints,
-//! builds and planted bugs have no luck, and more than a few red tests are not luck either: they get no second try.
+//! Only two kinds are retried: a Rust test in which every panic carries [`TIMEOUT_MARKER`], and a third-party suite that
+//! `flaky_suites.txt` lists with a reason. Any other failed assertion may be a race that an idle machine would hide, so it
+//! fails the run, and so does anything during which a broker panicked. A check that had to be killed is not retried either,
+//! because its log may lack a failure. What passes on the retry is reported as flaky, and is not counted as passed.
 
 use super::plan::Check;
 use super::process;
-use super::summary::{self, FIRST_LOG, Finished, Verdict};
+use super::summary::{self, Counts, FIRST_LOG, Finished, Verdict};
 use std::fs;
 
-/// Checks that are tried again.
+/// With more failed checks than this, nothing is retried.
 const CHECKS_MAX: usize = 2;
-/// Tests that are tried again in one of them.
+/// With more failed tests than this, their check is not retried.
 const TESTS_MAX: usize = 3;
+/// A test puts this into the first line of its panic message when it only gave up waiting. Assertions about data never
+/// carry it, and it may be used only where a broker's panic would show in the test's output.
+const TIMEOUT_MARKER: &str = "[timeout]";
+/// Test harnesses print this when they find a panic in a broker's log.
+const BROKER_PANIC: &str = "the broker panicked";
+/// Rust prints this before every panic message, in a test or in a broker.
+const PANIC: &str = "panicked at";
+const FLAKY_SUITES: &str = include_str!("flaky_suites.txt");
 
-/// Tries again what failed, unless it was too much for bad luck.
+/// Retries the failed checks that qualify.
 pub(super) fn run(checks: &[Check], finished: &mut [Finished]) {
     let failed = finished.iter().filter(|done| done.is_failure()).count();
     if failed > CHECKS_MAX {
@@ -23,28 +31,50 @@ pub(super) fn run(checks: &[Check], finished: &mut [Finished]) {
     }
     for done in finished.iter_mut().filter(|done| done.verdict == Verdict::Failed) {
         let Some(check) = checks.iter().find(|check| check.name == done.name) else { continue };
-        if let Some(narrow) = again(check, done) {
-            *done = settle(process::run(&narrow), done);
+        let Some(log) = &done.log else { continue };
+        let Ok(text) = fs::read(log) else { continue };
+        if let Some(retry) = retry_of(check, &String::from_utf8_lossy(&text))
+            && fs::rename(log, log.with_extension(FIRST_LOG)).is_ok()
+        {
+            *done = settle(process::run(&retry), done);
             summary::print_line(done);
         }
     }
 }
 
-/// What to run: a script as a whole, of cargo's tests those that were red.
-fn again(check: &Check, done: &Finished) -> Option<Check> {
-    let log = done.log.as_deref()?;
-    let mut narrow = check.clone();
-    if !check.is_script {
-        let text = fs::read(log).ok()?;
-        let red = red_tests(&String::from_utf8_lossy(&text)).filter(|red| red.len() <= TESTS_MAX)?;
-        if !narrow.command.iter().any(|word| word == "--") {
-            narrow.command.push("--".to_owned());
-        }
-        narrow.command.push("--exact".to_owned());
-        narrow.command.extend(red);
+/// What to run again, given the log of the first try: a listed suite as a whole, or the tests that timed out.
+fn retry_of(check: &Check, log: &str) -> Option<Check> {
+    if log.contains(BROKER_PANIC) {
+        return None;
     }
-    fs::rename(log, log.with_extension(FIRST_LOG)).ok()?;
-    Some(narrow)
+    let mut retry = check.clone();
+    if check.is_script {
+        let is_listed = flaky_suites().any(|(name, _)| name == check.name);
+        return (is_listed && !log.contains(PANIC)).then_some(retry);
+    }
+    let failed = red_tests(log).filter(|failed| failed.len() <= TESTS_MAX)?;
+    if !failed.iter().all(|test| has_only_timed_out(test, log)) {
+        return None;
+    }
+    if !retry.command.iter().any(|word| word == "--") {
+        retry.command.push("--".to_owned());
+    }
+    retry.command.push("--exact".to_owned());
+    retry.command.extend(failed);
+    Some(retry)
+}
+
+/// The name and the reason of each listed suite.
+fn flaky_suites() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let entries = FLAKY_SUITES.lines().filter(|line| !line.starts_with('#'));
+    entries.map(|line| line.split_once(": ").unwrap_or((line, "")))
+}
+
+/// Whether `test` panicked, and the log holds no panic other than a timeout, from any thread or any broker.
+fn has_only_timed_out(test: &str, log: &str) -> bool {
+    let mut panics = log.lines().zip(log.lines().skip(1)).filter(|(line, _)| line.contains(PANIC));
+    panics.clone().any(|(line, _)| line.starts_with(&format!("thread '{test}'")))
+        && panics.all(|(_, message)| message.contains(TIMEOUT_MARKER))
 }
 
 /// The names under each binary's last "failures:", if these tests are all that was wrong: every other binary compiled,
@@ -76,16 +106,15 @@ fn settle(second: Finished, first: &Finished) -> Finished {
     if second.verdict != Verdict::Passed {
         return Finished { took, ..second };
     }
-    let mut counts = first.counts;
-    counts.passed += counts.failed;
-    counts.failed = 0;
-    let remark = format!("only at the second try, was {}", first.remark);
-    Finished { took, counts, remark, verdict: Verdict::PassedAgain, ..second }
+    let counts = Counts { flaky: first.counts.failed, failed: 0, ..first.counts };
+    let remark = format!("passed only on a retry; first try: {}", first.remark);
+    Finished { took, counts, remark, verdict: Verdict::Flaky, ..second }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::test::plan::{self, Length};
 
     const RED: &str = "test a::b ... FAILED\n\nfailures:\n\n---- a::b stdout ----\n    left: 1\n\nfailures:\n    a::b\n    c\n\n\
                        test result: FAILED. 1 passed; 2 failed\n\nerror: test failed, to rerun pass `--test one`\n    indented\n";
@@ -106,5 +135,65 @@ mod tests {
         assert_eq!(red_tests(&crashed), None, "a binary was ended by a signal");
         let broken = format!("{RED}error: could not compile `x`\nerror: 1 target failed:\n");
         assert_eq!(red_tests(&broken), None, "a binary is missing");
+    }
+
+    fn check(name: &str) -> Check {
+        let checks = plan::checks(Length::Long, &[]).unwrap();
+        checks.into_iter().find(|check| check.name == name).unwrap_or_else(|| panic!("no check is named {name}"))
+    }
+
+    /// Cargo's output when the test `a::b` fails and has printed `output`.
+    fn failure(output: &str) -> String {
+        format!(
+            "test a::b ... FAILED\n\nfailures:\n\n---- a::b stdout ----\n{output}\n\nfailures:\n    a::b\n\n\
+             test result: FAILED. 1 passed; 1 failed\n\nerror: test failed, to rerun pass `--test cluster`\n\
+             error: 1 target failed:\n"
+        )
+    }
+
+    const TIMEOUT: &str = "thread 'a::b' (7) panicked at tests/a.rs:1:1:\n[timeout] the broker does not start";
+
+    #[test]
+    fn a_test_that_timed_out_is_retried_alone() {
+        let retry = retry_of(&check("integration"), &failure(TIMEOUT)).unwrap();
+        assert!(retry.command.ends_with(&["--exact".to_owned(), "a::b".to_owned()]));
+    }
+
+    #[test]
+    fn a_failed_assertion_or_a_broker_panic_is_never_retried() {
+        for output in [
+            "thread 'a::b' (7) panicked at tests/a.rs:1:1:\n9 records were acknowledged, 6 are there".to_owned(),
+            "Error: the test returned an error".to_owned(),
+            format!("thread 'tokio-runtime-worker' panicked at tests/a.rs:2:2:\na record came twice\n{TIMEOUT}"),
+            format!("{TIMEOUT}\nthread 'main' panicked at broker/src/run.rs:3:3:\nindex out of bounds"),
+            format!("{TIMEOUT}\nthe broker panicked: node 2"),
+        ] {
+            assert!(retry_of(&check("integration"), &failure(&output)).is_none(), "{output}");
+        }
+    }
+
+    #[test]
+    fn only_listed_suites_are_retried_and_not_after_a_panic() {
+        let failed = "RESULT passed=3 failed=1 skipped=0\n";
+        assert!(retry_of(&check("clients/dapr"), failed).is_some());
+        assert!(retry_of(&check("clients/streams"), failed).is_none());
+        let panicked = format!("{failed}12:thread 'main' panicked at broker/src/run.rs:3:3:\n");
+        assert!(retry_of(&check("clients/dapr"), &panicked).is_none());
+    }
+
+    #[test]
+    fn every_listed_suite_exists_and_has_a_reason() {
+        for (name, reason) in flaky_suites() {
+            assert!(check(name).is_client() && !reason.is_empty(), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_retry_that_passes_is_counted_as_flaky() {
+        let finished = |verdict, counts| Finished { verdict, counts, ..Finished::skipped("integration", "") };
+        let first = finished(Verdict::Failed, Counts { passed: 5, failed: 2, ..Counts::default() });
+        let settled = settle(finished(Verdict::Passed, Counts { passed: 2, ..Counts::default() }), &first);
+        assert_eq!(settled.verdict, Verdict::Flaky);
+        assert_eq!(settled.counts, Counts { passed: 5, flaky: 2, ..Counts::default() });
     }
 }

@@ -16,6 +16,8 @@ const TAIL_LINES: usize = 40;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
     pub(crate) passed: u64,
+    /// Failed first, and passed on a retry.
+    pub(crate) flaky: u64,
     pub(crate) failed: u64,
     pub(crate) skipped: u64,
 }
@@ -34,9 +36,11 @@ impl Counts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Passed,
-    /// Red once, and green when it was tried again.
-    PassedAgain,
+    /// Failed first, and passed on a retry.
+    Flaky,
     Failed,
+    /// Killed because it ran too long.
+    Killed,
     /// Something it needs is not on this machine.
     Missing,
     Skipped,
@@ -75,8 +79,8 @@ impl Finished {
     /// In CI every tool is there, or the run proves nothing.
     pub(super) fn is_failure(&self) -> bool {
         match self.verdict {
-            Verdict::Passed | Verdict::PassedAgain => false,
-            Verdict::Failed => true,
+            Verdict::Passed | Verdict::Flaky => false,
+            Verdict::Failed | Verdict::Killed => true,
             Verdict::Missing | Verdict::Skipped => std::env::var("CI").is_ok_and(|ci| ci == "true"),
         }
     }
@@ -85,8 +89,8 @@ impl Finished {
 pub(crate) fn print_line(done: &Finished) {
     let verdict = match done.verdict {
         Verdict::Passed => "ok",
-        Verdict::PassedAgain => "ok again",
-        Verdict::Failed => "FAILED",
+        Verdict::Flaky => "FLAKY",
+        Verdict::Failed | Verdict::Killed => "FAILED",
         Verdict::Missing => "MISSING",
         Verdict::Skipped => "skipped",
     };
@@ -95,20 +99,20 @@ pub(crate) fn print_line(done: &Finished) {
 
 /// The table, then each failure; an error when there is one.
 pub(crate) fn print(all: &[Finished], took: Duration) -> Result<(), String> {
-    println!("\n{:<28} {:>8} {:>8} {:>8} {:>9}", "check", "passed", "failed", "skipped", "seconds");
+    println!("\n{:<28} {:>8} {:>8} {:>8} {:>8} {:>9}", "check", "passed", "flaky", "failed", "skipped", "seconds");
     for done in all {
-        let Counts { passed, failed, skipped } = done.counts;
+        let Counts { passed, flaky, failed, skipped } = done.counts;
         let seconds = done.took.as_secs_f64();
-        println!("{:<28} {passed:>8} {failed:>8} {skipped:>8} {seconds:>9.1}  {}", done.name, done.remark);
+        println!("{:<28} {passed:>8} {flaky:>8} {failed:>8} {skipped:>8} {seconds:>9.1}  {}", done.name, done.remark);
     }
-    println!("{:<28} {:>36.1}", "all", took.as_secs_f64());
+    println!("{:<28} {:>45.1}", "all", took.as_secs_f64());
     println!("\nthe slowest:");
     for (name, took) in slowest(all) {
         println!("{:>9.1}  {name}", took.as_secs_f64());
     }
-    for done in all.iter().filter(|done| done.verdict == Verdict::PassedAgain) {
+    for done in all.iter().filter(|done| done.verdict == Verdict::Flaky) {
         let first = done.log.as_ref().map(|log| log.with_extension(FIRST_LOG)).unwrap_or_default();
-        println!("\n==== {}, the first try ====\n{}\nlog: {}", done.name, tail(&first), first.display());
+        println!("\n==== {} is flaky; its first try ====\n{}\nlog: {}", done.name, tail(&first), first.display());
     }
     let failures: Vec<&Finished> = all.iter().filter(|done| done.is_failure()).collect();
     for done in &failures {
