@@ -8,26 +8,23 @@ use client::Cluster;
 
 use crate::load::Written;
 use crate::nodes::Nodes;
-use crate::reader::read;
+use crate::reader::{Contents, read};
 
 /// Reads every partition, and finds each acknowledged record in its place, once.
 pub(crate) async fn check(cluster: &Cluster, topic: &str, all: &[Written]) {
     for (partition, written) in (0..).zip(all) {
         let contents = read(cluster, topic, partition).await.unwrap();
-        let numbers: Vec<u64> = contents
-            .records
-            .iter()
-            .map(|record| std::str::from_utf8(record.value.as_ref().unwrap()).unwrap().parse().unwrap())
-            .collect();
-        let wrong = numbers.iter().zip(0..).find(|(number, expected)| **number != *expected);
-        assert!(wrong.is_none(), "{topic}-{partition}: {wrong:?} is not the record that belongs there");
-        let there = numbers.len() as u64;
-        assert!(
-            there >= written.acknowledged,
-            "{topic}-{partition}: {} records were acknowledged, {there} are there",
-            written.acknowledged
-        );
+        check_contents(&format!("{topic}-{partition}"), &contents, written.acknowledged);
     }
+}
+
+/// The records of a partition are numbered from 0 without a gap or a duplicate, and include all acknowledged ones.
+pub(crate) fn check_contents(partition: &str, contents: &Contents, acknowledged: u64) {
+    let values = contents.records.iter().map(|record| std::str::from_utf8(record.value.as_ref().unwrap()).unwrap());
+    let wrong = values.zip(0u64..).find(|(value, expected)| value.parse() != Ok(*expected));
+    assert!(wrong.is_none(), "{partition}: {wrong:?} is not the record that belongs there");
+    let there = contents.records.len() as u64;
+    assert!(there >= acknowledged, "{partition}: {acknowledged} records were acknowledged, {there} are there");
 }
 
 /// Compares the bytes of every replica's log. All brokers have stopped.

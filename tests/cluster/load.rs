@@ -28,9 +28,19 @@ pub(crate) struct Written {
     pub(crate) longest_gap: Duration,
 }
 
+/// What the writers of a [`Load`] share.
+#[derive(Default)]
+struct Control {
+    /// Between two batches of a writer.
+    interval: Duration,
+    is_paused: AtomicBool,
+    is_stopped: AtomicBool,
+}
+
 /// A writer for each partition of a topic.
 pub(crate) struct Load {
-    stop: Arc<AtomicBool>,
+    topic: &'static str,
+    control: Arc<Control>,
     writers: Vec<JoinHandle<Written>>,
     /// How many records each was acknowledged.
     acknowledged: Vec<watch::Receiver<u64>>,
@@ -39,17 +49,44 @@ pub(crate) struct Load {
 impl Load {
     /// Begins to write; returns when each has been acknowledged something.
     pub(crate) async fn start(cluster: &Cluster, topic: &'static str, partitions: i32) -> Load {
-        let stop = Arc::<AtomicBool>::default();
+        Load::start_paced(cluster, topic, partitions, PAUSE).await
+    }
+
+    /// The same with `interval` between two batches of a writer.
+    pub(crate) async fn start_paced(
+        cluster: &Cluster,
+        topic: &'static str,
+        partitions: i32,
+        interval: Duration,
+    ) -> Load {
+        let control = Arc::new(Control { interval, ..Control::default() });
         let (mut writers, mut acknowledged) = (Vec::new(), Vec::new());
         for partition in 0..partitions {
             // Each writes again until it succeeds, and nothing comes twice: exactly what Kafka's producers promise.
             let mut producer = Producer::idempotent(cluster, Codec::None).await.unwrap();
             producer.send(topic, partition, &records(0)).await.unwrap();
             let (progress, seen) = watch::channel(BATCH_RECORDS);
-            writers.push(tokio::spawn(write(producer, topic, partition, progress, Arc::clone(&stop))));
+            writers.push(tokio::spawn(write(producer, topic, partition, progress, Arc::clone(&control))));
             acknowledged.push(seen);
         }
-        Load { stop, writers, acknowledged }
+        Load { topic, control, writers, acknowledged }
+    }
+
+    /// Paused writers send no new batch, but keep retrying the one in flight.
+    pub(crate) fn set_paused(&self, is_paused: bool) {
+        self.control.is_paused.store(is_paused, Ordering::Release);
+    }
+
+    /// The number of acknowledged records in each partition. Fails the test if a writer has failed.
+    pub(crate) fn acknowledged(&self) -> Vec<u64> {
+        assert!(!self.writers.iter().any(JoinHandle::is_finished), "a writer of {} has failed", self.topic);
+        self.acknowledged.iter().map(|seen| *seen.borrow()).collect()
+    }
+
+    /// Checks that each partition has acknowledged a batch that was sent after `before` was taken.
+    pub(crate) fn check_progress_since(&self, before: &[u64]) -> Result<(), String> {
+        let stuck = self.acknowledged().iter().zip(before).position(|(now, before)| *now < before + 2 * BATCH_RECORDS);
+        stuck.map_or(Ok(()), |partition| Err(format!("{}-{partition} acknowledges nothing", self.topic)))
     }
 
     /// Returns when each has been acknowledged something that it has written from now on.
@@ -58,13 +95,13 @@ impl Load {
             // The next batch may be on its way already.
             let wanted = *seen.borrow() + 2 * BATCH_RECORDS;
             let more = timeout(DEADLINE, seen.wait_for(|acknowledged| *acknowledged >= wanted)).await;
-            more.unwrap_or_else(|_| panic!("partition {partition}: nothing is acknowledged any more")).unwrap();
+            more.unwrap_or_else(|_| panic!("[timeout] partition {partition}: nothing is acknowledged")).unwrap();
         }
     }
 
     /// Ends it. Answers what became of each partition.
     pub(crate) async fn stop(self) -> Vec<Written> {
-        self.stop.store(true, Ordering::Release);
+        self.control.is_stopped.store(true, Ordering::Release);
         let mut all = Vec::new();
         for writer in self.writers {
             all.push(writer.await.unwrap());
@@ -78,11 +115,16 @@ async fn write(
     topic: &str,
     partition: i32,
     progress: watch::Sender<u64>,
-    stop: Arc<AtomicBool>,
+    control: Arc<Control>,
 ) -> Written {
     let mut written = Written { acknowledged: BATCH_RECORDS, longest_gap: Duration::ZERO };
     let mut last = Instant::now();
-    while !stop.load(Ordering::Acquire) {
+    while !control.is_stopped.load(Ordering::Acquire) {
+        if control.is_paused.load(Ordering::Acquire) {
+            tokio::time::sleep(control.interval).await;
+            last = Instant::now();
+            continue;
+        }
         let batch = records(written.acknowledged);
         // The client has lost patience, and sends the same again.
         while let Err(error) = producer.send(topic, partition, &batch).await {
@@ -93,7 +135,7 @@ async fn write(
         progress.send_replace(written.acknowledged);
         written.longest_gap = written.longest_gap.max(last.elapsed());
         last = Instant::now();
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(control.interval).await;
     }
     written
 }

@@ -29,5 +29,8 @@ mod restored;
 mod schemas;
 mod sick;
 mod storm;
+mod supervisor;
 mod throttled;
+mod upgrade;
 mod watched;
+mod workload;

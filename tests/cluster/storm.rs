@@ -35,7 +35,8 @@ const SETTINGS: &[&str] =
 /// While the last number is not written.
 const UNKNOWN: u64 = u64::MAX;
 
-fn number(name: &str) -> Option<u64> {
+/// The number in an environment variable.
+pub(crate) fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is no number: {text}")))
 }
 

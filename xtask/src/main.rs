@@ -2,7 +2,7 @@
 //!
 //! `oracle` starts a real Apache Kafka and its tools, `tidy` checks the rules of the house, `test` is the one
 //! command that decides whether a change is good, `image` builds the container image, `crash` kills a broker thousands
-//! of times. Everything here is plain std: it compiles in seconds on a new machine, and it must not depend on the crates
+//! of times. It uses only std and a gzip library: it compiles in seconds on a new machine, and it must not depend on the crates
 //! it judges.
 //!
 //! Start at [`main`]: one line per command.
@@ -15,6 +15,7 @@ mod oracle;
 mod paths;
 mod test;
 mod tidy;
+mod upgrade;
 
 use std::process::ExitCode;
 
@@ -30,6 +31,7 @@ usage: cargo xtask <command>
   image twice                         and builds it in two places, which has to give the same bytes
   crash [KILLS]                       the crash test for as long as that many kills take
   crash cluster [FAULTS]              the same of three brokers, which are paused and restarted, too
+  upgrade                             a rolling upgrade from the previous release, under load
   gate                                what a request costs the broker, against the machine's own limit
   mutants [--times N] [NAME...]       planted bugs, each of which a test has to notice
   oracle <command>                    a real Apache Kafka, its tools and its message schemas
@@ -49,6 +51,7 @@ fn main() -> ExitCode {
         "oracle" => oracle::run(rest),
         "tidy" => tidy::run(),
         "test" => test::run(rest),
+        "upgrade" => upgrade::run(rest),
         "help" | "--help" | "-h" => {
             print!("{USAGE}");
             Ok(())

@@ -236,6 +236,14 @@ const TABLE: &[Row] = &[
         lane: Lane::Alone,
         when: When::Long("ten times the faults that a cluster has in each run"),
     },
+    Row {
+        name: "upgrade",
+        command: &["cargo", "xtask", "upgrade"],
+        needs: &["git"],
+        budget_s: 600,
+        lane: Lane::Alone,
+        when: When::Long("builds the previous release from the git history, which takes as long as building this one"),
+    },
 ];
 
 /// Which of the checks a run is about.

@@ -1,0 +1,165 @@
+//! Clients at work on a supervised cluster, and the invariants that must hold whenever the cluster has healed.
+//!
+//! The clients are idempotent acks=all producers on a busy topic and on a mostly idle one, and a stream of metadata changes.
+
+pub(crate) mod changes;
+pub(crate) mod image;
+pub(crate) mod segments;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::{ClientError, Cluster, Consumer, TopicPartition};
+use fastrand::Rng;
+use protocol::ErrorCode;
+use tokio::sync::Mutex;
+use tokio::task::JoinHandle;
+
+use self::changes::Ledger;
+use crate::history::check_contents;
+use crate::load::Load;
+use crate::nodes::create_topic;
+use crate::reader::read;
+use crate::supervisor::Supervisor;
+
+pub(crate) const BUSY_TOPIC: &str = "busy";
+pub(crate) const IDLE_TOPIC: &str = "idle";
+pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// Of each of the three topics.
+pub(crate) const PARTITIONS: i32 = 3;
+/// What the nodes need for this workload. Segments roll often, and a node that returns soon leads again.
+pub(crate) const SETTINGS: [&str; 6] = [
+    "min.insync.replicas=2",
+    "offsets.topic.num.partitions=3",
+    "log.roll.ms=4000",
+    "leader.imbalance.check.interval.seconds=2",
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users=User:ANONYMOUS",
+];
+const BATCH_INTERVAL: Duration = Duration::from_millis(10);
+/// Reads from a random offset in each partition, which use the indexes.
+const SEEKS: usize = 4;
+
+pub(crate) struct Workload {
+    busy: Load,
+    idle: Load,
+    ledger: Arc<Mutex<Ledger>>,
+    changer: JoinHandle<()>,
+    rng: Rng,
+}
+
+impl Workload {
+    /// Starts the clients on a new cluster.
+    pub(crate) async fn start(nodes: &mut Supervisor, mut rng: Rng) -> Workload {
+        nodes.until_healthy().await;
+        let cluster = nodes.client().await;
+        for topic in [BUSY_TOPIC, IDLE_TOPIC] {
+            create_topic(&cluster, topic, PARTITIONS, 3).await;
+        }
+        let address = nodes.node(1).client_address();
+        let commit = async |_: &Supervisor| match changes::commit_offset(&address, "first").await? {
+            ErrorCode::NONE => Ok(()),
+            error => Err(error.to_string()),
+        };
+        nodes.until("an offset is committed", commit).await;
+        let ledger = Arc::<Mutex<Ledger>>::default();
+        let mut workload = Workload {
+            busy: Load::start_paced(&cluster, BUSY_TOPIC, PARTITIONS, BATCH_INTERVAL).await,
+            idle: Load::start_paced(&cluster, IDLE_TOPIC, PARTITIONS, BATCH_INTERVAL).await,
+            changer: tokio::spawn(changes::run(nodes.client_addresses(), Arc::clone(&ledger), rng.fork())),
+            ledger,
+            rng,
+        };
+        workload.await_progress(nodes).await;
+        workload
+    }
+
+    /// Stops all clients until the next [`Workload::await_progress`].
+    pub(crate) async fn pause(&self) {
+        self.busy.set_paused(true);
+        self.ledger.lock().await.is_paused = true;
+    }
+
+    /// Resumes all clients and waits until each has had new writes acknowledged. The idle topic is then idle again.
+    pub(crate) async fn await_progress(&mut self, nodes: &mut Supervisor) {
+        self.busy.set_paused(false);
+        self.idle.set_paused(false);
+        let changes = {
+            let mut ledger = self.ledger.lock().await;
+            ledger.is_paused = false;
+            ledger.acknowledged
+        };
+        let before = [self.busy.acknowledged(), self.idle.acknowledged()];
+        let check = async |_: &Supervisor| {
+            self.busy.check_progress_since(&before[0])?;
+            self.idle.check_progress_since(&before[1])?;
+            match self.ledger.lock().await.acknowledged > changes {
+                true => Ok(()),
+                false => Err("no metadata change is acknowledged".to_owned()),
+            }
+        };
+        nodes.until("writes are acknowledged", check).await;
+        self.idle.set_paused(true);
+    }
+
+    /// Waits for the cluster to heal, and checks every invariant. The clients stay paused.
+    ///
+    /// Healing must not depend on new writes, so this neither resumes the clients nor pauses them before the ISRs are full.
+    pub(crate) async fn verify(&mut self, nodes: &mut Supervisor) {
+        nodes.until_healthy().await;
+        self.pause().await;
+        let has_converged = async |nodes: &Supervisor| {
+            self.check_replicas(nodes)?;
+            nodes.check_health().await?;
+            image::check(nodes, &*self.ledger.lock().await).await
+        };
+        nodes.until("replicas and images converge", has_converged).await;
+        for (topic, load) in [(BUSY_TOPIC, &self.busy), (IDLE_TOPIC, &self.idle)] {
+            for (partition, acknowledged) in (0..).zip(load.acknowledged()) {
+                let place = TopicPartition::new(topic, partition);
+                let seeks: Vec<u64> = (0..SEEKS).map(|_| self.rng.u64(..acknowledged)).collect();
+                let check = async |nodes: &Supervisor| {
+                    let checked = check_records(&nodes.client().await, &place, acknowledged, &seeks).await;
+                    checked.map_err(|error| format!("{place}: {error}"))
+                };
+                nodes.until("all records are readable", check).await;
+            }
+        }
+    }
+
+    /// Verifies once more, stops the clients and the nodes, and compares the files that they leave.
+    pub(crate) async fn finish(mut self, nodes: &mut Supervisor) {
+        self.await_progress(nodes).await;
+        self.verify(nodes).await;
+        self.changer.abort();
+        nodes.stop_all();
+        self.check_replicas(nodes).unwrap();
+        self.busy.stop().await;
+        self.idle.stop().await;
+    }
+
+    fn check_replicas(&self, nodes: &Supervisor) -> Result<(), String> {
+        let of_topic = |topic| (0..PARTITIONS).map(move |partition| format!("{topic}-{partition}"));
+        let partitions: BTreeSet<String> =
+            [BUSY_TOPIC, IDLE_TOPIC, OFFSETS_TOPIC].into_iter().flat_map(of_topic).collect();
+        segments::check(nodes, &partitions)
+    }
+}
+
+/// Fails the test on a missing or wrong record. An error is worth a retry: leaders move while the test reads.
+async fn check_records(
+    cluster: &Cluster,
+    place: &TopicPartition,
+    acknowledged: u64,
+    seeks: &[u64],
+) -> Result<(), ClientError> {
+    check_contents(&place.to_string(), &read(cluster, &place.topic, place.partition).await?, acknowledged);
+    for &offset in seeks {
+        let mut consumer = Consumer::new(cluster);
+        consumer.assign_at(BTreeMap::from([(place.clone(), offset as i64)]), None);
+        let value = consumer.next(crate::broker_process::DEADLINE).await?.and_then(|record| record.value);
+        assert_eq!(value, Some(offset.to_string().into()), "{place}: a read from offset {offset}");
+    }
+    Ok(())
+}

@@ -1,0 +1,52 @@
+//! `cargo xtask upgrade`: the rolling-upgrade tests, from the previous release to this tree.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use crate::{paths, test::process};
+
+/// The commit of the oldest release from which a rolling upgrade must work.
+const PREVIOUS_RELEASE: &str = "f23ee41ebe1c768980eb072c47a48383d96b35b0";
+/// Names a prebuilt program of that release, which saves the build.
+const PREVIOUS_BIN: &str = "OTTLA_PREVIOUS_BIN";
+
+pub(crate) fn run(args: &[String]) -> Result<(), String> {
+    if !args.is_empty() {
+        return Err(format!("usage: [{PREVIOUS_BIN}=path/to/ottla] cargo xtask upgrade"));
+    }
+    let previous = match std::env::var_os(PREVIOUS_BIN) {
+        Some(path) => fs::canonicalize(&path).map_err(|e| format!("{PREVIOUS_BIN}: {e}"))?,
+        None => build_previous()?,
+    };
+    let mut cargo = Command::new("cargo");
+    // The whole workspace, as in every other check, so that nothing is compiled again.
+    cargo.args(["test", "--locked", "--workspace", "--test", "cluster", "upgrade::", "--", "--ignored"]);
+    succeed(cargo.envs(process::LINTED).env(PREVIOUS_BIN, previous).current_dir(paths::root()))
+}
+
+/// Builds the previous release from the git history, once, and returns its program.
+fn build_previous() -> Result<PathBuf, String> {
+    let directory = paths::target().join("previous").join(PREVIOUS_RELEASE);
+    let (sources, build) = (directory.join("sources"), directory.join("build"));
+    let program = build.join("debug/ottla");
+    if program.is_file() {
+        return Ok(program);
+    }
+    fs::create_dir_all(&sources).map_err(|e| format!("{}: {e}", sources.display()))?;
+    let archive = directory.join("sources.tar");
+    succeed(
+        Command::new("git").args(["archive", PREVIOUS_RELEASE, "--output"]).arg(&archive).current_dir(paths::root()),
+    )
+    .map_err(|e| format!("{e}; in a shallow clone, run `git fetch --unshallow` or set {PREVIOUS_BIN}"))?;
+    succeed(Command::new("tar").arg("--extract").arg("--file").arg(&archive).arg("--directory").arg(&sources))?;
+    let mut cargo = Command::new("cargo");
+    cargo.args(["build", "--locked", "--bin", "ottla"]).current_dir(&sources);
+    succeed(cargo.env("CARGO_TARGET_DIR", &build).env("CARGO_PROFILE_DEV_DEBUG", "0"))?;
+    Ok(program)
+}
+
+fn succeed(command: &mut Command) -> Result<(), String> {
+    let status = command.status().map_err(|e| format!("{command:?}: {e}"))?;
+    if status.success() { Ok(()) } else { Err(format!("{command:?}: {status}")) }
+}
