@@ -218,6 +218,21 @@ fn an_idle_partition_keeps_its_isr() {
 }
 
 #[test]
+fn lag_on_an_idle_partition_starts_with_the_next_write() {
+    let mut leader = leader(&[1, 2, 3]);
+    fetched(&mut leader, 1, 2, 10);
+    fetched(&mut leader, 1, 3, 10);
+    let written_ms = LAG_MAX_MS * 60;
+    leader.grown(written_ms, log(11));
+    assert_eq!(leader.next_isr_change(written_ms), None, "neither follower has had time to fetch");
+    fetched(&mut leader, written_ms + 1, 2, 11);
+    // Broker 3 has stopped fetching. Later writes do not give it more time.
+    leader.grown(written_ms + LAG_MAX_MS, log(12));
+    assert_eq!(leader.next_isr_change(written_ms + LAG_MAX_MS), None);
+    assert_eq!(members(leader.next_isr_change(written_ms + LAG_MAX_MS + 1)), [1, 2]);
+}
+
+#[test]
 fn a_constant_lag_under_load_is_none_and_a_growing_one_is() {
     let mut leader = leader(&[1, 2, 3]);
     for turn in 1..100 {

@@ -160,6 +160,14 @@ impl PartitionLeader {
 
     /// Takes note of how far its own log is: after an append, a flush, or when its start has moved.
     pub fn grown(&mut self, now_ms: u64, log: LogRange) {
+        // An incremental fetch session does not name an idle partition, so no fetch has refreshed `caught_up_ms`. An
+        // ISR member at the old log end was caught up until this moment: its lag starts now.
+        for follower in &mut self.followers {
+            let was_at_end = follower.fetched.is_some_and(|fetched| fetched.offset >= self.log.end);
+            if was_at_end && self.assignment.isr.contains(&follower.replica.run.broker_id) {
+                follower.caught_up_ms = follower.caught_up_ms.max(Some(now_ms));
+            }
+        }
         self.log = log;
         self.advance(now_ms);
     }
