@@ -66,9 +66,18 @@ impl Content {
         }
     }
 
+    /// A failed fsync as on Linux: the written pages stay readable and count as clean, so no later fsync writes them.
+    pub(crate) fn fail_sync(&mut self) {
+        self.unsynced.retain(|effect| !matches!(effect, Effect::Write { .. }));
+        // The length is the file system's metadata, which still reaches the disk.
+        self.unsynced.push(Effect::Truncate(self.now.len()));
+    }
+
     /// Becomes what the disk has of it: see the crate.
     pub(crate) fn lose_power(&mut self, rng: &mut Rng, weather: &Weather, leftovers: &Leftovers) {
         if self.unsynced.is_empty() {
+            // The two differ after a failed fsync.
+            self.now.clone_from(&self.durable);
             return;
         }
         let effects = std::mem::take(&mut self.unsynced);

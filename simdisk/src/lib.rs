@@ -9,6 +9,9 @@
 //!   as it was at any of these moments or between two, so it may be cut short, longer than what was written, with zeros
 //!   or what other files left there in between.
 //!
+//! An fsync can also fail ([`SimDisk::fail_sync_after`]). Its writes then stay readable until the power fails, and never
+//! become durable unless they are written again.
+//!
 //! `seeds.rs` runs a test over many of them.
 
 mod content;
@@ -43,6 +46,8 @@ struct State {
     hides_leftovers: bool,
     /// Changes until the power fails; `None` is never.
     left: Option<u64>,
+    /// Successful fsyncs of files until one fails; `None` is never.
+    syncs_left: Option<u64>,
     /// Counts ends of processes: files that were opened before one are gone.
     generation: u64,
     /// Counts power failures alone.
@@ -96,6 +101,16 @@ impl SimDisk {
     /// The power fails after so many more changes, syncs included: everything fails then that changes anything.
     pub fn fail_after(&self, changes: u64) {
         self.state().left = Some(changes);
+    }
+
+    /// One fsync of a file fails, after this many more have succeeded.
+    pub fn fail_sync_after(&self, syncs: u64) {
+        self.state().syncs_left = Some(syncs);
+    }
+
+    /// Whether the failure of [`SimDisk::fail_sync_after`] is still to come.
+    pub fn is_sync_failure_pending(&self) -> bool {
+        self.state().syncs_left.is_some()
     }
 
     /// The power is back, and the machine starts again with one of the states that the failure may have left.
@@ -252,6 +267,16 @@ impl DiskFile for SimFile {
     }
 
     fn sync(&self) -> io::Result<()> {
+        let syncs_left = {
+            let mut state = self.disk.state();
+            let syncs_left = state.syncs_left;
+            state.syncs_left = syncs_left.and_then(|left| left.checked_sub(1));
+            syncs_left
+        };
+        if syncs_left == Some(0) {
+            self.change(|content, _| content.fail_sync())?;
+            return Err(io::Error::other("the flush failed"));
+        }
         self.change(|content, _| content.sync())
     }
 

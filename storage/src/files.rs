@@ -4,6 +4,7 @@
 //! once its directory is flushed.
 
 use std::io::{self, BufWriter, Read, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -82,6 +83,32 @@ pub fn read_exact(file: &dyn DiskFile, buffer: &mut [u8], position: u64) -> io::
     if file.read_at(buffer, position)? == buffer.len() { Ok(()) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
 }
 
+/// Makes `range` of a file durable as it reads now, even if an earlier process failed to flush it. Call it before the
+/// range is read and trusted.
+///
+/// After a failed fsync Linux marks the pages clean although the disk does not have them. They can still be read, and
+/// another fsync succeeds without writing them. Writing the same bytes again marks them dirty.
+///
+/// # Errors
+/// The disk's.
+#[doc(alias = "reload_from_disk")]
+pub fn rewrite_and_sync(file: &dyn DiskFile, range: Range<u64>) -> io::Result<()> {
+    rewrite(file, range)?;
+    file.sync()
+}
+
+/// Writes the bytes of `range` over themselves, up to the end of the file, so that the next flush includes them.
+pub(crate) fn rewrite(file: &dyn DiskFile, range: Range<u64>) -> io::Result<()> {
+    let end = range.end.min(file.len()?);
+    let mut buffer = Vec::new();
+    for position in (range.start..end).step_by(BUFFER_BYTES) {
+        buffer.resize((end - position).min(BUFFER_BYTES as u64) as usize, 0);
+        read_exact(file, &mut buffer, position)?;
+        file.write_at(&buffer, position)?;
+    }
+    Ok(())
+}
+
 /// Replaces a file as a whole: after a crash it is the old one or the new one, never a part of either.
 ///
 /// # Errors
@@ -114,7 +141,7 @@ pub(crate) fn place_file(
     let unfinished = PathBuf::from(unfinished);
     let file = disk.open(&unfinished, true)?;
     file.truncate(0)?;
-    let mut out = BufWriter::with_capacity(BUFFER_BYTES, FileWriter { file: Arc::clone(&file), position: 0 });
+    let mut out = FileWriter::buffered(Arc::clone(&file), 0);
     write(&mut out)?;
     out.flush()?;
     file.sync()?;
@@ -154,6 +181,13 @@ fn parent(path: &Path) -> &Path {
 pub struct FileWriter {
     file: Arc<dyn DiskFile>,
     position: u64,
+}
+
+impl FileWriter {
+    /// A buffered writer that starts at `position`.
+    pub(crate) fn buffered(file: Arc<dyn DiskFile>, position: u64) -> BufWriter<FileWriter> {
+        BufWriter::with_capacity(BUFFER_BYTES, FileWriter { file, position })
+    }
 }
 
 impl Write for FileWriter {

@@ -247,9 +247,9 @@ impl LogDir {
         if found != Some(topic_id) {
             // No records of this topic are here yet: what was checkpointed belongs to an earlier one of its name.
             self.clear_away(partition, &dir, found.is_some())?;
-        } else if !self.clean {
-            // The last run may have been killed before it flushed what we believe now.
-            partition_metadata::sync(disk, &dir)?;
+        } else if !self.clean && self.shared.checkpoints.of(partition).0 == 0 {
+            // Without a recovery point, the last run may have been killed before it flushed the file, or failed to.
+            partition_metadata::sync_again(disk, &dir)?;
         }
         let (recovery_point, log_start_offset) = self.shared.checkpoints.of(partition);
         let known = Checkpointed { clean: self.clean, recovery_point, log_start_offset };

@@ -6,7 +6,7 @@ use protocol::Uuid;
 
 use crate::StorageError;
 use crate::disk::Disk;
-use crate::files::read_file;
+use crate::files::{read_file, rewrite_and_sync};
 
 const FILE: &str = "partition.metadata";
 
@@ -26,6 +26,13 @@ pub(crate) fn sync(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     let path = dir.join(FILE);
     let file = disk.open(&path, false).map_err(StorageError::io("open", &path))?;
     file.sync().map_err(StorageError::io("flush", &path))
+}
+
+/// Like [`sync`], for a file that an earlier process may have failed to flush.
+pub(crate) fn sync_again(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+    let path = dir.join(FILE);
+    let file = disk.open(&path, false).map_err(StorageError::io("open", &path))?;
+    rewrite_and_sync(&*file, 0..u64::MAX).map_err(StorageError::io("flush", &path))
 }
 
 /// The topic's id; `None` when the file is missing or says nothing.

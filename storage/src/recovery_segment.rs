@@ -1,5 +1,6 @@
 //! Opening one segment of a log.
 
+use std::io::{self, BufWriter, Write};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -7,9 +8,10 @@ use protocol::records::Batch;
 use tracing::{info, warn};
 
 use crate::config::{LogConfig, SharedLimits};
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskFile};
 use crate::epochs::LeaderEpochs;
 use crate::error::StorageError;
+use crate::files::FileWriter;
 use crate::producers::Producers;
 use crate::recovery::load_producers;
 use crate::restart::Resumed;
@@ -44,6 +46,32 @@ struct Walked {
     ended: ScanEnd,
     /// Whether there are markers of aborted transactions, of which nobody took notice.
     has_aborts: bool,
+}
+
+/// Writes verified batches over themselves, so that the next flush includes them even if a failed fsync left their pages
+/// marked clean: see [`crate::files::rewrite_and_sync`].
+#[derive(Default)]
+struct Rewriter {
+    out: Option<BufWriter<FileWriter>>,
+    error: Option<io::Error>,
+}
+
+impl Rewriter {
+    /// Each batch must directly follow the previous one.
+    fn push(&mut self, file: &Arc<dyn DiskFile>, batch: &Batch<'_>, position: u64) {
+        let out = self.out.get_or_insert_with(|| FileWriter::buffered(Arc::clone(file), position));
+        if self.error.is_none() {
+            // Small pieces go through the buffer: a large batch is a mapping of the very pages that are written.
+            self.error = batch.as_bytes().chunks(4096).try_for_each(|piece| out.write_all(piece)).err();
+        }
+    }
+
+    fn finish(self) -> io::Result<()> {
+        match self.error {
+            Some(error) => Err(error),
+            None => self.out.map_or(Ok(()), |mut out| out.flush()),
+        }
+    }
 }
 
 impl Opening<'_> {
@@ -174,6 +202,7 @@ impl Opening<'_> {
         }
         epochs.save(self.disk, self.dir)?;
         segment.settle_indexes(self.disk)?;
+        segment.rewrite_indexes(self.disk)?;
         if segment.size() < length {
             segment.cut(self.disk)?;
         } else if end > self.recovery_point {
@@ -196,7 +225,8 @@ impl Opening<'_> {
     ) -> Result<Walked, StorageError> {
         let file = segment.file(self.disk)?;
         let (mut end, mut has_aborts) = (begin, false);
-        let ended = scan(&*file, segment.path(), segment.size()..length, true, |batch, _| {
+        let mut rewriter = Rewriter::default();
+        let ended = scan(&*file, segment.path(), segment.size()..length, true, |batch, position| {
             if batch.base_offset() < end || batch.last_offset() < batch.base_offset() {
                 return Err(format!("offset {} comes after {end}", batch.base_offset()));
             }
@@ -205,6 +235,10 @@ impl Opening<'_> {
                 return Err(format!("offset {} does not belong here", batch.last_offset()));
             }
             end = batch.next_offset();
+            // A closed segment was flushed successfully before the next one was created.
+            if self.next.is_none() && end > self.recovery_point {
+                rewriter.push(&file, batch, position);
+            }
             match self.next {
                 Some(_) => epochs.learn(batch.partition_leader_epoch(), batch.base_offset()),
                 None => epochs.assign(batch.partition_leader_epoch(), batch.base_offset()),
@@ -216,6 +250,7 @@ impl Opening<'_> {
             }
             Ok(())
         })?;
+        rewriter.finish().map_err(StorageError::io("write", segment.path()))?;
         Ok(Walked { end, ended, has_aborts })
     }
 

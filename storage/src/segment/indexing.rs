@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use super::{Segment, lock};
 use crate::StorageError;
 use crate::disk::Disk;
+use crate::files;
 use crate::index::{IndexFile, parse_offset_entry, parse_time_entry};
 use crate::txn_index::TxnIndex;
 
@@ -61,6 +62,20 @@ impl Segment {
         indexes.offset.settle(disk)?;
         indexes.time.settle(disk)?;
         indexes.aborted.settle(disk)
+    }
+
+    /// Marks the index files dirty, so that sealing the segment writes them even if an earlier attempt failed to: see
+    /// [`files::rewrite_and_sync`].
+    pub(crate) fn rewrite_indexes(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        for path in self.index_files() {
+            match disk.open(&path, false).and_then(|file| files::rewrite(&*file, 0..u64::MAX)) {
+                Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                    return Err(StorageError::io("write", &path)(error));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     /// Writes what the indexes have gathered; durable it is when the segment is sealed.

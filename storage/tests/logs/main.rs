@@ -7,6 +7,7 @@ mod compacted;
 mod compaction;
 mod concurrent;
 mod disk_errors;
+mod failed_fsync;
 mod following;
 mod kafka_tools;
 mod lives;
