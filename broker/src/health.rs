@@ -98,6 +98,9 @@ impl Health {
             Phase::Running => {}
         }
         let Some(broker) = self.broker() else { return Err("shutting down".into()) };
+        if let Some(stall) = broker.partitions().disk_stall() {
+            return Err(format!("disk stalled: {stall}; check the disk; the broker resumes when it responds"));
+        }
         if broker.config().roles() == Roles::Controller {
             return has_quorum(&broker);
         }
@@ -155,6 +158,9 @@ fn has_quorum(broker: &Broker) -> Result<(), String> {
 }
 
 fn why_fenced(broker: &Broker) -> String {
+    if broker.partitions().is_image_stale() {
+        return "fenced: this broker has not applied the latest leader changes from the metadata log yet".to_owned();
+    }
     let quorum = broker.cluster().quorum();
     let status = quorum.status();
     match status.leader_id.filter(|id| *id != status.node_id || quorum.is_controller()) {

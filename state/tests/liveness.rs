@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use protocol::{ErrorCode, Uuid};
-use state::cluster::{BrokerRun, Command, Image, NewTopic, RegisterBroker};
+use state::cluster::{BrokerRun, Command, Image, NewTopic, PartitionId, RegisterBroker};
 use state::liveness::{Heartbeat, Lease, LivenessConfig, Sessions, Standing, Wish};
 
 const CONFIG: LivenessConfig =
@@ -235,4 +235,34 @@ fn who_was_unregistered_hears_so() {
     cluster.apply(&Command::UnregisterBroker(2));
     let heartbeat = Heartbeat { run, applied_index: cluster.index, wish: Wish::Serve };
     assert_eq!(cluster.sessions.heard(cluster.now_ms, &heartbeat), Err(ErrorCode::BROKER_ID_NOT_REGISTERED));
+}
+
+#[test]
+fn a_broker_with_a_stale_image_gets_no_lease_after_losing_a_leadership() {
+    let mut cluster = Cluster::new();
+    let stale_index = cluster.index;
+    let stale = |cluster: &mut Cluster, id: i32| {
+        let heartbeat = Heartbeat { run: cluster.run(id), applied_index: stale_index, wish: Wish::Serve };
+        cluster.sessions.heard(cluster.now_ms, &heartbeat).unwrap()
+    };
+    assert!(stale(&mut cluster, 0).renews_lease());
+    let partitions = vec![PartitionId { topic_id: Uuid([1; 16]), partition: 0 }];
+    cluster.apply(&Command::GiveUpPartitions { replica: cluster.run(0), partitions });
+    assert_eq!(cluster.leaders(), [1, 1]);
+    assert!(!stale(&mut cluster, 0).renews_lease(), "its image says that it still leads");
+    assert!(stale(&mut cluster, 2).renews_lease(), "broker 2 has lost nothing");
+    assert!(cluster.heard(0, Wish::Serve).renews_lease());
+}
+
+#[test]
+fn a_fenced_leader_is_unfenced_only_after_it_has_applied_the_fencing() {
+    let mut cluster = Cluster::new();
+    let (run, stale_index) = (cluster.run(0), cluster.index);
+    cluster.heard(0, Wish::Wait);
+    assert_eq!(cluster.decide(), [Command::FenceBroker(run)]);
+    let heartbeat = Heartbeat { run, applied_index: stale_index, wish: Wish::Serve };
+    cluster.sessions.heard(cluster.now_ms, &heartbeat).unwrap();
+    assert_eq!(cluster.decide(), []);
+    cluster.heard(0, Wish::Serve);
+    assert_eq!(cluster.decide(), [Command::UnfenceBroker(run)]);
 }

@@ -11,12 +11,14 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use rustix::fs::{FallocateFlags, FlockOperation, OFlags, fallocate, fcntl_lock, fcntl_setfl, fdatasync, flock};
 use rustix::io::Errno;
 
+use crate::in_flight::IN_FLIGHT;
 use crate::map;
 use crate::write_out::write_out;
 
@@ -84,10 +86,16 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
 pub struct OsDisk;
 
 #[derive(Debug)]
-struct OsFile(Arc<File>);
+struct OsFile {
+    file: Arc<File>,
+    path: Arc<Path>,
+    /// Bytes written through this handle that the next flush has to take to the disk.
+    unflushed_bytes: AtomicU64,
+}
 
 impl Disk for OsDisk {
     fn create_dir(&self, path: &Path) -> io::Result<()> {
+        let _tracked = IN_FLIGHT.begin("creating", path.into(), 0);
         fs::create_dir_all(path)
     }
 
@@ -105,14 +113,17 @@ impl Disk for OsDisk {
     }
 
     fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>> {
-        let file = OpenOptions::new().read(true).write(true).create(create).truncate(false).open(path)?;
+        let path: Arc<Path> = path.into();
+        let _tracked = IN_FLIGHT.begin("opening", Arc::clone(&path), 0);
+        let file = OpenOptions::new().read(true).write(true).create(create).truncate(false).open(&path)?;
         // Else who reads from memory may write when that was, and wait for the file system's journal. Only the owner of a
         // file may say so.
         let _ = fcntl_setfl(&file, OFlags::NOATIME);
-        Ok(Arc::new(OsFile(Arc::new(file))))
+        Ok(Arc::new(OsFile { file: Arc::new(file), path, unflushed_bytes: AtomicU64::new(0) }))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        let _tracked = IN_FLIGHT.begin("renaming", from.into(), 0);
         fs::rename(from, to)
     }
 
@@ -125,6 +136,7 @@ impl Disk for OsDisk {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        let _tracked = IN_FLIGHT.begin("flushing", path.into(), 0);
         File::open(path)?.sync_all()
     }
 
@@ -150,22 +162,24 @@ impl Disk for OsDisk {
 
 impl DiskFile for OsFile {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.0.metadata()?.len())
+        Ok(self.file.metadata()?.len())
     }
 
     fn modified_ms(&self) -> io::Result<i64> {
-        let since = self.0.metadata()?.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
+        let since = self.file.metadata()?.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
         Ok(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
     }
 
     fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
-        self.0.write_all_at(bytes, position)
+        let _tracked = IN_FLIGHT.begin("writing", Arc::clone(&self.path), bytes.len() as u64);
+        self.unflushed_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        self.file.write_all_at(bytes, position)
     }
 
     fn read_at(&self, mut buffer: &mut [u8], mut position: u64) -> io::Result<usize> {
         let mut filled = 0;
         while !buffer.is_empty() {
-            match self.0.read_at(buffer, position) {
+            match self.file.read_at(buffer, position) {
                 Ok(0) => break,
                 Ok(count) => {
                     filled += count;
@@ -180,23 +194,27 @@ impl DiskFile for OsFile {
     }
 
     fn map(&self, position: u64, length: usize) -> io::Result<Bytes> {
-        map::map_range(&self.0, position, length)
+        map::map_range(&self.file, position, length)
     }
 
     fn to_send(&self) -> Option<Arc<File>> {
-        Some(Arc::clone(&self.0))
+        Some(Arc::clone(&self.file))
     }
 
     fn write_out(&self, part: Range<u64>) -> io::Result<()> {
-        write_out(self.0.as_fd(), part)
+        let _tracked = IN_FLIGHT.begin("flushing", Arc::clone(&self.path), part.end.saturating_sub(part.start));
+        write_out(self.file.as_fd(), part)
     }
 
     fn sync(&self) -> io::Result<()> {
-        Ok(fdatasync(self.0.as_fd())?)
+        let bytes = self.unflushed_bytes.swap(0, Ordering::Relaxed);
+        let _tracked = IN_FLIGHT.begin("flushing", Arc::clone(&self.path), bytes);
+        Ok(fdatasync(self.file.as_fd())?)
     }
 
     fn reserve(&self, position: u64, length: u64) -> io::Result<()> {
-        match fallocate(self.0.as_fd(), FallocateFlags::KEEP_SIZE, position, length) {
+        let _tracked = IN_FLIGHT.begin("reserving space in", Arc::clone(&self.path), 0);
+        match fallocate(self.file.as_fd(), FallocateFlags::KEEP_SIZE, position, length) {
             // A file system that cannot reserve still can append.
             Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
             other => Ok(other?),
@@ -204,6 +222,7 @@ impl DiskFile for OsFile {
     }
 
     fn truncate(&self, length: u64) -> io::Result<()> {
-        self.0.set_len(length)
+        let _tracked = IN_FLIGHT.begin("truncating", Arc::clone(&self.path), 0);
+        self.file.set_len(length)
     }
 }

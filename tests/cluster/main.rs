@@ -19,9 +19,13 @@ mod history;
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../system/http_client.rs"]
 mod http_client;
+mod hung_disk;
+mod idle;
 mod load;
 mod nearby;
+mod no_quorum;
 mod nodes;
+mod one_request;
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../crash/reader.rs"]
 mod reader;

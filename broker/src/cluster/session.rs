@@ -101,7 +101,15 @@ async fn keep(
     };
     let mut images = cluster.followed();
     loop {
-        let wish = *wishes.borrow_and_update();
+        let is_stalled = cluster.partitions().disk_stall().is_some();
+        if is_stalled {
+            // Before asking to be fenced, so that nothing is acknowledged here once another broker leads.
+            cluster.partitions().revoke_lease();
+        }
+        let wish = match *wishes.borrow_and_update() {
+            Wish::Serve if is_stalled => Wish::Wait,
+            wish => wish,
+        };
         // The lease counts from here: the controller waits from when it hears this, which is later.
         let sent_ms = cluster.partitions().clock().monotonic_ms();
         let applied_index = images.borrow_and_update().applied_index();
@@ -109,7 +117,10 @@ async fn keep(
         let mut pause = interval;
         match cluster.quorum().heartbeat(heartbeat).await {
             Ok(standing) => {
-                if !standing.is_fenced {
+                cluster.partitions().set_image_stale(!standing.is_caught_up);
+                if standing.is_fenced {
+                    cluster.partitions().revoke_lease();
+                } else if standing.renews_lease() && !is_stalled {
                     cluster.partitions().renew_lease(sent_ms + session_ms);
                 }
                 if (wish == Wish::Serve && standing.is_fenced) || wish == Wish::Stop {

@@ -142,6 +142,8 @@ pub(crate) struct BrokerConfig {
     pub(crate) log_retention_check_interval: Duration,
     /// `None`: cut from the size of the volume.
     pub(crate) log_reserve_bytes: Option<u64>,
+    /// `ottla.disk.stall.timeout.ms`.
+    pub(crate) disk_stall_timeout: Duration,
     /// `ottla.log.retention.total.bytes`, if it is set.
     pub(crate) log_retention_total: Option<VolumeShare>,
     /// Groups and partitions that `/metrics` tells of one by one.
@@ -222,6 +224,7 @@ impl BrokerConfig {
             cleaner: values.cleaner(),
             log_retention_check_interval: Duration::from_millis(values.unsigned("log.retention.check.interval.ms")),
             log_reserve_bytes: values.unsigned_if_set("ottla.log.reserve.bytes"),
+            disk_stall_timeout: Duration::from_millis(values.unsigned("ottla.disk.stall.timeout.ms")),
             log_retention_total: values.log_retention_total(),
             metrics_groups_max: values.size("ottla.metrics.groups.max"),
             metrics_partitions_max: values.size("ottla.metrics.partitions.max"),

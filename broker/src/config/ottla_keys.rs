@@ -35,6 +35,14 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
     )
     .check(Check::Text(connect::check_urls, "URLs of http or https, with commas between them")),
     Key::broker(
+        "ottla.disk.stall.timeout.ms",
+        Long,
+        "5000",
+        "How long a write or flush may take before the disk counts as stalled, in milliseconds; large flushes get one more \
+         second per 16 MiB. The broker is then not ready, and in a cluster gives up leadership until the disk responds.",
+    )
+    .at_least(100),
+    Key::broker(
         "ottla.durability",
         String,
         "fsync",

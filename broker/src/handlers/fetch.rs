@@ -175,7 +175,7 @@ impl Fetch {
     }
 
     async fn run(self, started: Instant, wait: Duration) -> FetchResponse {
-        let deadline = started + wait;
+        let deadline = started + self.context.broker.partitions().limit_fetch_wait(wait);
         let mut absent_from_the_start: Option<Vec<bool>> = None;
         loop {
             let resolved = self.resolve();
@@ -216,11 +216,18 @@ impl Fetch {
 
     fn find(&self, wanted: &Wanted) -> Result<Arc<Partition>, ErrorCode> {
         let partitions = self.context.broker.partitions();
-        match &wanted.topic {
+        let partition = match &wanted.topic {
             topic if self.has_rack => partitions.in_sync(topic, wanted.partition),
-            TopicKey::Name(name) => partitions.leader_by_name(name, wanted.partition),
-            TopicKey::Id(id) => partitions.leader_by_id(*id, wanted.partition),
+            TopicKey::Name(name) => partitions.last_leader_by_name(name, wanted.partition),
+            TopicKey::Id(id) => partitions.last_leader_by_id(*id, wanted.partition),
+        }?;
+        if !partitions.is_in_service() {
+            let high_watermark = partition.high_watermark();
+            let end =
+                if self.read_committed { partition.log().last_stable_offset(high_watermark) } else { high_watermark };
+            partitions.check_fetch_without_lease(wanted.fetch_offset, end)?;
         }
+        Ok(partition)
     }
 
     fn is_hurry(&self, found: &[Found], absent_from_the_start: Option<&[bool]>) -> bool {

@@ -97,7 +97,13 @@ async fn partition_response(
     if !is_known(context.version, wanted.timestamp) {
         return failed(index, ErrorCode::UNSUPPORTED_VERSION);
     }
-    let partition = match context.broker.partitions().leader_by_name(topic, index) {
+    let partitions = context.broker.partitions();
+    let found = match sight {
+        // A follower truncates by the answer, so it needs a leader that holds its lease.
+        Sight::Everything => partitions.leader_by_name(topic, index),
+        Sight::Committed | Sight::Stable => partitions.last_leader_by_name(topic, index),
+    };
+    let partition = match found {
         Ok(partition) => partition,
         Err(code) => return failed(index, code),
     };

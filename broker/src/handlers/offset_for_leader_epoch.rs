@@ -34,7 +34,7 @@ pub(crate) async fn handle(context: Context, request: OffsetForLeaderEpochReques
 
 fn partition_response(context: &Context, topic: &str, wanted: &OffsetForLeaderPartition) -> EpochEndOffset {
     let mut answer = EpochEndOffset { partition: wanted.partition, ..Default::default() };
-    let found = context.broker.partitions().leader_by_name(topic, wanted.partition).and_then(|partition| {
+    let found = context.broker.partitions().last_leader_by_name(topic, wanted.partition).and_then(|partition| {
         partition.check_leader_epoch(wanted.current_leader_epoch)?;
         Ok(partition.end_offset_for_epoch(wanted.leader_epoch))
     });

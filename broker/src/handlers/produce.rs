@@ -92,7 +92,11 @@ fn answer(
     (acks, timeout_ms): (i16, i32),
 ) -> Later<ProduceResponse> {
     let mut waits = Vec::new();
-    for job in jobs {
+    for mut job in jobs {
+        // A write can block on the disk for longer than this broker leads.
+        if matches!(job.result, Some(Ok(_))) && !context.broker.partitions().may_acknowledge(&job.partition) {
+            job.result = Some(Err(AppendRefusal::Log(AppendError::NotLeader)));
+        }
         waits.extend(settle(at(&mut response, job.place), job, context.version));
     }
     if acks == ACKS_NONE {
@@ -389,9 +393,9 @@ async fn others_have(mut safe: oneshot::Receiver<Durable>, partitions: &Partitio
     loop {
         let lease_end = partitions.lease_end().filter(|end| *end < deadline);
         match timeout_at(lease_end.unwrap_or(deadline), &mut safe).await {
+            _ if !partitions.is_in_service() => return Some(Ok(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))),
             Ok(told) => return Some(told),
             Err(_) if lease_end.is_none() => return None,
-            Err(_) if !partitions.is_in_service() => return Some(Ok(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))),
             // The controller was heard meanwhile.
             Err(_) => {}
         }

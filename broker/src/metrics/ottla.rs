@@ -130,6 +130,12 @@ fn write_disk(view: &View<'_>, out: &mut Exposition<'_>) {
     gauge("ottla_log_dir_nearly_full", "1 while producers are refused for want of space.", u64::from(is_low));
     let failed = partitions.log_dir().state().offline().is_some();
     gauge("ottla_log_dir_offline", "1 when the disk failed and a restart is needed.", u64::from(failed));
+    let is_stalled = partitions.disk_stall().is_some();
+    gauge(
+        "ottla_log_dir_stalled",
+        "1 while a write or flush exceeds ottla.disk.stall.timeout.ms.",
+        u64::from(is_stalled),
+    );
     let offline = partitions.offline_count() as u64;
     gauge("ottla_partitions_offline", "Partitions whose log is damaged and could not be opened.", offline);
 }

@@ -139,7 +139,7 @@ fn append(
     if partition.is_replicated() {
         if acks_all {
             partition.check_acks_all().map_err(|_| AppendRefusal::NotEnoughReplicas)?;
-        } else if partition.is_handed_over() {
+        } else if partition.is_handed_over() || partition.disk.is_image_stale.load(Ordering::Acquire) {
             // Whoever leads next might lack them, and nobody would write them again.
             return Err(AppendRefusal::Log(AppendError::NotLeader));
         }

@@ -5,12 +5,14 @@ mod checkpoints;
 mod cleaner;
 mod damage;
 mod disk_space;
+mod disk_stall;
 mod feed;
 mod flush_turns;
 mod flusher;
 mod following;
 mod handing_over;
 mod housekeeping;
+mod lapsed_lease;
 mod metadata;
 mod nearby;
 mod office;
@@ -43,6 +45,7 @@ pub(crate) use append::{AppendJob, append_batches, append_here};
 pub(crate) use checkpoints::keep_checkpoints;
 pub(crate) use cleaner::{CLEANING, Cleaner};
 pub(crate) use disk_space::DiskSpace;
+pub(crate) use disk_stall::watch_disk;
 pub(crate) use feed::{Feed, PartitionKey};
 pub(crate) use flusher::{FLUSHES, Flusher};
 pub(crate) use following::{Asked, Received, flush_all, take_answers};
@@ -68,12 +71,17 @@ pub(crate) struct SharedDisk {
     /// Told when much was flushed since recovery points were written.
     pub(crate) checkpoint_due: Notify,
     pub(crate) replicas: Replicas,
+    /// Describes the stalled disk operation, while there is one.
+    stall: Mutex<Option<String>>,
+    /// Whether the controller says that this broker has not applied a change that may have taken a leadership from it.
+    is_image_stale: AtomicBool,
 }
 
 impl SharedDisk {
     pub(crate) fn new(flusher: Flusher, space: DiskSpace, replicas: Replicas) -> SharedDisk {
         let (total, checkpoint_due) = (TotalRetention::default(), Notify::new());
-        SharedDisk { flusher, space, total, checkpoint_due, replicas }
+        let (stall, is_image_stale) = (Mutex::default(), AtomicBool::new(false));
+        SharedDisk { flusher, space, total, checkpoint_due, replicas, stall, is_image_stale }
     }
 }
 

@@ -25,8 +25,7 @@ impl Partitions {
             let state = topic.partition(index);
             state.is_some_and(|state| state.leader != NO_LEADER && state.isr.contains(&self.node_id))
         };
-        let is_served = (partition.is_led() || follows()) && self.is_in_service();
-        if is_served { Ok(partition) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
+        if partition.is_led() || follows() { Ok(partition) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
     }
 }
 

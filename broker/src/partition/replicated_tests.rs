@@ -333,7 +333,7 @@ async fn who_leaves_has_told_others_everything() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_lease_nobody_is_served() {
+async fn without_a_lease_no_write_is_accepted() {
     let brokers = Brokers::start(&[]);
     let partitions = &brokers.nodes[&1].partitions;
     assert!(partitions.leader_by_name(TOPIC, 0).is_ok());

@@ -6,7 +6,7 @@ use protocol::ErrorCode;
 use serde::{Deserialize, Serialize};
 
 use super::LivenessConfig;
-use crate::cluster::{BrokerRegistration, BrokerRun, Command, Image};
+use crate::cluster::{BrokerRegistration, BrokerRun, Change, Command, Image, changes};
 
 /// What a broker says of itself, every `broker.heartbeat.interval.ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,7 +22,7 @@ pub struct Heartbeat {
 /// What a broker wants to be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Wish {
-    /// Fenced: its logs are not open yet.
+    /// Fenced: its logs are not open yet, or its disk is stalled.
     Wait,
     /// In service.
     Serve,
@@ -33,7 +33,7 @@ pub enum Wish {
 /// What a broker hears.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Standing {
-    /// Whether it has applied its own registration.
+    /// Whether it has applied its own registration and every change that took a leadership from it.
     pub is_caught_up: bool,
     /// Whether it leads nothing and is in no ISR.
     pub is_fenced: bool,
@@ -41,11 +41,18 @@ pub struct Standing {
     pub may_stop: bool,
 }
 
+impl Standing {
+    /// Whether the broker's lease is extended. A broker with a stale image would use it for partitions that it has lost.
+    pub fn renews_lease(&self) -> bool {
+        self.is_caught_up && !self.is_fenced
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 struct Session {
     broker_epoch: i64,
-    /// Where the metadata log was when its registration was seen.
-    registered_index: u64,
+    /// Where the metadata log was when its registration, or its latest loss of a leadership, was seen.
+    required_index: u64,
     applied_index: u64,
     wish: Wish,
     heard_ms: u64,
@@ -108,7 +115,22 @@ impl Sessions {
                 session.proposed_ms = None;
             }
         }
+        self.note_lost_leaderships(index, image);
         self.image = image.clone();
+    }
+
+    /// A broker whose leader epoch has ended in `image` must apply entry `index` before it gets another lease.
+    fn note_lost_leaderships(&mut self, index: u64, image: &Image) {
+        for change in changes(&self.image, image) {
+            let Change::TopicChanged { old, new } = change else { continue };
+            for (before, after) in old.partitions.iter().zip(&new.partitions) {
+                if before.leader_epoch != after.leader_epoch
+                    && let Some(session) = self.sessions.get_mut(&before.leader)
+                {
+                    session.required_index = index;
+                }
+            }
+        }
     }
 
     /// A broker lives.
@@ -215,7 +237,7 @@ impl Session {
     fn new(awake_ms: u64, index: u64, broker: &BrokerRegistration) -> Session {
         Session {
             broker_epoch: broker.epoch,
-            registered_index: index,
+            required_index: index,
             applied_index: 0,
             wish: if broker.fenced { Wish::Wait } else { Wish::Serve },
             heard_ms: awake_ms,
@@ -226,9 +248,9 @@ impl Session {
         }
     }
 
-    /// By its registration, not by the end of the log: that moves on.
+    /// By the entries that concern it, not by the end of the log: that moves on.
     fn is_caught_up(&self) -> bool {
-        self.applied_index >= self.registered_index
+        self.applied_index >= self.required_index
     }
 
     fn is_silent(&self, awake_ms: u64, config: LivenessConfig) -> bool {

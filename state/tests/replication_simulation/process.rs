@@ -354,7 +354,7 @@ impl World {
 
     fn take_standing(&mut self, id: ProcessId, sent_ms: u64, standing: Standing) {
         let Some(process) = &mut self.brokers[id.broker].process else { return };
-        if !standing.is_fenced {
+        if standing.renews_lease() {
             process.lease.renew(sent_ms, &LIVENESS);
         }
         if standing.is_caught_up && process.wish == Wish::Wait {

@@ -1,0 +1,129 @@
+//! Detects a disk that has stopped responding, and its recovery.
+//!
+//! While the disk is stalled the broker is not ready. In a cluster its session also gives up the lease and asks the
+//! controller to fence it, which moves its leaderships and removes it from every ISR.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use storage::{Disk, OsDisk, PendingOperation, slowest_disk_operation};
+use tokio::sync::watch;
+use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::{Instant, sleep};
+use tracing::{debug, error, info};
+
+use super::Partitions;
+use crate::mutex::lock;
+
+/// The file that a member of a cluster flushes regularly, so that a stall is found before a client writes.
+const PROBE_FILE: &str = ".disk-probe";
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+/// Between two checks while an operation is overdue or the disk is stalled.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+impl Partitions {
+    /// Describes the disk operation that does not return, while the disk counts as stalled.
+    pub(crate) fn disk_stall(&self) -> Option<String> {
+        lock(&self.disk.stall).clone()
+    }
+}
+
+/// Runs until `stop` changes.
+pub(crate) async fn watch_disk(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
+    let timeout = partitions.config().disk_stall_timeout;
+    let probe_path = partitions.config().membership.as_ref().map(|_| partitions.log_dir().path().join(PROBE_FILE));
+    let mut watchdog = Watchdog { timeout, probe_path: probe_path.map(Arc::from), probe: None };
+    let cycle = async {
+        loop {
+            let PendingOperation { action, path, .. } = watchdog.until_stalled().await;
+            let stall = format!("{action} {} has taken more than {} ms", path.display(), timeout.as_millis());
+            error!(
+                cause = stall,
+                "disk stalled: this broker is not ready, and in a cluster gives up leadership and leaves all ISRs until the disk responds; check the disk (dmesg)"
+            );
+            *lock(&partitions.disk.stall) = Some(stall);
+            let since = Instant::now();
+            watchdog.until_responsive().await;
+            *lock(&partitions.disk.stall) = None;
+            info!(stalled_ms = since.elapsed().as_millis() as u64, "the disk responds again; this broker resumes");
+        }
+    };
+    tokio::select! {
+        () = cycle => {}
+        _ = stop.changed() => {}
+    }
+}
+
+struct Watchdog {
+    timeout: Duration,
+    /// `None` on a single node, which has no peer to fail over to and leaves an idle disk alone.
+    probe_path: Option<Arc<Path>>,
+    /// The latest probe, and when it started.
+    probe: Option<(JoinHandle<()>, Instant)>,
+}
+
+impl Watchdog {
+    /// Returns the operation that exceeded the timeout.
+    async fn until_stalled(&mut self) -> PendingOperation {
+        loop {
+            let delay = slowest_disk_operation().map_or(Duration::ZERO, |operation| operation.delay());
+            if delay < self.timeout {
+                let longest = if self.probe_path.is_some() { PROBE_INTERVAL } else { self.timeout };
+                sleep((self.timeout - delay).min(longest)).await;
+                let is_due = |(probe, started): &(JoinHandle<()>, Instant)| {
+                    probe.is_finished() && started.elapsed() >= PROBE_INTERVAL
+                };
+                if self.probe.as_ref().is_none_or(is_due) {
+                    self.probe = self.start_probe().map(|probe| (probe, Instant::now()));
+                }
+                continue;
+            }
+            // After the whole process was paused, an operation looks overdue until its thread runs again.
+            sleep(RECHECK_INTERVAL).await;
+            if let Some(operation) = self.overdue() {
+                return operation;
+            }
+        }
+    }
+
+    /// Returns when no operation is overdue and a new flush finishes in time. A disk on which every flush exceeds the
+    /// timeout therefore stays stalled, instead of rejoining after each one.
+    async fn until_responsive(&self) {
+        loop {
+            sleep(RECHECK_INTERVAL).await;
+            if self.overdue().is_some() {
+                continue;
+            }
+            let started = Instant::now();
+            if let Some(probe) = self.start_probe() {
+                // The panic hook has reported a panic already.
+                let _ = probe.await;
+            }
+            if started.elapsed() < self.timeout && self.overdue().is_none() {
+                return;
+            }
+        }
+    }
+
+    fn overdue(&self) -> Option<PendingOperation> {
+        slowest_disk_operation().filter(|operation| operation.delay() >= self.timeout)
+    }
+
+    fn start_probe(&self) -> Option<JoinHandle<()>> {
+        let path = Arc::clone(self.probe_path.as_ref()?);
+        Some(spawn_blocking(move || {
+            // An error is a response. Failed writes of real data have their own handling.
+            if let Err(error) = probe(&path) {
+                debug!(path = %path.display(), %error, "the disk probe failed");
+            }
+        }))
+    }
+}
+
+fn probe(path: &Path) -> io::Result<()> {
+    let file = OsDisk.open(path, true)?;
+    file.write_at(b"\n", 0)?;
+    file.sync()
+}

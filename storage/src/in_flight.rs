@@ -1,0 +1,94 @@
+//! The disk operations that have started and not returned. A hung disk reports no error, so their age is the only sign.
+//!
+//! [`crate::OsDisk`] registers every operation that changes the disk, for the partition logs and the metadata log alike.
+//! Removals are left out: deleting a large partition takes long on a healthy disk.
+
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use crate::log::lock;
+
+/// An operation that moves much data may take as long as a disk of this speed needs for it, on top of any timeout.
+const SLOW_DISK_BYTES_PER_SECOND: f64 = 16.0 * 1024.0 * 1024.0;
+/// The limit of that allowance.
+const ALLOWANCE_MAX: Duration = Duration::from_secs(60);
+
+/// The operations of this process.
+pub(crate) static IN_FLIGHT: InFlight = InFlight(Mutex::new(Vec::new()));
+
+/// A disk operation that has not returned.
+#[derive(Clone, Debug)]
+pub struct PendingOperation {
+    /// What is being done, such as "flushing".
+    pub action: &'static str,
+    /// The file or directory.
+    pub path: Arc<Path>,
+    /// When it should have returned on a slow disk, given its size.
+    due: Instant,
+}
+
+impl PendingOperation {
+    /// How long it has been running, not counting the time that its size accounts for.
+    pub fn delay(&self) -> Duration {
+        self.due.elapsed()
+    }
+}
+
+/// The operation of this process with the largest [`PendingOperation::delay`], if any is running.
+pub fn slowest_disk_operation() -> Option<PendingOperation> {
+    IN_FLIGHT.slowest()
+}
+
+/// One slot per concurrent operation, so at most one per thread.
+#[derive(Debug)]
+pub(crate) struct InFlight(Mutex<Vec<Option<PendingOperation>>>);
+
+/// Keeps an operation registered until it is dropped.
+pub(crate) struct Tracked<'a> {
+    all: &'a InFlight,
+    slot: usize,
+}
+
+impl InFlight {
+    pub(crate) fn begin(&self, action: &'static str, path: Arc<Path>, bytes: u64) -> Tracked<'_> {
+        let allowance = Duration::from_secs_f64(bytes as f64 / SLOW_DISK_BYTES_PER_SECOND).min(ALLOWANCE_MAX);
+        let operation = PendingOperation { action, path, due: Instant::now() + allowance };
+        let mut slots = lock(&self.0);
+        let slot = slots.iter().position(Option::is_none).unwrap_or_else(|| {
+            slots.push(None);
+            slots.len() - 1
+        });
+        slots[slot] = Some(operation);
+        Tracked { all: self, slot }
+    }
+
+    fn slowest(&self) -> Option<PendingOperation> {
+        lock(&self.0).iter().flatten().min_by_key(|operation| operation.due).cloned()
+    }
+}
+
+impl Drop for Tracked<'_> {
+    fn drop(&mut self) {
+        lock(&self.all.0)[self.slot] = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_slowest_operation_is_judged_by_its_size() {
+        let all = InFlight(Mutex::default());
+        let slowest = || all.slowest().map(|operation| operation.action);
+        let large = all.begin("large", Path::new("a").into(), 1 << 30);
+        let small = all.begin("small", Path::new("b").into(), 0);
+        assert_eq!(slowest(), Some("small"));
+        drop(small);
+        assert_eq!(slowest(), Some("large"));
+        assert_eq!(all.slowest().unwrap().delay(), Duration::ZERO);
+        drop(large);
+        assert_eq!(slowest(), None);
+    }
+}
