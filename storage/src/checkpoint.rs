@@ -179,6 +179,26 @@ impl Checkpoints {
         if known.stale.contains(partition) { known.write(disk) } else { Ok(()) }
     }
 
+    /// Every partition that a checkpoint names.
+    pub(crate) fn partitions(&self) -> Vec<TopicPartition> {
+        self.lock().tables().into_iter().flat_map(|table| table.offsets.keys().cloned()).collect()
+    }
+
+    /// Withdraws every claim beyond the `end` of a salvaged log. [`Checkpoints::save`] writes the files.
+    pub(crate) fn limit_to_salvaged(&self, partition: &TopicPartition, end: i64) {
+        let mut known = self.lock();
+        known.recovery_points.lower(partition, end);
+        known.high_watermarks.lower(partition, end);
+        // The segments may be from before the last compaction, so all of them are compacted again. An entry stays, as the
+        // sign that gaps in this log are expected.
+        known.cleaned.lower(partition, end.min(1));
+    }
+
+    /// Writes the files that have changed.
+    pub(crate) fn save(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        self.lock().write(disk)
+    }
+
     /// The maps hold no invariant that a panic could break half way.
     fn lock(&self) -> MutexGuard<'_, Known> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)

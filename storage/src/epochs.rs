@@ -7,7 +7,7 @@ use crate::checkpoint::{place_rows, read_rows, write_rows};
 use crate::disk::Disk;
 
 /// The file's name.
-const FILE: &str = "leader-epoch-checkpoint";
+pub(crate) const FILE: &str = "leader-epoch-checkpoint";
 
 /// Leader epochs and where each began, both ascending.
 #[derive(Clone, Debug, Default)]

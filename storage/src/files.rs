@@ -212,7 +212,12 @@ pub struct FileReader {
 impl FileReader {
     /// Begins at the start.
     pub fn new(file: Arc<dyn DiskFile>) -> FileReader {
-        FileReader { file, position: 0 }
+        FileReader::at(file, 0)
+    }
+
+    /// Begins at `position`.
+    pub(crate) fn at(file: Arc<dyn DiskFile>, position: u64) -> FileReader {
+        FileReader { file, position }
     }
 }
 

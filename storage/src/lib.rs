@@ -39,6 +39,7 @@ mod recovery_segment;
 mod restart;
 mod retention;
 mod runs;
+pub mod salvage;
 mod scan;
 mod segment;
 mod sendable;

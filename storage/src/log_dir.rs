@@ -25,7 +25,7 @@ use crate::window::WindowBudget;
 use crate::{machine_start, partition_metadata, runs};
 
 const LOCK_FILE: &str = ".lock";
-const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
+pub(crate) const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
 const DELETE_SUFFIX: &str = "-delete";
 const STRAY_SUFFIX: &str = "-stray";
 /// What is said at each start while there are such directories.
@@ -424,7 +424,7 @@ impl LogDir {
 
 /// A name for a directory that is put aside: unique, because a topic of this name may be deleted again before the first
 /// is removed, and cut to what a file system takes.
-fn aside_name(partition: &TopicPartition, suffix: &str) -> String {
+pub(crate) fn aside_name(partition: &TopicPartition, suffix: &str) -> String {
     let unique = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_nanos());
     let tail = format!("-{}.{unique:032x}{suffix}", partition.index);
     let room = NAME_MAX_BYTES.saturating_sub(tail.len());
@@ -451,7 +451,7 @@ fn may_have_records(disk: &dyn Disk, dir: &Path) -> bool {
 }
 
 /// `topic-3` is partition 3 of `topic`, whatever hyphens the topic has.
-fn parse_dir_name(name: &str) -> Option<TopicPartition> {
+pub(crate) fn parse_dir_name(name: &str) -> Option<TopicPartition> {
     let (topic, index) = name.rsplit_once('-')?;
     let index: i32 = index.parse().ok()?;
     let partition = TopicPartition { topic: Arc::from(topic), index };

@@ -30,7 +30,7 @@ const LEFTOVER_SUFFIXES: [&str; 4] = [DELETED_SUFFIX, ".tmp", ".cleaned", ".swap
 const SNAPSHOTS_KEPT: usize = 2;
 
 /// Of files that are nothing without a segment's data.
-const INDEX_SUFFIXES: [&str; 3] = [".index", ".timeindex", ".txnindex"];
+pub(crate) const INDEX_SUFFIXES: [&str; 3] = [".index", ".timeindex", ".txnindex"];
 
 /// What is known of a log before it is opened.
 #[derive(Clone, Copy, Debug)]

@@ -19,6 +19,7 @@ mod recovery;
 mod replica_lives;
 mod restart;
 mod rig;
+mod salvage;
 mod sending;
 mod transaction_rules;
 mod transactions;

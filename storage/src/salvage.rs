@@ -1,0 +1,173 @@
+//! Offline repair of a data directory whose files do not agree with each other, such as a copy of a running broker.
+//!
+//! In such a copy each file is from another moment: checkpoints and snapshots may claim records that the segments lack,
+//! segments may be short or missing, and compaction may have left two versions of the same offsets. Only the batches
+//! themselves are trusted. Each partition keeps its longest run of consecutive intact batches, all other bytes that might be
+//! records move to a `-salvaged` directory, and the next start rebuilds the indexes and leader epochs.
+//!
+//! No broker may use the directory. These functions do not lock it, so that the caller can hold the lock for other work too.
+
+mod survey;
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use protocol::Uuid;
+
+use crate::checkpoint::Checkpoints;
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::files::{self, FileReader};
+use crate::log::remove_file;
+use crate::log_dir::{CLEAN_SHUTDOWN_FILE, TopicPartition, aside_name, parse_dir_name};
+use crate::recovery::{INDEX_SUFFIXES, offset_of};
+use crate::segment::file_name;
+use crate::{epochs, partition_metadata};
+use survey::{SegmentFile, Survey};
+
+/// Ends the name of the directory that receives what a partition does not keep.
+const SALVAGED_SUFFIX: &str = "-salvaged";
+
+/// What one partition keeps and loses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PartitionPlan {
+    /// The topic and the partition's index.
+    pub partition: TopicPartition,
+    /// `None` if the directory or its `partition.metadata` is missing. A broker sets such a directory aside.
+    pub topic_id: Option<Uuid>,
+    /// The first offset that is kept.
+    pub first_offset: i64,
+    /// The offset after the last intact record that is kept.
+    pub end_offset: i64,
+    /// The highest offset that checkpoints and producer snapshots say the log reached. If it is above `end_offset`, the
+    /// records in between existed and are not in this directory.
+    pub claimed_offset: i64,
+    /// The bytes that leave the log.
+    pub set_aside: Vec<SetAside>,
+    /// Where [`apply`] has put them. `None` from [`plan`], and when there are none.
+    pub set_aside_dir: Option<PathBuf>,
+}
+
+/// A file, or the end of one, that leaves a partition's log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SetAside {
+    /// The file's name in the partition's directory.
+    pub file: String,
+    /// The position from which it leaves; 0 is the whole file.
+    pub position: u64,
+    /// How many bytes leave.
+    pub bytes: u64,
+    /// Why.
+    pub reason: String,
+}
+
+/// Reports what [`apply`] would do to each partition of `data_dir`. Reads every segment and changes nothing.
+///
+/// # Errors
+/// The disk's.
+pub fn plan(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, StorageError> {
+    let checkpoints = Checkpoints::open(disk, data_dir)?;
+    let plan_one = |partition| Ok(Survey::of(disk, data_dir, partition, &checkpoints)?.plan);
+    partitions(disk, data_dir, &checkpoints)?.into_iter().map(plan_one).collect()
+}
+
+/// Makes every partition of `data_dir` open with its longest intact run of records, and lowers the checkpoints to match.
+/// It deletes no bytes that might be records. After an interruption it can be run again.
+///
+/// # Errors
+/// The disk's.
+pub fn apply(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, StorageError> {
+    // The next start has to check the logs.
+    remove_file(disk, &data_dir.join(CLEAN_SHUTDOWN_FILE))?;
+    sync_dir(disk, data_dir)?;
+    let checkpoints = Checkpoints::open(disk, data_dir)?;
+    let mut plans = Vec::new();
+    for partition in partitions(disk, data_dir, &checkpoints)? {
+        let mut survey = Survey::of(disk, data_dir, partition, &checkpoints)?;
+        if !survey.names.is_empty() {
+            let dir = data_dir.join(survey.plan.partition.to_string());
+            remove_derived_files(disk, &dir, &survey)?;
+            survey.plan.set_aside_dir = move_aside(disk, data_dir, &dir, &survey.plan)?;
+            survey.kept.iter().try_for_each(|segment| keep(disk, &dir, segment))?;
+            if survey.plan.topic_id.is_some() {
+                partition_metadata::sync(disk, &dir)?;
+            }
+            sync_dir(disk, &dir)?;
+        }
+        checkpoints.limit_to_salvaged(&survey.plan.partition, survey.plan.end_offset);
+        plans.push(survey.plan);
+    }
+    checkpoints.save(disk)?;
+    Ok(plans)
+}
+
+/// The partitions that have a directory or a checkpoint.
+fn partitions(
+    disk: &dyn Disk,
+    data_dir: &Path,
+    checkpoints: &Checkpoints,
+) -> Result<BTreeSet<TopicPartition>, StorageError> {
+    let names = disk.list(data_dir).map_err(StorageError::io("list", data_dir))?;
+    let dirs = names.iter().filter(|(_, is_dir)| *is_dir).filter_map(|(name, _)| parse_dir_name(name));
+    Ok(dirs.chain(checkpoints.partitions()).collect())
+}
+
+/// Removes what recovery rebuilds from the segments. A snapshot has a checksum and is true of its offset, so it stays if the
+/// log reaches that.
+fn remove_derived_files(disk: &dyn Disk, dir: &Path, survey: &Survey) -> Result<(), StorageError> {
+    for name in &survey.names {
+        let is_index = INDEX_SUFFIXES.iter().any(|suffix| offset_of(name, suffix).is_some());
+        let is_ahead = offset_of(name, ".snapshot").is_some_and(|offset| offset > survey.plan.end_offset);
+        if is_index || is_ahead || name == epochs::FILE {
+            remove_file(disk, &dir.join(name))?;
+        }
+    }
+    Ok(())
+}
+
+/// Puts what the plan sets aside into a new directory, durably, and returns that. File ends are copied; [`keep`] cuts them.
+fn move_aside(
+    disk: &dyn Disk,
+    data_dir: &Path,
+    dir: &Path,
+    plan: &PartitionPlan,
+) -> Result<Option<PathBuf>, StorageError> {
+    if plan.set_aside.is_empty() {
+        return Ok(None);
+    }
+    let aside = data_dir.join(aside_name(&plan.partition, SALVAGED_SUFFIX));
+    disk.create_dir(&aside).map_err(StorageError::io("create", &aside))?;
+    sync_dir(disk, data_dir)?;
+    for SetAside { file, position, .. } in &plan.set_aside {
+        let from = dir.join(file);
+        let moved = if *position == 0 {
+            disk.rename(&from, &aside.join(file))
+        } else {
+            files::replace_file(disk, &aside.join(format!("{file}.from-{position}")), |out| {
+                io::copy(&mut FileReader::at(disk.open(&from, false)?, *position), out).map(drop)
+            })
+        };
+        moved.map_err(StorageError::io("set aside", &from))?;
+    }
+    sync_dir(disk, &aside)?;
+    Ok(Some(aside))
+}
+
+/// Ends a segment after its intact batches and makes it durable under its proper name.
+fn keep(disk: &dyn Disk, dir: &Path, segment: &SegmentFile) -> Result<(), StorageError> {
+    let (path, proper) = (dir.join(&segment.name), dir.join(file_name(segment.base_offset, ".log")));
+    let file = disk.open(&path, false).map_err(StorageError::io("open", &path))?;
+    if segment.intact_bytes < segment.bytes {
+        file.truncate(segment.intact_bytes).map_err(StorageError::io("truncate", &path))?;
+    }
+    file.sync().map_err(StorageError::io("flush", &path))?;
+    if path != proper {
+        disk.rename(&path, &proper).map_err(StorageError::io("rename", &path))?;
+    }
+    Ok(())
+}
+
+fn sync_dir(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+    disk.sync_dir(dir).map_err(StorageError::io("flush", dir))
+}
