@@ -20,6 +20,7 @@ use rustix::io::Errno;
 
 use crate::in_flight::IN_FLIGHT;
 use crate::map;
+use crate::uncached::read_direct;
 use crate::write_out::write_out;
 
 /// A file system.
@@ -30,6 +31,10 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn list(&self, path: &Path) -> io::Result<Vec<(String, bool)>>;
     /// Opens a file for reading and writing; `create` makes it if it is missing.
     fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>>;
+    /// Reads like [`DiskFile::read_at`], but from the device where that is possible, and without filling the page cache.
+    fn read_uncached(&self, path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.open(path, false)?.read_at(buffer, position)
+    }
     /// Renames a file or directory, replacing a file.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Removes a file.
@@ -120,6 +125,14 @@ impl Disk for OsDisk {
         // file may say so.
         let _ = fcntl_setfl(&file, OFlags::NOATIME);
         Ok(Arc::new(OsFile { file: Arc::new(file), path, unflushed_bytes: AtomicU64::new(0) }))
+    }
+
+    fn read_uncached(&self, path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        let _tracked = IN_FLIGHT.begin("reading", path.into(), buffer.len() as u64);
+        match read_direct(path, buffer, position)? {
+            Some(count) => Ok(count),
+            None => self.open(path, false)?.read_at(buffer, position),
+        }
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

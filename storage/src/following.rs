@@ -58,6 +58,15 @@ impl PartitionLog {
     fn wanted<'a>(&self, bytes: &'a [u8], epoch_max: i32) -> Result<Vec<Batch<'a>>, AppendError> {
         let mut wanted: Vec<Batch<'a>> = Vec::new();
         for batch in batches(bytes) {
+            // The CRC does not cover the base offset. A batch behind a gap that overlaps the next one has a wrong one.
+            if let (Ok(next), [earlier @ .., last]) = (&batch, &wanted[..])
+                && next.base_offset() < last.next_offset()
+                && last.base_offset() > earlier.last().map_or(self.log_end_offset(), Batch::next_offset)
+            {
+                let reason = format!("its base offset {} overlaps the next batch", last.base_offset());
+                wanted.pop();
+                return if wanted.is_empty() { Err(AppendError::Corrupt(reason)) } else { Ok(wanted) };
+            }
             let judged = batch.map_err(AppendError::from).and_then(|batch| {
                 self.check_follows(&batch, wanted.last())?;
                 Ok(batch)

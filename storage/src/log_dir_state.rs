@@ -106,6 +106,9 @@ impl Disk for WatchedDisk {
         let file = self.disk.open(path, create)?;
         Ok(Arc::new(WatchedFile { file, path: path.into(), state: Arc::clone(&self.state) }))
     }
+    fn read_uncached(&self, path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.disk.read_uncached(path, buffer, position)
+    }
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.disk.rename(from, to)
     }

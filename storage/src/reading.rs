@@ -72,7 +72,7 @@ impl PartitionLog {
         let segments = self.segments();
         let place = segments.partition_point(|segment| segment.base_offset() <= wanted.offset);
         let segment = &segments[place.checked_sub(1)?];
-        let _uncut = segment.uncut_now()?;
+        let _uncut = segment.uncut_now().filter(|_| !segment.is_damaged())?;
         let shown = segment.shown_already()?;
         let (range, next_offset) = segment.locate_at_hand(&shown, wanted)?;
         if range.end - range.start < SEND_MIN_BYTES {
@@ -130,6 +130,9 @@ impl PartitionLog {
         let segments = self.segments();
         let place = segments.partition_point(|segment| segment.base_offset() <= wanted.offset);
         let Some(segment) = place.checked_sub(1).map(|place| &segments[place]) else { return Ok(None) };
+        if segment.is_damaged() {
+            return Ok(None);
+        }
         let disk = &*self.shared.disk;
         let _uncut = segment.uncut();
         let Some(shown) = segment.shown(disk)? else { return Ok(None) };
@@ -171,7 +174,7 @@ fn sent_from_file(window: Bytes, next_offset: i64, wanted: ReadRange) -> ReadBat
     ReadBatches { records: window.into(), held_bytes: 0, is_cut, next_offset: Some(next_offset) }
 }
 
-/// A part of a file that is too short to be sent from there. `None` unless it is whole batches: a closer look finds the damage.
+/// A part of a file that is too short to be sent from there. `None` unless it is intact batches: a closer look finds the damage.
 fn copied(
     part: Range<u64>,
     next_offset: i64,
@@ -185,7 +188,7 @@ fn copied(
     let held_bytes = (part.end - part.start) as usize;
     let mut bytes = vec![0; held_bytes];
     read(&mut bytes, part.start)?;
-    if batches(&bytes).any(|batch| batch.is_err()) {
+    if batches(&bytes).any(|batch| !batch.is_ok_and(|batch| batch.is_crc_valid())) {
         return Ok(None);
     }
     Ok(Some(ReadBatches { records: Bytes::from(bytes).into(), held_bytes, is_cut, next_offset: Some(next_offset) }))

@@ -1,6 +1,7 @@
 //! A part of a log: one `.log` file and its indexes.
 
 mod cutting;
+mod damage;
 mod indexing;
 mod locate;
 mod names;
@@ -21,6 +22,7 @@ use crate::files::{read_exact, remove_if_there};
 use crate::index::{
     IndexFile, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, offset_entry, parse_offset_entry, parse_time_entry, time_entry,
 };
+use crate::scrub::Damage;
 use crate::sendable::Showing;
 use crate::txn_index::{AbortedTxn, TxnIndex};
 
@@ -86,6 +88,9 @@ pub(crate) struct Segment {
     cutting: RwLock<()>,
     /// How far parts of the file were given out that are its own memory.
     lent_until: AtomicU64,
+    /// What the scrubber has found, in the order of the file.
+    damage: Mutex<Vec<Damage>>,
+    truncations: AtomicU64,
 }
 
 #[derive(Debug)]
@@ -189,6 +194,8 @@ impl Segment {
             ends: Mutex::default(),
             cutting: RwLock::default(),
             lent_until: AtomicU64::new(0),
+            damage: Mutex::default(),
+            truncations: AtomicU64::new(0),
         }
     }
 

@@ -129,6 +129,7 @@ impl Segment {
         indexes.aborted.keep_first(kept.txn_index.0, kept.txn_index.1);
         indexes.bytes_since_entry = kept.bytes_since_entry;
         lock(&self.ends).clear();
+        self.note_truncation(kept.position);
         if kept.position == 0 {
             self.first_timestamp.store(NOT_READ, Ordering::Release);
         }

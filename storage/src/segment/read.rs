@@ -1,9 +1,10 @@
 //! Reading from a segment: the batches that a reader wants, found by the index and then by walking.
 
+use std::ops::Range;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use protocol::records::{BatchError, batches};
+use protocol::records::{Batch, BatchError, batches};
 use tracing::warn;
 
 use super::Segment;
@@ -16,7 +17,7 @@ const LOOK_AHEAD_BYTES: u64 = 64 * 1024;
 
 impl Segment {
     /// Whole batches from the one that holds `offset`, below `upper_bound`; at most `max_bytes`, but at least one if
-    /// `at_least_one`.
+    /// `at_least_one`. They end before known damage and before a batch whose CRC is wrong.
     pub(crate) fn read(
         &self,
         disk: &dyn Disk,
@@ -24,28 +25,39 @@ impl Segment {
         wanted: ReadRange,
     ) -> Result<Bytes, StorageError> {
         let _uncut = self.uncut();
+        let intact = self.intact_around(wanted.offset)?;
         let file = self.file(disk)?;
-        let position = self.position_before(disk, wanted.offset)?;
-        match self.read_from(&*file, budget, position, wanted) {
-            Err(StorageError::Corrupt { reason, .. }) if position > 0 => {
+        let indexed = Some(self.position_before(disk, wanted.offset)?).filter(|position| intact.contains(position));
+        let position = indexed.unwrap_or(intact.start);
+        let (position, bytes) = match self.read_from(&*file, budget, intact.clone(), position, wanted) {
+            Err(StorageError::Corrupt { reason, .. }) if position > intact.start => {
                 // An index is only a short cut: if it leads astray, the batches themselves show the way.
                 if !self.astray.swap(true, Ordering::AcqRel) {
                     warn!(segment = %self.path.display(), position, reason, "reading from the segment's start instead");
                 }
-                self.read_from(&*file, budget, 0, wanted)
+                self.read_from(&*file, budget, intact.clone(), intact.start, wanted)
             }
             other => other,
+        }?;
+        let valid = batches(&bytes).map_while(|batch| batch.ok().filter(Batch::is_crc_valid));
+        let valid_bytes: usize = valid.map(|batch| batch.size_bytes()).sum();
+        if valid_bytes == 0 && !bytes.is_empty() {
+            let reason = "the CRC is wrong".to_owned();
+            return Err(StorageError::Corrupt { path: self.path.clone(), position, reason });
         }
+        Ok(bytes.slice(..valid_bytes))
     }
 
+    /// Walks `intact` from `position` on. Returns the wanted batches and where they start.
     fn read_from(
         &self,
         file: &dyn DiskFile,
         budget: &WindowBudget,
+        intact: Range<u64>,
         position: u64,
         wanted: ReadRange,
-    ) -> Result<Bytes, StorageError> {
-        let size = self.size();
+    ) -> Result<(u64, Bytes), StorageError> {
+        let size = intact.end;
         let usual = LOOK_AHEAD_BYTES.saturating_add(wanted.max_bytes as u64);
         let (mut start, mut length, mut needed) = (position, usual, 0);
         while start < size {
@@ -53,7 +65,7 @@ impl Segment {
             let (window, is_mapped) =
                 budget.window(file, start, longest, needed).map_err(StorageError::io("read", &self.path))?;
             let damaged = |reason| StorageError::Corrupt { path: self.path.clone(), position: start, reason };
-            if start == position && position > 0 && !begins_before(&window, wanted.offset) {
+            if start == position && position > intact.start && !begins_before(&window, wanted.offset) {
                 return Err(damaged("no batch begins where the index says".to_owned()));
             }
             let at_end = start + window.len() as u64 == size;
@@ -62,7 +74,7 @@ impl Segment {
                     if is_mapped {
                         self.lend(start + range.end as u64);
                     }
-                    return Ok(window.slice(range));
+                    return Ok((start + range.start as u64, window.slice(range)));
                 }
                 Selected::Beyond { skipped } if start + skipped as u64 == size => break,
                 Selected::Beyond { .. } | Selected::Cut { .. } if at_end => {
@@ -83,7 +95,7 @@ impl Segment {
                 Selected::Damaged(reason) => return Err(damaged(reason)),
             }
         }
-        Ok(Bytes::new())
+        Ok((size, Bytes::new()))
     }
 }
 

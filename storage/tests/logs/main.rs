@@ -20,6 +20,7 @@ mod replica_lives;
 mod restart;
 mod rig;
 mod salvage;
+mod scrub;
 mod sending;
 mod transaction_rules;
 mod transactions;

@@ -1,0 +1,144 @@
+//! Scrubbing: reading a log's segments to find corruption before a reader does.
+//!
+//! A segment is verified without any lock, while retention, compaction and truncation go on. They can make its file look
+//! corrupt, so a finding counts only if the segment is afterwards still in the log and was not truncated in between.
+//! Confirmed damage is recorded in the segment, and reads go around it.
+
+mod source;
+mod verify;
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crate::cleaner::Pace;
+use crate::epochs::LeaderEpochs;
+use crate::error::StorageError;
+use crate::log::{PartitionLog, lock};
+use crate::segment::Segment;
+use source::{Medium, Source};
+use verify::{Bounds, Verifier};
+
+/// A part of a segment that does not hold the batches that were written there.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Damage {
+    /// The segment's file.
+    pub path: PathBuf,
+    /// The positions in it that are not served.
+    pub bytes: Range<u64>,
+    /// The offsets that cannot be read.
+    pub offsets: Range<i64>,
+    /// What is wrong at the first of these positions.
+    pub reason: String,
+}
+
+impl Damage {
+    /// What a read of one of its offsets fails with.
+    pub fn to_error(&self) -> StorageError {
+        StorageError::Corrupt { path: self.path.clone(), position: self.bytes.start, reason: self.reason.clone() }
+    }
+}
+
+/// A segment and what must be true of it, all from one moment.
+struct Target {
+    segment: Arc<Segment>,
+    truncations: u64,
+    bounds: Bounds,
+    epochs: LeaderEpochs,
+}
+
+/// No limit on the rate, for checks of a few batches.
+struct Unpaced;
+
+impl Pace for Unpaced {
+    fn spend(&self, _bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool {
+        !is_cancelled()
+    }
+}
+
+impl PartitionLog {
+    /// Verifies every segment as it is on the disk, bypassing the page cache where the file system allows it, and passes each
+    /// damage that was not known yet to `found`. Returns early when `pace` says so or the log is closed. Blocks on the disk.
+    ///
+    /// # Errors
+    /// Failures that say nothing about the data, such as a lack of file descriptors.
+    pub fn scrub(&self, pace: &dyn Pace, found: &mut dyn FnMut(Damage)) -> Result<(), StorageError> {
+        let bases: Vec<i64> = self.segments().iter().map(|segment| segment.base_offset()).collect();
+        for base in bases {
+            let Some(target) = self.target(base).filter(|target| target.bounds.offsets.start == base) else { continue };
+            let mut stale = target.segment.damage();
+            let is_cancelled = || self.is_closed();
+            let source = Source::new(&*self.shared.disk, target.segment.path(), Medium::Disk, pace, &is_cancelled);
+            let mut verifier = Verifier::new(source, target.bounds.clone(), &target.epochs);
+            while let Some(damage) = verifier.next_damage()? {
+                stale.retain(|known| known.bytes.start != damage.bytes.start);
+                if !self.confirm(&target, damage, found) {
+                    break;
+                }
+            }
+            if verifier.is_cancelled() {
+                break;
+            }
+            // What reads correctly now was a passing read error, or has been restored.
+            target.segment.forget_damage(&stale);
+        }
+        Ok(())
+    }
+
+    /// Verifies the batch that holds `offset` and its neighbours as readers get them, through the page cache. Passes damage that
+    /// was not known yet to `found`. Blocks on the disk.
+    ///
+    /// # Errors
+    /// As [`PartitionLog::scrub`].
+    pub fn verify_around(&self, offset: i64, found: &mut dyn FnMut(Damage)) -> Result<(), StorageError> {
+        let Some(target) = self.target(offset) else { return Ok(()) };
+        let (disk, is_cancelled) = (&*self.shared.disk, || self.is_closed());
+        let source = Source::new(disk, target.segment.path(), Medium::Cache, &Unpaced, &is_cancelled);
+        let mut verifier = Verifier::new(source, target.bounds.clone(), &target.epochs);
+        verifier.restrict(target.segment.position_before(disk, offset - 1)?, offset)?;
+        while let Some(damage) = verifier.next_damage()? {
+            if !self.confirm(&target, damage, found) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// The known damage that affects readable offsets, in the order of the log.
+    pub fn damage(&self) -> Vec<Damage> {
+        let (segments, start) = (self.segments(), self.log_start_offset());
+        segments.iter().flat_map(|segment| segment.damage()).filter(|damage| damage.offsets.end > start).collect()
+    }
+
+    /// The segment that holds `offset`.
+    fn target(&self, offset: i64) -> Option<Target> {
+        // Sizes, the log end and the epochs agree only between two writes.
+        let _writer = lock(&self.writer);
+        let segments = self.segments();
+        let place = segments.partition_point(|segment| segment.base_offset() <= offset).checked_sub(1)?;
+        let segment = Arc::clone(&segments[place]);
+        let end = segments.get(place + 1).map_or(self.log_end_offset(), |next| next.base_offset());
+        let was_compacted = self.config().compact || self.cleaner.cleaned_offset.load(Ordering::Acquire) > 0;
+        // A follower starts a segment behind a gap only if the gap is too wide for an index.
+        let may_end_early = was_compacted || !segment.can_hold(end);
+        let bounds = Bounds { bytes: segment.size(), offsets: segment.base_offset()..end, may_end_early };
+        Some(Target { truncations: segment.truncations(), segment, bounds, epochs: lock(&self.epochs).clone() })
+    }
+
+    /// Records the damage, unless the segment has changed since it was targeted; returns false then.
+    fn confirm(&self, target: &Target, damage: Damage, found: &mut dyn FnMut(Damage)) -> bool {
+        // Waits for a deletion, swap or truncation that is under way.
+        let writer = lock(&self.writer);
+        let is_in_log = self.segments().iter().any(|segment| Arc::ptr_eq(segment, &target.segment));
+        if self.check_open().is_err() || !is_in_log || target.segment.truncations() != target.truncations {
+            return false;
+        }
+        let is_new = target.segment.record_damage(damage.clone());
+        drop(writer);
+        if is_new && damage.offsets.end > self.log_start_offset() {
+            found(damage);
+        }
+        true
+    }
+}

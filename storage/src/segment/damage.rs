@@ -1,0 +1,63 @@
+//! The parts of a segment that are known to be corrupt, which no read returns.
+
+use std::ops::Range;
+use std::sync::atomic::Ordering;
+
+use super::{Segment, lock};
+use crate::error::StorageError;
+use crate::scrub::Damage;
+
+impl Segment {
+    /// In the order of the file.
+    pub(crate) fn damage(&self) -> Vec<Damage> {
+        lock(&self.damage).clone()
+    }
+
+    pub(crate) fn is_damaged(&self) -> bool {
+        !lock(&self.damage).is_empty()
+    }
+
+    /// Replaces earlier findings about the same bytes. Returns whether there were none.
+    pub(crate) fn record_damage(&self, new: Damage) -> bool {
+        let mut all = lock(&self.damage);
+        let before = all.len();
+        let Range { start, end } = new.bytes;
+        all.retain(|known| known.bytes.start != start && (known.bytes.end <= start || end <= known.bytes.start));
+        let (is_new, place) = (all.len() == before, all.partition_point(|known| known.bytes.start < start));
+        all.insert(place, new);
+        is_new
+    }
+
+    pub(crate) fn forget_damage(&self, gone: &[Damage]) {
+        lock(&self.damage).retain(|known| !gone.contains(known));
+    }
+
+    /// How often the segment was truncated. Positions from before a truncation mean nothing after it.
+    pub(crate) fn truncations(&self) -> u64 {
+        self.truncations.load(Ordering::Acquire)
+    }
+
+    /// The segment now ends at `position`.
+    pub(super) fn note_truncation(&self, position: u64) {
+        self.truncations.fetch_add(1, Ordering::AcqRel);
+        lock(&self.damage).retain(|known| known.bytes.start < position);
+    }
+
+    /// The bytes between known damage in which `offset` lies.
+    ///
+    /// # Errors
+    /// [`StorageError::Corrupt`] if it lies in the damage.
+    pub(super) fn intact_around(&self, offset: i64) -> Result<Range<u64>, StorageError> {
+        let mut start = 0;
+        for damage in lock(&self.damage).iter() {
+            if offset < damage.offsets.start {
+                return Ok(start..damage.bytes.start);
+            }
+            if offset < damage.offsets.end {
+                return Err(damage.to_error());
+            }
+            start = damage.bytes.end;
+        }
+        Ok(start..self.size())
+    }
+}
