@@ -27,7 +27,7 @@ use crate::health::{Health, Phase};
 use crate::http::{self, HttpServer, Pages, Routes, Schemas};
 use crate::login::{self, Certificates, Logins};
 use crate::metrics;
-use crate::partition::{Cleaner, Flusher, Partitions, housekeeping, keep_checkpoints, watch_disk};
+use crate::partition::{Cleaner, Flusher, Partitions, housekeeping, keep_checkpoints, scrub, watch_disk};
 use crate::replication;
 use crate::server::{self, BoundListener};
 use mode::Chosen;
@@ -157,6 +157,7 @@ pub(crate) async fn start_unless(
     tokio::spawn(metrics::keep_windows(stopped.clone()));
     tokio::spawn(housekeeping(Arc::clone(&partitions), stopped.clone()));
     tokio::spawn(keep_checkpoints(Arc::clone(&partitions), stopped.clone()));
+    tokio::spawn(scrub(Arc::clone(&partitions), stopped.clone()));
     tokio::spawn(watch_disk(Arc::clone(&partitions), stopped.clone()));
     tokio::spawn(forget_silent_clients(Arc::clone(&broker), stopped.clone()));
     tokio::spawn(forget_expired_tokens(Arc::clone(broker.cluster()), stopped.clone()));

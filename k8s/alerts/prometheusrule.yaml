@@ -139,6 +139,27 @@ spec:
             severity: critical
           annotations:
             summary: 'The disk failed and the log directory takes no more writes. Check the disk and restart the broker.'
+        - alert: OttlaDiskStalled
+          expr: 'ottla_log_dir_stalled == 1'
+          for: 1m
+          labels:
+            severity: critical
+          annotations:
+            summary: 'The disk does not respond, so the broker is not ready and leads nothing in a cluster. Check the disk; the broker resumes by itself.'
+        - alert: OttlaCorruptionFound
+          expr: 'ottla_scrub_corruptions_total > 0 unless ottla_scrub_corruptions_total == ottla_scrub_corruptions_total offset 1h'
+          for: 1m
+          labels:
+            severity: warning
+          annotations:
+            summary: 'The broker found corrupt records within the last hour. Its log names the file. A replicated partition is repaired from a peer; check the disk.'
+        - alert: OttlaCorruptionNotRepaired
+          expr: 'ottla_partitions_corrupt > 0'
+          for: 10m
+          labels:
+            severity: critical
+          annotations:
+            summary: 'Corrupt records cannot be read, and no other replica has replaced them. Start the missing replicas, or restore the file that the log names.'
     - name: kafka-security
       rules:
         - alert: OttlaCertificateExpires

@@ -464,6 +464,81 @@ tests:
       - eval_time: 110m
         alertname: OttlaLogDirOffline
         exp_alerts: []
+  - name: OttlaDiskStalled
+    interval: 1m
+    input_series:
+      - series: 'ottla_log_dir_stalled{dir="/d"}'
+        values: '0x29 1x29 0x59'
+    alert_rule_test:
+      # healthy
+      - eval_time: 25m
+        alertname: OttlaDiskStalled
+        exp_alerts: []
+      # pending
+      - eval_time: 30m
+        alertname: OttlaDiskStalled
+        exp_alerts: []
+      # firing
+      - eval_time: 58m
+        alertname: OttlaDiskStalled
+        exp_alerts:
+          - exp_labels: { severity: critical, dir: /d }
+            exp_annotations:
+              summary: 'The disk does not respond, so the broker is not ready and leads nothing in a cluster. Check the disk; the broker resumes by itself.'
+      # resolved
+      - eval_time: 110m
+        alertname: OttlaDiskStalled
+        exp_alerts: []
+  - name: OttlaCorruptionFound
+    interval: 1m
+    input_series:
+      - series: 'ottla_scrub_corruptions_total{instance="a"}'
+        values: '0x29 1x89'
+    alert_rule_test:
+      # healthy
+      - eval_time: 25m
+        alertname: OttlaCorruptionFound
+        exp_alerts: []
+      # pending
+      - eval_time: 30m
+        alertname: OttlaCorruptionFound
+        exp_alerts: []
+      # firing
+      - eval_time: 58m
+        alertname: OttlaCorruptionFound
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a }
+            exp_annotations:
+              summary: 'The broker found corrupt records within the last hour. Its log names the file. A replicated partition is repaired from a peer; check the disk.'
+      # resolved
+      - eval_time: 110m
+        alertname: OttlaCorruptionFound
+        exp_alerts: []
+  - name: OttlaCorruptionNotRepaired
+    interval: 1m
+    input_series:
+      - series: 'ottla_partitions_corrupt{instance="a"}'
+        values: '0x29 1x29 0x59'
+    alert_rule_test:
+      # healthy
+      - eval_time: 25m
+        alertname: OttlaCorruptionNotRepaired
+        exp_alerts: []
+      # pending
+      - eval_time: 30m
+        alertname: OttlaCorruptionNotRepaired
+        exp_alerts: []
+      # firing
+      - eval_time: 58m
+        alertname: OttlaCorruptionNotRepaired
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: a }
+            exp_annotations:
+              summary: 'Corrupt records cannot be read, and no other replica has replaced them. Start the missing replicas, or restore the file that the log names.'
+      # resolved
+      - eval_time: 110m
+        alertname: OttlaCorruptionNotRepaired
+        exp_alerts: []
   - name: OttlaCertificateExpires
     interval: 1m
     input_series:

@@ -233,6 +233,15 @@ fn lag_on_an_idle_partition_starts_with_the_next_write() {
 }
 
 #[test]
+fn a_follower_that_does_not_take_records_repeats_its_fetch() {
+    let mut leader = leader(&[1, 2, 3]);
+    fetched(&mut leader, 1, 2, 10);
+    fetched(&mut leader, 1, 3, 7);
+    assert!(!leader.is_repeated(&fetch(2, 10)), "there was nothing to take");
+    assert!(leader.is_repeated(&fetch(3, 7)) && !leader.is_repeated(&fetch(3, 8)));
+}
+
+#[test]
 fn a_constant_lag_under_load_is_none_and_a_growing_one_is() {
     let mut leader = leader(&[1, 2, 3]);
     for turn in 1..100 {

@@ -31,6 +31,7 @@ mod one_request;
 mod reader;
 mod restored;
 mod schemas;
+mod scrubbed;
 mod sick;
 mod storm;
 mod supervisor;

@@ -142,6 +142,10 @@ pub(crate) struct BrokerConfig {
     pub(crate) log_retention_check_interval: Duration,
     /// `None`: cut from the size of the volume.
     pub(crate) log_reserve_bytes: Option<u64>,
+    /// `ottla.log.scrub.bytes.per.second`; 0 is off.
+    pub(crate) scrub_bytes_per_second: u64,
+    /// `ottla.log.scrub.interval.ms`.
+    pub(crate) scrub_interval: Duration,
     /// `ottla.disk.stall.timeout.ms`.
     pub(crate) disk_stall_timeout: Duration,
     /// `ottla.log.retention.total.bytes`, if it is set.
@@ -224,6 +228,8 @@ impl BrokerConfig {
             cleaner: values.cleaner(),
             log_retention_check_interval: Duration::from_millis(values.unsigned("log.retention.check.interval.ms")),
             log_reserve_bytes: values.unsigned_if_set("ottla.log.reserve.bytes"),
+            scrub_bytes_per_second: values.unsigned("ottla.log.scrub.bytes.per.second"),
+            scrub_interval: Duration::from_millis(values.unsigned("ottla.log.scrub.interval.ms")),
             disk_stall_timeout: Duration::from_millis(values.unsigned("ottla.disk.stall.timeout.ms")),
             log_retention_total: values.log_retention_total(),
             metrics_groups_max: values.size("ottla.metrics.groups.max"),

@@ -109,6 +109,21 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
     )
     .check(Check::Text(check_volume_share, "bytes, or 1% to 100%"))
     .cluster_wide(),
+    Key::broker(
+        "ottla.log.scrub.bytes.per.second",
+        Long,
+        "8388608",
+        "How fast the scrubber reads segments to find corrupt records, in bytes per second. 0 turns its passes off.",
+    )
+    .at_least(0),
+    Key::broker(
+        "ottla.log.scrub.interval.ms",
+        Long,
+        "86400000",
+        "The longest pause between two passes of the scrubber, in milliseconds. Below this limit the pause is 50 times as long \
+         as the last pass, and at least 10 seconds.",
+    )
+    .at_least(1),
     Key::unset(
         "ottla.mapped.window.bytes",
         Long,

@@ -1,6 +1,7 @@
 //! What only this broker has: budgets, the disk, flushing, compaction.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 
 use super::text::Exposition;
 use super::text::Kind::{Counter, Gauge, Histogram};
@@ -10,7 +11,7 @@ use super::{groups, text::Kind};
 use crate::clock::wall_ms;
 use crate::dispatch::ROUTES;
 use crate::logging::LEFT_OUT;
-use crate::partition::{CLEANING, FLUSHES};
+use crate::partition::{CLEANING, FLUSHES, SCRUBBING};
 use crate::server::TRAFFIC;
 
 pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
@@ -24,6 +25,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     write_disk(view, out);
     write_flushes(out);
     write_cleaner(out);
+    write_scrubber(view, out);
     let name = "ottla_request_seconds";
     out.family(name, Histogram, "From the whole request to the whole answer, seconds.");
     for route in ROUTES.iter().filter(|route| route.stats.requests().any(|(_, count)| count > 0)) {
@@ -161,4 +163,19 @@ fn write_cleaner(out: &mut Exposition<'_>) {
     }
     let seconds = CLEANING.busy_ms.get() as f64 / 1e3;
     out.single("ottla_cleaner_seconds_total", Counter, "Time spent on compaction, pauses included.", seconds);
+}
+
+fn write_scrubber(view: &View<'_>, out: &mut Exposition<'_>) {
+    for (name, help, value) in [
+        ("ottla_scrub_bytes_total", "Bytes of segments that the scrubber has verified.", SCRUBBING.bytes.get()),
+        ("ottla_scrub_passes_total", "Completed passes over all logs.", SCRUBBING.passes.get()),
+        ("ottla_scrub_corruptions_total", "Corrupt ranges found in segments.", SCRUBBING.corruptions.get()),
+    ] {
+        out.single(name, Counter, help, value);
+    }
+    let help = "When the last pass was completed, seconds since 1970; 0 before the first.";
+    let completed = SCRUBBING.completed_ms.load(Ordering::Relaxed) / 1_000;
+    out.single("ottla_scrub_last_pass_timestamp_seconds", Gauge, help, completed);
+    let corrupt = view.broker.partitions().corrupt_count() as u64;
+    out.single("ottla_partitions_corrupt", Gauge, "Partitions with corrupt records that are not repaired.", corrupt);
 }

@@ -24,6 +24,7 @@ mod replicated_tests;
 #[cfg(test)]
 pub(crate) mod rig;
 mod role;
+mod scrubber;
 #[cfg(test)]
 mod tests;
 mod total_retention;
@@ -54,6 +55,7 @@ pub(crate) use housekeeping::housekeeping;
 pub(crate) use read::{Found, ReadLimits, Slice, TopicKey, Wanted, hold_until_sent, read_all_partitions, read_at_hand};
 pub(crate) use registry::Partitions;
 pub(crate) use replicas::{Replicas, Wish};
+pub(crate) use scrubber::{SCRUBBING, scrub};
 pub(crate) use total_retention::TotalRetention;
 pub(crate) use traffic::{ALL_TRAFFIC, FLOWS, Flow, Traffic};
 pub(crate) use transactions::{append_markers, begin_verifications};
@@ -75,13 +77,23 @@ pub(crate) struct SharedDisk {
     stall: Mutex<Option<String>>,
     /// Whether the controller says that this broker has not applied a change that may have taken a leadership from it.
     is_image_stale: AtomicBool,
+    suspects: scrubber::Suspects,
 }
 
 impl SharedDisk {
     pub(crate) fn new(flusher: Flusher, space: DiskSpace, replicas: Replicas) -> SharedDisk {
         let (total, checkpoint_due) = (TotalRetention::default(), Notify::new());
         let (stall, is_image_stale) = (Mutex::default(), AtomicBool::new(false));
-        SharedDisk { flusher, space, total, checkpoint_due, replicas, stall, is_image_stale }
+        SharedDisk {
+            flusher,
+            space,
+            total,
+            checkpoint_due,
+            replicas,
+            stall,
+            is_image_stale,
+            suspects: Default::default(),
+        }
     }
 }
 

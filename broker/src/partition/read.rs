@@ -6,11 +6,10 @@ use bytes::Bytes;
 use protocol::records::{Codec, batches};
 use protocol::wire::Records;
 use protocol::{ErrorCode, Uuid};
-use storage::{AbortedTransaction, PartitionLog, ReadError};
+use storage::{AbortedTransaction, PartitionLog, ReadError, StorageError};
 
 use super::Partition;
 use crate::clock::wall_ms;
-use crate::error::read_code;
 use crate::memory::{ByteBudget, BytePermit};
 
 /// How a request names topics: by name below version 13, by id since.
@@ -225,7 +224,7 @@ fn read_one(
             read().map(|read| (read, Vec::new()))
         }
     };
-    let (read, aborted) = read.map_err(|error| read_code(partition, &error))?;
+    let (read, aborted) = read.map_err(|error| partition.read_failed(offset, &error))?;
     slice.readable_bytes = if read.is_cut { read.records.len().max(max_bytes) } else { read.records.len() };
     (slice.records, slice.held_bytes, slice.aborted) = (read.records, read.held_bytes, aborted);
     if !limits.allow_zstd && has_zstd(slice.records.chunks()) {
@@ -261,7 +260,11 @@ impl Partition {
         let read = tokio::task::spawn_blocking(move || {
             partition.log.read(offset, max_bytes, partition.log_end_offset(), true)
         });
-        read.await.unwrap_or(Err(ReadError::Closed)).map(|read| read.records)
+        let read = read.await.unwrap_or(Err(ReadError::Closed));
+        if matches!(read, Err(ReadError::Storage(StorageError::Corrupt { .. }))) {
+            self.suspect(offset);
+        }
+        read.map(|read| read.records)
     }
 
     /// First offsets of segments that were last written at or before `timestamp`, newest first, at most `max_count`: what

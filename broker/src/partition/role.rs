@@ -245,6 +245,10 @@ impl Partition {
     /// Judges a follower's fetch as it arrives, and learns from it what the follower has.
     pub(crate) fn fetched(self: &Arc<Self>, fetch: &FollowerFetch, log_start: i64) -> FetchVerdict {
         let judged = self.tell_leader(|office, now_ms| {
+            if office.leader.is_repeated(fetch) {
+                // The follower may have rejected the batch as corrupt.
+                self.suspect(fetch.offset);
+            }
             let verdict = office.leader.fetched(now_ms, fetch, |epoch| self.end_of_epoch(epoch));
             if verdict == FetchVerdict::Read {
                 office.note_start(fetch.replica.broker_id, log_start);

@@ -219,6 +219,14 @@ impl PartitionLeader {
         FetchVerdict::Read
     }
 
+    /// Whether the follower asked for the same offset last time, when there were records for it, and so did not take them.
+    /// Call it before [`PartitionLeader::fetched`].
+    pub fn is_repeated(&self, fetch: &FollowerFetch) -> bool {
+        let follower = self.followers.iter().find(|follower| follower.replica.run.broker_id == fetch.replica.broker_id);
+        let before = follower.and_then(|follower| follower.fetched);
+        before.is_some_and(|before| before.offset == fetch.offset && before.offset < before.leader_end)
+    }
+
     /// Followers in sync that have all records before `offset`, each with the end of its log.
     pub fn holders(&self, offset: i64) -> impl Iterator<Item = (i32, i64)> {
         let in_sync = move |follower: &&Progress| self.assignment.isr.contains(&follower.replica.run.broker_id);

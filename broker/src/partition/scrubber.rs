@@ -1,0 +1,219 @@
+//! The scrubber: verifies all segments in the background, and at once the batches that a reader or a follower trips over.
+//! A corrupt replica is handed to repair.
+
+use std::cell::Cell;
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use protocol::ErrorCode;
+use storage::{Damage, Pace, ReadError, StorageError};
+use tokio::sync::{Notify, watch};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tracing::{error, warn};
+
+use super::{Partition, PartitionKey, Partitions};
+use crate::clock::wall_ms;
+use crate::error::read_code;
+use crate::instruments::Counter;
+use crate::mutex::lock;
+
+/// Between the start of the broker and the first pass.
+const FIRST_PASS_DELAY: Duration = Duration::from_millis(500);
+/// The pause after a pass is this many times as long as the pass: small logs are rechecked soon, and at little cost.
+const PAUSE_FACTOR: u32 = 50;
+const PAUSE_MIN: Duration = Duration::from_secs(10);
+/// A smaller read counts as this many bytes towards the rate, because it costs the disk a seek.
+const READ_MIN_BYTES: u64 = 32 << 10;
+/// The longest that the rate limit delays a shutdown.
+const SLEEP_MAX: Duration = Duration::from_millis(50);
+/// A follower that cannot write repeats its fetch too, so the same offset is not verified again for this long.
+const SUSPECT_INTERVAL: Duration = Duration::from_secs(30);
+
+/// What the scrubber has done.
+pub(crate) struct ScrubStats {
+    pub(crate) bytes: Counter,
+    pub(crate) passes: Counter,
+    pub(crate) corruptions: Counter,
+    /// When the last pass was completed, in ms since 1970; 0 before the first.
+    pub(crate) completed_ms: AtomicI64,
+}
+
+pub(crate) static SCRUBBING: ScrubStats = ScrubStats {
+    bytes: Counter::new(),
+    passes: Counter::new(),
+    corruptions: Counter::new(),
+    completed_ms: AtomicI64::new(0),
+};
+
+/// Offsets to verify without waiting for the next pass: at most one per partition.
+#[derive(Default)]
+pub(super) struct Suspects {
+    offsets: Mutex<HashMap<PartitionKey, i64>>,
+    added: Notify,
+}
+
+impl Partition {
+    /// Asks the scrubber to verify the batch at `offset` soon.
+    pub(super) fn suspect(&self, offset: i64) {
+        lock(&self.disk.suspects.offsets).insert(self.key(), offset);
+        self.disk.suspects.added.notify_one();
+    }
+
+    /// The code for a failed read at `offset`. Corruption that is known has been logged; any other is verified.
+    pub(super) fn read_failed(&self, offset: i64, error: &ReadError) -> ErrorCode {
+        if matches!(error, ReadError::Storage(StorageError::Corrupt { .. } | StorageError::Io { .. })) {
+            if self.log.damage().iter().any(|damage| damage.offsets.contains(&offset)) {
+                return ErrorCode::KAFKA_STORAGE_ERROR;
+            }
+            self.suspect(offset);
+        }
+        read_code(self, error)
+    }
+}
+
+impl Partitions {
+    /// How many open partitions have corrupt records that are not repaired yet.
+    pub(crate) fn corrupt_count(&self) -> usize {
+        self.all().iter().filter(|partition| !partition.log.damage().is_empty()).count()
+    }
+
+    fn found_damage(&self, partition: &Partition, damage: &Damage) {
+        SCRUBBING.corruptions.add(1);
+        let (first_offset, last_offset, error) = (damage.offsets.start, damage.offsets.end - 1, damage.to_error());
+        error!(%partition, first_offset, last_offset, %error, "corrupt records found; they are not served from this replica; check the disk");
+        // REPORT
+    }
+}
+
+/// Runs until `stop` changes.
+pub(crate) async fn scrub(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
+    let passes = run_passes(&partitions, stop.clone());
+    tokio::select! {
+        _ = async { tokio::join!(passes, verify_suspects(&partitions)) } => {}
+        _ = stop.changed() => {}
+    }
+}
+
+async fn run_passes(partitions: &Arc<Partitions>, stop: watch::Receiver<bool>) {
+    let (bytes_per_second, pause_max) =
+        (partitions.config().scrub_bytes_per_second, partitions.config().scrub_interval);
+    if bytes_per_second == 0 {
+        return;
+    }
+    sleep(FIRST_PASS_DELAY).await;
+    loop {
+        let (started, worker, stop) = (Instant::now(), Arc::clone(partitions), stop.clone());
+        let pass = move || run_pass(&worker, &Throttle { bytes_per_second, stop, due: Cell::new(started) });
+        // The panic hook has reported a panic already.
+        if spawn_blocking(pass).await.unwrap_or(false) {
+            SCRUBBING.completed_ms.store(wall_ms(), Ordering::Relaxed);
+            SCRUBBING.passes.add(1);
+        }
+        sleep(pause_after(started.elapsed(), pause_max)).await;
+    }
+}
+
+fn pause_after(pass: Duration, pause_max: Duration) -> Duration {
+    pass.saturating_mul(PAUSE_FACTOR).max(PAUSE_MIN).min(pause_max)
+}
+
+/// Returns whether every log was verified. Blocks on the disk.
+fn run_pass(partitions: &Partitions, throttle: &Throttle) -> bool {
+    let mut is_complete = true;
+    // The order differs from one process to the next, so frequent restarts do not starve the same partitions.
+    for partition in partitions.all() {
+        let mut found = |damage| partitions.found_damage(&partition, &damage);
+        if let Err(error) = partition.log.scrub(throttle, &mut found) {
+            warn!(%partition, %error, "the scrubber cannot read a log; it retries in the next pass");
+            is_complete = false;
+        }
+        if throttle.is_stopping() {
+            return false;
+        }
+    }
+    is_complete
+}
+
+async fn verify_suspects(partitions: &Arc<Partitions>) {
+    let mut verified: HashMap<PartitionKey, (i64, Instant)> = HashMap::new();
+    loop {
+        partitions.disk.suspects.added.notified().await;
+        verified.retain(|_, (_, at)| at.elapsed() < SUSPECT_INTERVAL);
+        let suspects = std::mem::take(&mut *lock(&partitions.disk.suspects.offsets));
+        for (key, offset) in suspects {
+            let is_recent = verified.get(&key).is_some_and(|(last, _)| *last == offset);
+            let Some(partition) = partitions.open_by_id(key.0, key.1).filter(|_| !is_recent) else { continue };
+            verified.insert(key, (offset, Instant::now()));
+            let worker = Arc::clone(partitions);
+            let verify = move || {
+                let mut found = |damage| worker.found_damage(&partition, &damage);
+                if let Err(error) = partition.log.verify_around(offset, &mut found) {
+                    warn!(%partition, offset, %error, "the scrubber cannot read a log; it retries in the next pass");
+                }
+            };
+            // The panic hook has reported a panic already.
+            let _ = spawn_blocking(verify).await;
+        }
+    }
+}
+
+/// `ottla.log.scrub.bytes.per.second`.
+struct Throttle {
+    bytes_per_second: u64,
+    stop: watch::Receiver<bool>,
+    /// When the rate allowed the latest read to start.
+    due: Cell<Instant>,
+}
+
+impl Throttle {
+    fn is_stopping(&self) -> bool {
+        *self.stop.borrow() || self.stop.has_changed().is_err()
+    }
+
+    /// When the next read may start, after one of `bytes` has ended at `now`. Time that a slow read lost is not made up for.
+    fn next_due(&self, bytes: u64, now: Instant) -> Instant {
+        let cost = Duration::from_secs_f64(bytes.max(READ_MIN_BYTES) as f64 / self.bytes_per_second as f64);
+        self.due.set((self.due.get() + cost).max(now));
+        self.due.get()
+    }
+}
+
+impl Pace for Throttle {
+    fn spend(&self, bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool {
+        SCRUBBING.bytes.add(bytes);
+        let due = self.next_due(bytes, Instant::now());
+        while !self.is_stopping() && !is_cancelled() {
+            let left = due.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                return true;
+            }
+            std::thread::sleep(left.min(SLEEP_MAX));
+        }
+        false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_keep_to_the_rate_and_do_not_catch_up() {
+        let (start, (_stop, stop)) = (Instant::now(), watch::channel(false));
+        let throttle = Throttle { bytes_per_second: 1 << 20, stop, due: Cell::new(start) };
+        let at = |ms| start + Duration::from_millis(ms);
+        assert_eq!(throttle.next_due(1 << 19, at(1)), at(500));
+        assert_eq!(throttle.next_due(1 << 19, at(501)), at(1_000));
+        assert_eq!(throttle.next_due(1 << 19, at(9_000)), at(9_000));
+        assert!(throttle.next_due(1, at(9_000)) > at(9_030), "a small read costs a seek");
+    }
+
+    #[test]
+    fn small_logs_are_rechecked_soon_and_large_ones_at_the_interval() {
+        let pause = |pass_s| pause_after(Duration::from_secs(pass_s), Duration::from_secs(86_400)).as_secs();
+        assert_eq!([0, 2, 10_000].map(pause), [10, 100, 86_400]);
+    }
+}

@@ -1,0 +1,56 @@
+//! Bytes that change on the disk of a running broker.
+
+use std::fs::{self, OpenOptions};
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+
+use protocol::ErrorCode;
+
+use crate::broker_process::BrokerProcess;
+use crate::faulty::create;
+use crate::one_request::{ACKS_ALL, Replica, eventually, metric};
+
+const TOPIC: &str = "scrubbed";
+const BATCHES: i64 = 5;
+/// Large enough to be sent from the file, without a look at the CRC.
+const VALUE: [u8; 50_000] = [7; 50_000];
+const FREQUENT_PASSES: &str = "ottla.log.scrub.interval.ms=200";
+
+fn segment(broker: &BrokerProcess) -> PathBuf {
+    broker.data_dir().join(format!("{TOPIC}-0/00000000000000000000.log"))
+}
+
+/// Changes a byte of the batch at offset 2, and returns where that batch starts.
+fn corrupt(broker: &BrokerProcess) -> u64 {
+    let length = fs::metadata(segment(broker)).unwrap().len();
+    OpenOptions::new().write(true).open(segment(broker)).unwrap().write_all_at(&[8], length / 2).unwrap();
+    2 * length / BATCHES as u64
+}
+
+async fn fill(leader: &Replica) {
+    for _ in 0..BATCHES {
+        assert_eq!(leader.produce(ACKS_ALL, &VALUE).await, ErrorCode::NONE);
+    }
+}
+
+#[tokio::test]
+async fn the_only_replica_reports_corruption_and_serves_the_rest() {
+    let broker = BrokerProcess::start(&[FREQUENT_PASSES]);
+    create(&client::Cluster::connect(&broker.address, "test").await.unwrap(), TOPIC, 1, &[]).await;
+    let replica = Replica::on(&broker, TOPIC, 0).await;
+    fill(&replica).await;
+    let passes = metric(&broker, "ottla_scrub_passes_total");
+    eventually("a whole pass is done", async || metric(&broker, "ottla_scrub_passes_total") >= passes + 2.0).await;
+    assert!(metric(&broker, "ottla_scrub_bytes_total") > 250_000.0);
+    assert!(metric(&broker, "ottla_scrub_last_pass_timestamp_seconds") > 0.0);
+    assert_eq!(metric(&broker, "ottla_scrub_corruptions_total"), 0.0);
+
+    let place = format!("00000000000000000000.log is damaged at byte {}", corrupt(&broker));
+    broker.await_line(&["ERROR", "corrupt records found", "first_offset=2 last_offset=2", &place]);
+    assert_eq!(metric(&broker, "ottla_scrub_corruptions_total"), 1.0);
+    assert_eq!(metric(&broker, "ottla_partitions_corrupt"), 1.0);
+    assert_eq!(replica.offsets_from(0).await, Ok(vec![0, 1]));
+    assert_eq!(replica.offsets_from(2).await, Err(ErrorCode::KAFKA_STORAGE_ERROR));
+    assert_eq!(replica.produce(ACKS_ALL, b"more").await, ErrorCode::NONE);
+    assert_eq!(replica.offsets_from(3).await, Ok(vec![3, 4, 5]));
+}
