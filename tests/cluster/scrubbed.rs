@@ -8,12 +8,14 @@ use protocol::ErrorCode;
 
 use crate::broker_process::BrokerProcess;
 use crate::faulty::create;
+use crate::history::check_replicas;
+use crate::nodes::{Nodes, create_topic};
 use crate::one_request::{ACKS_ALL, Replica, eventually, metric};
 
 const TOPIC: &str = "scrubbed";
 const BATCHES: i64 = 5;
 /// Large enough to be sent from the file, without a look at the CRC.
-const VALUE: [u8; 50_000] = [7; 50_000];
+static VALUE: [u8; 50_000] = [7; 50_000];
 const FREQUENT_PASSES: &str = "ottla.log.scrub.interval.ms=200";
 
 fn segment(broker: &BrokerProcess) -> PathBuf {
@@ -53,4 +55,50 @@ async fn the_only_replica_reports_corruption_and_serves_the_rest() {
     assert_eq!(replica.offsets_from(2).await, Err(ErrorCode::KAFKA_STORAGE_ERROR));
     assert_eq!(replica.produce(ACKS_ALL, b"more").await, ErrorCode::NONE);
     assert_eq!(replica.offsets_from(3).await, Ok(vec![3, 4, 5]));
+}
+
+/// Three nodes, and the id of the topic's leader.
+async fn replicated(settings: &[&str]) -> (Nodes, i32) {
+    let nodes = Nodes::start(3, settings);
+    let cluster = nodes.client().await;
+    create_topic(&cluster, TOPIC, 1, 3).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    let leader = cluster.topic(TOPIC).await.unwrap().leader(0).unwrap();
+    (nodes, leader)
+}
+
+/// Waits until every node has exactly these bytes and is in the ISR.
+async fn until_repaired(nodes: &Nodes, intact: &[u8]) {
+    let is_intact = |node: &BrokerProcess| fs::read(segment(node)).is_ok_and(|bytes| bytes == intact);
+    eventually("all replicas are intact", async || nodes.up.values().all(is_intact)).await;
+    nodes.until_in_sync(1, TOPIC).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_corrupt_replica_is_repaired_from_a_peer() {
+    let (mut nodes, leader) = replicated(&[FREQUENT_PASSES, "min.insync.replicas=2"]).await;
+    fill(&Replica::on(&nodes.up[&leader], TOPIC, 0).await).await;
+    let intact = fs::read(segment(&nodes.up[&leader])).unwrap();
+    for id in [leader % 3 + 1, leader] {
+        corrupt(&nodes.up[&id]);
+        nodes.up[&id].await_line(&["ERROR", "corrupt records found"]);
+        until_repaired(&nodes, &intact).await;
+        assert_eq!(metric(&nodes.up[&id], "ottla_partitions_corrupt"), 0.0);
+    }
+    (1..=3).for_each(|id| nodes.stop(id));
+    check_replicas(&nodes, TOPIC, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_batch_a_follower_rejects_is_repaired_without_a_pass() {
+    let (mut nodes, leader) = replicated(&["ottla.log.scrub.bytes.per.second=0", "ottla.tail.cache.bytes=0"]).await;
+    let behind = leader % 3 + 1;
+    nodes.stop(behind);
+    fill(&Replica::on(&nodes.up[&leader], TOPIC, 0).await).await;
+    let intact = fs::read(segment(&nodes.up[&leader])).unwrap();
+    corrupt(&nodes.up[&leader]);
+    nodes.restart_all();
+    nodes.up[&leader].await_line(&["ERROR", "corrupt records found", "first_offset=2"]);
+    until_repaired(&nodes, &intact).await;
+    assert_eq!(metric(&nodes.up[&behind], "ottla_scrub_corruptions_total"), 0.0);
 }

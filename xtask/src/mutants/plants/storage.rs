@@ -206,7 +206,7 @@ pub(super) const PLANTS: &[Plant] = &[
     Plant {
         name: "owner-of-a-directory-believed-after-a-kill",
         file: "storage/src/log_dir.rs",
-        find: "            partition_metadata::sync(disk, &dir)?;\n",
+        find: "            partition_metadata::sync_again(disk, &dir)?;\n",
         replace: "",
         package: "storage",
         target: "logs",
