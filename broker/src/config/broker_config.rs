@@ -44,6 +44,19 @@ pub(crate) struct CleanerConfig {
     pub(crate) bytes_per_second: f64,
 }
 
+/// How the disk's free space, latency and contents are watched.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DiskConfig {
+    /// `ottla.log.reserve.bytes`; `None` derives it from the size of the volume.
+    pub(crate) reserve_bytes: Option<u64>,
+    /// `ottla.disk.stall.timeout.ms`.
+    pub(crate) stall_timeout: Duration,
+    /// `ottla.log.scrub.bytes.per.second`; 0 is off.
+    pub(crate) scrub_bytes_per_second: u64,
+    /// `ottla.log.scrub.interval.ms`.
+    pub(crate) scrub_interval: Duration,
+}
+
 /// How leaders move back by themselves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LeaderRebalance {
@@ -140,14 +153,7 @@ pub(crate) struct BrokerConfig {
 
     pub(crate) cleaner: CleanerConfig,
     pub(crate) log_retention_check_interval: Duration,
-    /// `None`: cut from the size of the volume.
-    pub(crate) log_reserve_bytes: Option<u64>,
-    /// `ottla.log.scrub.bytes.per.second`; 0 is off.
-    pub(crate) scrub_bytes_per_second: u64,
-    /// `ottla.log.scrub.interval.ms`.
-    pub(crate) scrub_interval: Duration,
-    /// `ottla.disk.stall.timeout.ms`.
-    pub(crate) disk_stall_timeout: Duration,
+    pub(crate) disk: DiskConfig,
     /// `ottla.log.retention.total.bytes`, if it is set.
     pub(crate) log_retention_total: Option<VolumeShare>,
     /// Groups and partitions that `/metrics` tells of one by one.
@@ -227,10 +233,7 @@ impl BrokerConfig {
             selects_by_rack: values.text(SELECTOR_KEY).as_deref() == Some(RACK_AWARE_SELECTOR),
             cleaner: values.cleaner(),
             log_retention_check_interval: Duration::from_millis(values.unsigned("log.retention.check.interval.ms")),
-            log_reserve_bytes: values.unsigned_if_set("ottla.log.reserve.bytes"),
-            scrub_bytes_per_second: values.unsigned("ottla.log.scrub.bytes.per.second"),
-            scrub_interval: Duration::from_millis(values.unsigned("ottla.log.scrub.interval.ms")),
-            disk_stall_timeout: Duration::from_millis(values.unsigned("ottla.disk.stall.timeout.ms")),
+            disk: values.disk(),
             log_retention_total: values.log_retention_total(),
             metrics_groups_max: values.size("ottla.metrics.groups.max"),
             metrics_partitions_max: values.size("ottla.metrics.partitions.max"),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use state::group::{Assignor, GroupConfig, MigrationPolicy};
 use state::transaction::TransactionConfig;
 
-use super::broker_config::{CleanerConfig, TransactionsTopic};
+use super::broker_config::{CleanerConfig, DiskConfig, TransactionsTopic};
 use super::connections_per_ip::ConnectionsPerIp;
 use super::key::Value;
 use super::layers::Layers;
@@ -110,6 +110,15 @@ impl Reader<'_> {
         QuotaWindows {
             clients: windows("quota.window.num", "quota.window.size.seconds"),
             mutations: windows("controller.quota.window.num", "controller.quota.window.size.seconds"),
+        }
+    }
+
+    pub(super) fn disk(&self) -> DiskConfig {
+        DiskConfig {
+            reserve_bytes: self.unsigned_if_set("ottla.log.reserve.bytes"),
+            stall_timeout: Duration::from_millis(self.unsigned("ottla.disk.stall.timeout.ms")),
+            scrub_bytes_per_second: self.unsigned("ottla.log.scrub.bytes.per.second"),
+            scrub_interval: Duration::from_millis(self.unsigned("ottla.log.scrub.interval.ms")),
         }
     }
 

@@ -32,7 +32,7 @@ impl Partitions {
 
 /// Runs until `stop` changes.
 pub(crate) async fn watch_disk(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
-    let timeout = partitions.config().disk_stall_timeout;
+    let timeout = partitions.config().disk.stall_timeout;
     let probe_path = partitions.config().membership.as_ref().map(|_| partitions.log_dir().path().join(PROBE_FILE));
     let mut watchdog = Watchdog { timeout, probe_path: probe_path.map(Arc::from), probe: None };
     let cycle = async {

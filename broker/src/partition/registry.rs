@@ -57,7 +57,7 @@ impl Partitions {
         config: Arc<BrokerConfig>,
         flusher: Flusher,
     ) -> Partitions {
-        let space = DiskSpace::new(log_dir.path().to_owned(), config.log_reserve_bytes);
+        let space = DiskSpace::new(log_dir.path().to_owned(), config.disk.reserve_bytes);
         let replicas = Replicas::new(node_id, config.replica_lag_time_max_ms);
         Partitions {
             node_id,

@@ -84,7 +84,8 @@ impl Partitions {
         SCRUBBING.corruptions.add(1);
         let (first_offset, last_offset, error) = (damage.offsets.start, damage.offsets.end - 1, damage.to_error());
         error!(%partition, first_offset, last_offset, %error, "corrupt records found; they are not served from this replica; check the disk");
-        // REPORT
+        let (topic_id, index) = partition.key();
+        self.report_corruption(topic_id, index, &error.to_string());
     }
 }
 
@@ -99,7 +100,7 @@ pub(crate) async fn scrub(partitions: Arc<Partitions>, mut stop: watch::Receiver
 
 async fn run_passes(partitions: &Arc<Partitions>, stop: watch::Receiver<bool>) {
     let (bytes_per_second, pause_max) =
-        (partitions.config().scrub_bytes_per_second, partitions.config().scrub_interval);
+        (partitions.config().disk.scrub_bytes_per_second, partitions.config().disk.scrub_interval);
     if bytes_per_second == 0 {
         return;
     }
