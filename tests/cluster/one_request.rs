@@ -62,7 +62,7 @@ impl Replica {
 pub(crate) async fn eventually(what: &str, holds: impl AsyncFn() -> bool) {
     let begun = Instant::now();
     while !holds().await {
-        assert!(begun.elapsed() < DEADLINE, "timed out waiting until {what}");
+        assert!(begun.elapsed() < DEADLINE, "[timeout] waiting until {what}");
         sleep(Duration::from_millis(50)).await;
     }
 }
