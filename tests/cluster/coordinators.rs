@@ -130,7 +130,7 @@ async fn write(producer: &mut TransactionalProducer, number: u64) -> Result<(), 
 }
 
 /// Whoever becomes the producer ends what the one before left open.
-async fn producer(cluster: &Cluster) -> TransactionalProducer {
+pub(crate) async fn producer(cluster: &Cluster) -> TransactionalProducer {
     let begun = Instant::now();
     loop {
         match TransactionalProducer::new(cluster, Codec::None, "numbers", Duration::from_secs(60)).await {
@@ -158,7 +158,7 @@ async fn write_all(cluster: Cluster, written: Arc<AtomicU64>, stop: Arc<AtomicBo
     acknowledged
 }
 
-async fn committed(cluster: &Cluster, partition: i32, last: u64) -> Vec<u64> {
+pub(crate) async fn committed(cluster: &Cluster, partition: i32, last: u64) -> Vec<u64> {
     let mut consumer = Consumer::new(cluster).isolation(Isolation::ReadCommitted);
     consumer.assign(&[TopicPartition::new(TOPIC, partition)], StartOffset::Earliest).await.unwrap();
     let mut numbers = Vec::new();

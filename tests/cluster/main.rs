@@ -15,6 +15,7 @@ mod faults;
 mod faulty;
 mod formation;
 mod full;
+mod grown;
 mod history;
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../system/http_client.rs"]
@@ -30,6 +31,7 @@ mod one_request;
 #[path = "../crash/reader.rs"]
 mod reader;
 mod restored;
+mod roles;
 mod schemas;
 mod scrubbed;
 mod sick;

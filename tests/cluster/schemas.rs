@@ -30,7 +30,7 @@ async fn the_first_to_write_waits_for_the_others() {
 }
 
 /// Registers another schema of a subject, and answers its id.
-fn register(nodes: &Nodes, broker: i32, subject: &str, number: usize) -> u64 {
+pub(crate) fn register(nodes: &Nodes, broker: i32, subject: &str, number: usize) -> u64 {
     let body = format!(r#"{{"schema":"{{\"type\":\"fixed\",\"name\":\"F{number}\",\"size\":1}}"}}"#);
     let answer = send(&registry(nodes, broker), "POST", &format!("/subjects/{subject}/versions"), &body);
     assert_eq!(answer.status, 200, "{}", answer.body);

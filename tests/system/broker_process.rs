@@ -98,6 +98,13 @@ impl BrokerProcess {
         BrokerProcess::spawn(command, directory, settings)
     }
 
+    /// The same with more settings.
+    #[allow(dead_code, reason = "tests of several brokers use it")]
+    pub(crate) fn restart_with(mut self, more: &[&str]) -> BrokerProcess {
+        self.settings.extend(more.iter().map(|setting| setting.to_string()));
+        self.restart()
+    }
+
     /// Where its data lies.
     pub(crate) fn data_dir(&self) -> PathBuf {
         self.directory.path().join("data")

@@ -6,10 +6,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use client::condition::is_own_machine as is_loopback;
 use raft::MemberAddress;
 use security::Secret;
+use state::cluster::SecurityProtocol::Plaintext;
 
 use super::key::split_list;
 use super::listeners::{self, Listener, split_address};
@@ -81,6 +83,18 @@ impl Membership {
     /// The host by which other members reach this node's quorum listener.
     pub(crate) fn quorum_host(&self) -> &str {
         self.unlisted.as_ref().map_or(self.own_host(), |unlisted| &unlisted.advertised_host)
+    }
+
+    /// The same, but listening no wider than `clients` if those admit only this machine without authentication.
+    pub(crate) fn confined_to(&self, clients: &[Arc<Listener>]) -> Membership {
+        let mut open = clients.iter().filter(|listener| listener.security.protocol == Plaintext);
+        let is_local = open.clone().all(|listener| is_loopback(&listener.host));
+        let Some(local) = open.next().filter(|_| is_local && !self.authenticates_nodes()) else { return self.clone() };
+        let confine = |listener: Listener| match is_loopback(&listener.host) {
+            true => listener,
+            false => Listener { host: local.host.clone(), ..listener },
+        };
+        Membership { listeners: self.listeners().into_iter().map(confine).collect(), ..self.clone() }
     }
 
     /// Whether a node has to prove a secret or show a certificate to join.
@@ -255,6 +269,8 @@ pub(super) fn parse_node(entry: &str, has_id: bool) -> Result<MemberAddress, Str
         None if has_id => return Err(malformed("")),
         None => (None, entry),
     };
+    // Kafka accepts a listener name in front, and ignores it.
+    let place = place.split_once("://").map_or(place, |(_, place)| place);
     let with_port = if place.contains(':') { place.to_owned() } else { format!("{place}:{DEFAULT_PORT}") };
     let (host, port) = split_address(&with_port).map_err(malformed)?;
     let is_nowhere = host.is_empty() || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
@@ -298,6 +314,16 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_node_that_serves_only_this_machine_is_joined_only_from_there() {
+        for (clients, expected) in [("localhost", "localhost"), ("127.0.0.2", "127.0.0.2"), ("", "")] {
+            let listeners = format!("listeners=PLAINTEXT://{clients}:9092,CONTROLLER://:9093");
+            let (source, _) = load(&[&listeners, "controller.quorum.voters=1@localhost:9093"]).unwrap();
+            let config = source.into_member().resolve(&Default::default(), -1).unwrap();
+            assert_eq!(config.membership.unwrap().confined_to(&config.listeners).listeners()[0].host, expected);
+        }
+    }
+
     fn nodes(set: &str) -> Result<Vec<(Option<i32>, String)>, String> {
         let nodes = load(&[set])?.0.nodes()?;
         Ok(nodes.into_iter().map(|node| (node.node_id, address(&node))).collect())
@@ -311,6 +337,7 @@ mod tests {
         for (set, expected) in [
             ("controller.quorum.voters=1@a:9093, 2@b:9094", all([Some(1), Some(2)], ["a:9093", "b:9094"])),
             ("controller.quorum.bootstrap.servers=a:9093,[::1]:9094,", all([None, None], ["a:9093", "[::1]:9094"])),
+            ("controller.quorum.bootstrap.servers=CONTROLLER://a:1,b:2", all([None, None], ["a:1", "b:2"])),
             ("controller.quorum.bootstrap.servers=a,b", all([None, None], ["a:9093", "b:9093"])),
         ] {
             assert_eq!(nodes(set), expected, "{set}");

@@ -47,6 +47,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     }
     let state = match leader_id {
         Some(_) if is_leader => "leader",
+        Some(_) if status.voters.iter().all(|voter| voter.node_id != status.node_id) => "observer",
         Some(_) => "follower",
         None => "unattached",
     };

@@ -104,7 +104,8 @@ async fn listen_for_joiner(source: ConfigSource, has_observers: bool) -> Result<
                     .to_owned(),
             ));
         }
-        let members = bind_controllers(&config, membership, &prepare_certificates(&config).await?)?;
+        let membership = membership.confined_to(&config.listeners);
+        let members = bind_controllers(&config, &membership, &prepare_certificates(&config).await?)?;
         raft::wait_for_joiner(config.quorum(None), members).await?;
     }
     let path = config.data_dir().join(JOINED_FILE);
