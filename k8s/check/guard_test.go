@@ -90,6 +90,7 @@ func TestATerminatingBrokerWaitsForTheOthers(t *testing.T) {
 	const simulated = `
 date() { cat "$CLOCK"; }
 sleep() { echo $(( $(date) + $1 )) >"$CLOCK"; }
+timeout() { shift; "$@"; }
 wget() { case "$*" in *//$DOWN.kafka-headless.kafka.svc.cluster.local:8080/readyz) [ "$(date)" -ge "$UNTIL" ] ;; esac; }
 `
 	for _, scene := range []struct{ down, until, stopsAt string }{

@@ -345,7 +345,7 @@ spec:
                 - /bin/sh
                 - -c
                 - |-
-                  ready() { wget -q -Y off -T 2 -O /dev/null "http://$1.kafka-headless.kafka.svc.cluster.local:8080/readyz" 2>/dev/null; }
+                  ready() { timeout 2 wget -q -Y off -O /dev/null "http://$1.kafka-headless.kafka.svc.cluster.local:8080/readyz" 2>/dev/null; }
                   all_ready() { for pod in kafka-0 kafka-1 kafka-2; do ready "$pod" || return 1; done; }
                   deadline=$(( $(date +%s) + 600 ))
                   while ! all_ready && ready "$POD_NAME" && [ "$(date +%s)" -lt "$deadline" ]; do sleep 2; done

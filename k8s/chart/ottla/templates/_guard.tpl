@@ -23,10 +23,11 @@ It deletes pods instead of evicting them, so the PodDisruptionBudget does not ap
 {{/*
 The preStop hook. A terminating broker keeps serving until every broker is ready. It does not wait if it is not ready itself,
 or if its own name no longer resolves, as after an uninstall. The last line gives the Services time to drop the pod.
+The image's busybox crashes on wget -T, hence timeout.
 */}}
 {{- define "ottla.guardScript" -}}
 {{- $name := include "ottla.fullname" . -}}
-ready() { wget -q -Y off -T 2 -O /dev/null "http://{{ include "ottla.host" (dict "root" . "pod" "$1") }}:{{ int .Values.http.containerPort }}/readyz" 2>/dev/null; }
+ready() { timeout 2 wget -q -Y off -O /dev/null "http://{{ include "ottla.host" (dict "root" . "pod" "$1") }}:{{ int .Values.http.containerPort }}/readyz" 2>/dev/null; }
 all_ready() { for pod in{{ range until (int .Values.replicaCount) }} {{ $name }}-{{ . }}{{ end }}; do ready "$pod" || return 1; done; }
 deadline=$(( $(date +%s) + {{ include "ottla.guardSeconds" . }} ))
 while ! all_ready && ready "$POD_NAME" && [ "$(date +%s)" -lt "$deadline" ]; do sleep 2; done
