@@ -140,10 +140,8 @@ pub(crate) async fn start_unless(
     let entering = enter(source, (&config, certificates), members, &listeners, &health);
     let Entered { broker, session, flusher, flusher_thread, stop } = match membership {
         None => entering.await?,
-        Some(membership) => {
-            health.wait_for(format!(
-                "the other nodes of the cluster, {membership}; the log names those that do not answer"
-            ));
+        Some(nodes) => {
+            health.wait_for(format!("the other nodes of the cluster, {nodes}; the log names those that do not answer"));
             tokio::select! {
                 entered = entering => entered?,
                 () = turn_away(&listeners) => return Err(BrokerError::GivenUp),
@@ -154,13 +152,7 @@ pub(crate) async fn start_unless(
 
     let (partitions, stopped) = (Arc::clone(broker.partitions()), stop.subscribe());
     let cleaner = Cleaner::start(Arc::clone(&partitions))?;
-    tokio::spawn(metrics::keep_windows(stopped.clone()));
-    tokio::spawn(housekeeping(Arc::clone(&partitions), stopped.clone()));
-    tokio::spawn(keep_checkpoints(Arc::clone(&partitions), stopped.clone()));
-    tokio::spawn(scrub(Arc::clone(&partitions), stopped.clone()));
-    tokio::spawn(watch_disk(Arc::clone(&partitions), stopped.clone()));
-    tokio::spawn(forget_silent_clients(Arc::clone(&broker), stopped.clone()));
-    tokio::spawn(forget_expired_tokens(Arc::clone(broker.cluster()), stopped.clone()));
+    spawn_maintenance(&broker, &stopped);
     let addresses: Vec<_> = listeners.iter().map(|bound| bound.address).collect();
     let others = listeners.iter().flat_map(|bound| bound.sockets.iter().skip(1));
     let ipv6: Vec<_> = others.filter_map(|socket| socket.local_addr().ok()).collect();
@@ -196,6 +188,18 @@ pub(crate) async fn start_unless(
         http,
         registry,
     })
+}
+
+/// Starts the periodic tasks that every node runs.
+fn spawn_maintenance(broker: &Arc<Broker>, stopped: &watch::Receiver<bool>) {
+    let partitions = broker.partitions();
+    tokio::spawn(metrics::keep_windows(stopped.clone()));
+    tokio::spawn(housekeeping(Arc::clone(partitions), stopped.clone()));
+    tokio::spawn(keep_checkpoints(Arc::clone(partitions), stopped.clone()));
+    tokio::spawn(scrub(Arc::clone(partitions), stopped.clone()));
+    tokio::spawn(watch_disk(Arc::clone(partitions), stopped.clone()));
+    tokio::spawn(forget_silent_clients(Arc::clone(broker), stopped.clone()));
+    tokio::spawn(forget_expired_tokens(Arc::clone(broker.cluster()), stopped.clone()));
 }
 
 /// A broker whose logs are open, and which the cluster lets serve.

@@ -154,7 +154,10 @@ fn a_controller_is_healthy_without_brokers() {
         ("KAFKA_LISTENERS", "CONTROLLER://:9093"),
     ];
     let Some(container) = ready(&[], &environment) else { return };
-    assert_eq!(container.sh("ottla healthcheck && wget -qO- http://127.0.0.1:8080/readyz").trim(), "ready");
+    assert_eq!(
+        container.sh("ottla healthcheck && timeout 2 wget -q -Y off -O - http://localhost:8080/readyz").trim(),
+        "ready"
+    );
 }
 
 #[test]

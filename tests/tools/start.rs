@@ -170,7 +170,7 @@ fn the_file_that_kafka_ships_starts_it() {
         let mut started = Started::wait(command, directory.path());
         started.tool(&["topic", "create", "served", "--if-not-exists"]);
         let (_, log) = started.stop();
-        assert!(!log.contains("ERROR") && !log.contains("serves alone"), "{log}");
+        assert!(!log.contains("ERROR") && !log.contains("keeps serving standalone"), "{log}");
     }
 }
 
