@@ -84,6 +84,8 @@ fn fill(data: &Path, batches: i64) -> io::Result<()> {
         points.push_str(&format!("{NAME} {partition} {batches}\n"));
     }
     fs::write(data.join("recovery-point-offset-checkpoint"), points)?;
+    // It has checksums of the files that were replaced.
+    fs::write(data.join("ottla-partition-inventory"), "")?;
     rustix::fs::sync();
     Ok(())
 }

@@ -8,6 +8,7 @@ use state::cluster::{NO_LEADER, PartitionState};
 use crate::broker::Broker;
 use crate::config::Roles;
 use crate::mutex::lock;
+use crate::replication::pending_election;
 
 /// What the broker is doing, in the numbers of Kafka's BrokerState.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,6 +135,9 @@ impl Health {
             return Err(format!(
                 "catching up: partitions that are not in sync on this broker yet: {count}, such as {topic}-{index}"
             ));
+        }
+        if let Some(partition) = pending_election(&image, node_id) {
+            return Err(format!("electing leaders: the replicas of {partition} are comparing their logs"));
         }
         self.has_caught_up.store(true, Ordering::Relaxed);
         Ok(())

@@ -4,7 +4,7 @@ use protocol::ErrorCode;
 use state::cluster::{BrokerRun, IsrChange};
 use state::replica::{
     Assignment, EpochEnd, FetchVerdict, FollowerFetch, FollowerStep, LeaderAnswer, LeaderConfig, LogRange,
-    PartitionFollower, PartitionLeader, Replica,
+    PartitionFollower, PartitionLeader, Replica, TruncationGuard,
 };
 
 const EPOCH: i32 = 5;
@@ -23,6 +23,7 @@ fn assignment(partition_epoch: i32, isr: &[i32]) -> Assignment {
         isr: isr.to_vec(),
         min_isr: 2,
         is_recovering: false,
+        awaits_confirmation: false,
     }
 }
 
@@ -312,6 +313,7 @@ fn answered(follower: &mut PartitionFollower, asked: LogRange, now: LogRange, an
 fn logs_part_where_their_epochs_do() {
     let log = LogRange { last_epoch: 4, ..log(10) };
     let mut follower = PartitionFollower::new(EPOCH, 9);
+    follower.set_guard(TruncationGuard::Committed { unclean_epoch: Some(5) });
     for (epoch, end, expected, why) in [
         (4, 9, 9, "the leader has less of the epoch"),
         (3, 12, 8, "the leader has more of the epoch before"),
@@ -319,11 +321,55 @@ fn logs_part_where_their_epochs_do() {
         (2, 9, 5, "an epoch that this log has not: the next fetch asks for the one before"),
         (0, 0, 0, "nothing in common"),
     ] {
-        let diverging = LeaderAnswer::Diverging(EpochEnd { epoch, end });
+        let (mut follower, diverging) = (follower, LeaderAnswer::Diverging(EpochEnd { epoch, end }));
         assert_eq!(answered(&mut follower, log, log, diverging), FollowerStep::TruncateTo(expected), "{why}");
+        assert_eq!(follower.high_watermark(log), expected, "what replaces the truncated records is not committed");
     }
     assert_eq!(follower.high_watermark(log), 9, "it says nothing of what is committed");
     assert_eq!(follower.high_watermark(LogRange { end: 6, ..log }), 6, "what was shown is cut off all the same");
+}
+
+#[test]
+fn a_follower_disputes_a_leader_that_lacks_committed_records() {
+    use FollowerStep::{Dispute, TruncateTo};
+    let log = LogRange { last_epoch: 4, ..log(10) };
+    let committed = |unclean_epoch| TruncationGuard::Committed { unclean_epoch };
+    for (guard, end, expected) in [
+        (committed(None), 9, TruncateTo(9)),
+        (committed(None), 8, Dispute(8)),
+        (committed(Some(4)), 8, Dispute(8)),
+        (committed(Some(5)), 8, TruncateTo(8)),
+        (TruncationGuard::All, 9, Dispute(9)),
+        (TruncationGuard::Off, 8, TruncateTo(8)),
+    ] {
+        let answers = [
+            LeaderAnswer::Diverging(EpochEnd { epoch: 4, end }),
+            LeaderAnswer::OutOfRange { log_start: 0, log_end: end },
+        ];
+        for answer in answers {
+            let mut follower = PartitionFollower::new(EPOCH, 9);
+            follower.set_guard(guard);
+            assert_eq!(answered(&mut follower, log, log, answer), expected, "{guard:?}, {answer:?}");
+        }
+    }
+}
+
+#[test]
+fn a_new_leaders_lagging_high_watermark_uncommits_nothing() {
+    let mut follower = PartitionFollower::new(EPOCH, 9);
+    answered(&mut follower, log(10), log(10), LeaderAnswer::Records { log_start: 0, high_watermark: 2 });
+    assert_eq!(follower.high_watermark(log(10)), 9);
+}
+
+#[test]
+fn a_leader_commits_nothing_before_it_has_confirmed_its_isr() {
+    let config = LeaderConfig { broker_id: 1, lag_max_ms: LAG_MAX_MS };
+    let held = Assignment { awaits_confirmation: true, ..assignment(0, &[1, 2]) };
+    let mut leader = PartitionLeader::new(0, config, held, log(10), 4);
+    fetched(&mut leader, 1, 2, 10);
+    assert_eq!((leader.high_watermark(), members(leader.next_isr_change(1))), (4, vec![1, 2]));
+    leader.follow(2, assignment(1, &[1, 2]));
+    assert_eq!(leader.high_watermark(), 10);
 }
 
 #[test]

@@ -1,9 +1,14 @@
 //! Kafka's small text files: a version, a count, and a line each.
+//!
+//! The files of offsets end with a checksum, in a line that Kafka takes for a partition that it does not have. Without it, one
+//! flipped bit in a log start offset would delete records on every replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tracing::warn;
 
 use crate::StorageError;
 use crate::disk::Disk;
@@ -12,6 +17,7 @@ use crate::log::PartitionLog;
 use crate::log_dir::TopicPartition;
 
 const VERSION: &str = "0";
+const CHECKSUM_PREFIX: &str = "__checksum -1 ";
 const RECOVERY_POINTS_FILE: &str = "recovery-point-offset-checkpoint";
 const LOG_STARTS_FILE: &str = "log-start-offset-checkpoint";
 const CLEANED_FILE: &str = "cleaner-offset-checkpoint";
@@ -230,7 +236,20 @@ fn note(offsets: &mut Offsets, partition: &TopicPartition, offset: i64) -> bool 
 /// Reads offsets by partition; nothing if there is no file, or it is damaged: the logs know better then.
 fn read_offsets(disk: &dyn Disk, path: &Path) -> Result<Offsets, StorageError> {
     let rows = read_rows(disk, path)?.unwrap_or_default();
-    Ok(rows.iter().filter_map(|row| parse_offset(row)).collect())
+    // Kafka and older releases write no checksum.
+    if let Some((last, others)) = rows.split_last()
+        && last.starts_with(CHECKSUM_PREFIX)
+        && *last != checksum_row(others)
+    {
+        warn!(file = %path.display(), "checkpoint file ignored: its checksum is wrong; it is rebuilt from the logs");
+        return Ok(Offsets::new());
+    }
+    Ok(rows.iter().filter_map(|row| parse_offset(row)).filter(|(partition, _)| partition.index >= 0).collect())
+}
+
+fn checksum_row(rows: &[String]) -> String {
+    let checksum = rows.iter().fold(0, |checksum, row| crc32c::crc32c_append(checksum, row.as_bytes()));
+    format!("{CHECKSUM_PREFIX}{checksum}")
 }
 
 fn parse_offset(row: &str) -> Option<(TopicPartition, i64)> {
@@ -242,7 +261,11 @@ fn parse_offset(row: &str) -> Option<(TopicPartition, i64)> {
 /// Writes offsets by partition.
 fn write_offsets(disk: &dyn Disk, path: &Path, offsets: &Offsets) -> Result<(), StorageError> {
     let rows = offsets.iter().map(|(partition, offset)| format!("{} {} {offset}", partition.topic, partition.index));
-    write_rows(disk, path, rows)
+    let mut rows: Vec<String> = rows.collect();
+    if !rows.is_empty() {
+        rows.push(checksum_row(&rows));
+    }
+    write_rows(disk, path, rows.into_iter())
 }
 
 /// The lines of a file, or `None` when it is missing or not whole.

@@ -62,6 +62,14 @@ impl LeaderEpochs {
         place_rows(disk, &path(dir), self.rows())
     }
 
+    /// Identifies the entries. The file has no room for a checksum, so the inventory keeps it.
+    pub(crate) fn checksum(&self) -> u32 {
+        let add = |checksum, (epoch, start): &(i32, i64)| {
+            crc32c::crc32c_append(crc32c::crc32c_append(checksum, &epoch.to_be_bytes()), &start.to_be_bytes())
+        };
+        self.entries.iter().fold(0, add)
+    }
+
     fn rows(&self) -> impl ExactSizeIterator<Item = String> {
         self.entries.iter().map(|(epoch, start)| format!("{epoch} {start}"))
     }

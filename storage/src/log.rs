@@ -21,8 +21,10 @@ use crate::doomed::Doomed;
 use crate::epochs::LeaderEpochs;
 use crate::error::StorageError;
 use crate::files::remove_if_there;
+use crate::inventory::Inventory;
 use crate::log_dir::TopicPartition;
 use crate::log_dir_state::LogDirState;
+use crate::manifest::{self, LastSegment};
 use crate::new_names::{self, NewDirs, NewNames};
 use crate::office::Office;
 use crate::producers::{Producers, snapshot_path};
@@ -41,6 +43,7 @@ pub(crate) struct Shared {
     pub(crate) windows: WindowBudget,
     pub(crate) limits: SharedLimits,
     pub(crate) checkpoints: Checkpoints,
+    pub(crate) inventory: Inventory,
     pub(crate) state: Arc<LogDirState>,
     pub(crate) new_dirs: NewDirs,
     pub(crate) doomed: Doomed,
@@ -311,6 +314,7 @@ impl PartitionLog {
         }
         segments.push(Arc::clone(&next));
         self.publish_segments(segments);
+        self.update_manifest();
         if !is_first && let Err(error) = recovery::remove_old_snapshots(disk, &self.dir, end) {
             warn!(partition = %self.partition, %error, "old producer snapshots stay for now");
         }
@@ -451,6 +455,7 @@ impl PartitionLog {
         if let Some(active) = self.segments().last() {
             active.seal(disk)?;
             active.close();
+            manifest::write(disk, &self.dir, &self.segments(), LastSegment::Sealed);
             // The indexes may have got their files just now.
             disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))?;
         }

@@ -1,5 +1,8 @@
 //! A data directory: the partitions in it, and what is remembered of them between two runs.
 
+mod kept_copies;
+mod loss;
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -16,6 +19,7 @@ use crate::disk::Disk;
 use crate::doomed::Doomed;
 use crate::error::StorageError;
 use crate::files::{self, read_file, write_file};
+use crate::inventory::{Entry, Inventory};
 use crate::log::{PartitionLog, Shared, remove_file};
 use crate::log_dir_state::{LogDirState, WatchedDisk};
 use crate::new_names::NewDirs;
@@ -23,6 +27,8 @@ use crate::recovery::{self, Checkpointed};
 use crate::tail_cache::TailCache;
 use crate::window::WindowBudget;
 use crate::{machine_start, partition_metadata, runs};
+
+pub use kept_copies::DamagedCopy;
 
 const LOCK_FILE: &str = ".lock";
 pub(crate) const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
@@ -99,6 +105,7 @@ impl LogDir {
         let marker = path.join(CLEAN_SHUTDOWN_FILE);
         let clean = read_file(&*disk, &marker).map_err(StorageError::io("read", &marker))?.is_some();
         let checkpoints = Checkpoints::open(&*disk, path)?;
+        let inventory = Inventory::open(&*disk, path)?;
         if clean {
             // Gone for good before anything is written: it must not survive a crash of this run.
             remove_file(&*disk, &marker)?;
@@ -108,8 +115,18 @@ impl LogDir {
         let (cache, windows) = (TailCache::new(limits.tail_cache_bytes), WindowBudget::new(limits.mapped_bytes));
         let uncheckpointed_bytes = AtomicU64::new(0);
         let (new_dirs, doomed) = (NewDirs::default(), Doomed::default());
-        let shared =
-            Shared { disk, cache, windows, limits, checkpoints, state, new_dirs, doomed, uncheckpointed_bytes };
+        let shared = Shared {
+            disk,
+            cache,
+            windows,
+            limits,
+            checkpoints,
+            inventory,
+            state,
+            new_dirs,
+            doomed,
+            uncheckpointed_bytes,
+        };
         let shared = Arc::new(shared);
         let dir = LogDir {
             path: path.to_owned(),
@@ -208,7 +225,7 @@ impl LogDir {
         let mut found = Vec::new();
         for (name, is_dir) in disk.list(&self.path).map_err(StorageError::io("list", &self.path))? {
             if let (true, Some(partition)) = (is_dir, parse_dir_name(&name)) {
-                let topic_id = partition_metadata::read(disk, &self.path.join(&name))?;
+                let topic_id = self.topic_id_of(&partition)?;
                 found.push(FoundPartition { partition, topic_id });
             }
         }
@@ -243,7 +260,8 @@ impl LogDir {
     ) -> Result<PartitionLog, StorageError> {
         let disk = &*self.shared.disk;
         let dir = self.path.join(partition.to_string());
-        let found = partition_metadata::read(disk, &dir)?;
+        let found = self.topic_id_of(partition)?;
+        let clean = self.clean && !self.unchecked().contains(partition);
         if found != Some(topic_id) {
             // No records of this topic are here yet: what was checkpointed belongs to an earlier one of its name.
             self.clear_away(partition, &dir, found.is_some())?;
@@ -252,11 +270,17 @@ impl LogDir {
             partition_metadata::sync_again(disk, &dir)?;
         }
         let (recovery_point, log_start_offset) = self.shared.checkpoints.of(partition);
-        let known = Checkpointed { clean: self.clean, recovery_point, log_start_offset };
+        let recorded = self.shared.inventory.get(partition).filter(|entry| entry.topic_id == topic_id);
+        let epochs_checksum = recorded.map(|entry| entry.epochs_checksum);
+        let known = Checkpointed { clean, recovery_point, log_start_offset, epochs_checksum };
         let recovered = recovery::open(disk, &dir, &config, &self.shared.limits, known, wall_ms())?;
         if self.shared.checkpoints.cleaned(partition) > recovered.log_end_offset {
             // Said of records that are lost, and not to be believed of those that take their offsets.
             self.shared.checkpoints.set_cleaned(disk, partition, 0)?;
+        }
+        if recovered.has_dir {
+            let entry = Entry { topic_id, epochs_checksum: recovered.epochs.checksum() };
+            self.shared.inventory.record(disk, partition, entry);
         }
         let shared = Arc::clone(&self.shared);
         Ok(PartitionLog::new(shared, partition.clone(), topic_id, dir, config, recovered))
@@ -276,6 +300,7 @@ impl LogDir {
         }
         let suffix = if is_known || !may_have_records(disk, dir) { DELETE_SUFFIX } else { STRAY_SUFFIX };
         let aside = self.rename_away(partition, suffix, Duration::ZERO)?;
+        self.shared.inventory.forget(disk, partition);
         warn!(log = %dir.display(), aside = %aside.display(), "a directory is not of the topic of its name; it is put aside");
         Ok(())
     }
@@ -290,6 +315,7 @@ impl LogDir {
     /// The disk's.
     pub fn delete_log(&self, log: &PartitionLog) -> Result<(), StorageError> {
         if log.abandon() && log.path().starts_with(&self.path) {
+            self.shared.inventory.forget(&*self.shared.disk, log.partition());
             drop(self.rename_away(log.partition(), DELETE_SUFFIX, log.file_delete_delay())?);
         }
         Ok(())
@@ -303,6 +329,11 @@ impl LogDir {
     /// The disk's.
     pub fn set_aside(&self, partition: &TopicPartition) -> Result<Option<PathBuf>, StorageError> {
         let is_kept = may_have_records(&*self.shared.disk, &self.path.join(partition.to_string()));
+        // If the inventory expects another topic's directory here, that one is missing.
+        let recorded = self.shared.inventory.get(partition).map(|entry| entry.topic_id);
+        if recorded.is_some() && recorded == self.topic_id_of(partition)? {
+            self.shared.inventory.forget(&*self.shared.disk, partition);
+        }
         let suffix = if is_kept { STRAY_SUFFIX } else { DELETE_SUFFIX };
         Ok(Some(self.rename_away(partition, suffix, Duration::ZERO)?).filter(|_| is_kept))
     }
@@ -398,7 +429,8 @@ impl LogDir {
                 warn!(partition = %log.partition(), %error, "a restart point could not be written; a start after a crash reads more");
             }
         });
-        self.shared.checkpoints.update(&*self.shared.disk, logs)
+        self.shared.checkpoints.update(&*self.shared.disk, logs)?;
+        self.shared.inventory.save(&*self.shared.disk)
     }
 
     /// Says that everything is durable and complete, if it is: a log that is not closed, or could not be opened, is
@@ -410,6 +442,7 @@ impl LogDir {
         let logs: Vec<&PartitionLog> = logs.filter(|log| !log.is_deleted()).collect();
         self.shared.state.check()?;
         self.shared.checkpoints.update(&*self.shared.disk, logs.iter().copied())?;
+        self.shared.inventory.save(&*self.shared.disk)?;
         let open = logs.iter().filter(|log| !log.is_complete()).count();
         let unchecked = self.unchecked().len();
         if open + unchecked > 0 {

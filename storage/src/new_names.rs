@@ -15,6 +15,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 
 use crate::error::StorageError;
+use crate::inventory::Entry;
 use crate::log::{PartitionLog, lock};
 use crate::partition_metadata;
 
@@ -64,11 +65,14 @@ impl PartitionLog {
     /// Makes durable what the log's files are called and which leader epochs it knows. The caller holds `flushing`, and
     /// has read before which end it flushes.
     pub(crate) fn settle_names(&self) -> Result<(), StorageError> {
-        self.save_epochs()?;
+        let saved_checksum = self.save_epochs()?;
         let owed = self.new_names.0.swap(0, Ordering::AcqRel);
         let settled = self.flush_names(owed);
         if settled.is_err() {
             self.new_names.note(owed);
+        } else if let Some(epochs_checksum) = saved_checksum.or((owed >= DIRECTORY).then_some(0)) {
+            let entry = Entry { topic_id: self.topic_id, epochs_checksum };
+            self.shared.inventory.record(&*self.shared.disk, &self.partition, entry);
         }
         settled
     }
@@ -89,9 +93,10 @@ impl PartitionLog {
         }
     }
 
-    /// Writes the leader epochs that the file does not have. Readers of epochs do not wait for it.
-    fn save_epochs(&self) -> Result<(), StorageError> {
-        let Some(unsaved) = lock(&self.epochs).take_unsaved() else { return Ok(()) };
+    /// Writes the leader epochs that the file does not have, and returns the file's new checksum. Readers of epochs do not wait
+    /// for it.
+    fn save_epochs(&self) -> Result<Option<u32>, StorageError> {
+        let Some(unsaved) = lock(&self.epochs).take_unsaved() else { return Ok(None) };
         match unsaved.place(&*self.shared.disk, &self.dir) {
             Ok(()) => self.new_names.note(FILES),
             Err(error) => {
@@ -99,7 +104,7 @@ impl PartitionLog {
                 return Err(error);
             }
         }
-        Ok(())
+        Ok(Some(unsaved.checksum()))
     }
 }
 

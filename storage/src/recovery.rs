@@ -17,6 +17,7 @@ use crate::disk::Disk;
 use crate::epochs::LeaderEpochs;
 use crate::error::StorageError;
 use crate::log::{Recovered, remove_file};
+use crate::manifest::{self, Manifest};
 use crate::producers::{Producers, snapshot_path};
 use crate::recovery_segment::{CheckedActive, Opening};
 use crate::restart;
@@ -39,6 +40,14 @@ pub(crate) struct Checkpointed {
     pub(crate) clean: bool,
     pub(crate) recovery_point: i64,
     pub(crate) log_start_offset: i64,
+    /// The checksum of the leader epochs, if the inventory has it.
+    pub(crate) epochs_checksum: Option<u32>,
+}
+
+impl Checkpointed {
+    fn has_epochs(&self, epochs: &LeaderEpochs) -> bool {
+        self.epochs_checksum.is_none_or(|checksum| checksum == epochs.checksum())
+    }
 }
 
 /// Opens the log in `dir`, which may not exist yet.
@@ -71,7 +80,9 @@ pub(crate) fn open(
     }
     let names = finish_interrupted(disk, dir, names, now_ms)?;
     let bases = segment_bases(disk, dir, names)?;
-    let known_epochs = LeaderEpochs::open(disk, dir)?;
+    let manifest = &Manifest::read(disk, dir)?;
+    manifest.check_present(dir, &bases)?;
+    let known_epochs = LeaderEpochs::open(disk, dir)?.filter(|epochs| known.has_epochs(epochs));
     let (Some(first), Some((active, older))) = (bases.first().copied(), bases.split_last()) else {
         if known.recovery_point > start {
             let reason = "its segments are missing".to_owned();
@@ -80,7 +91,8 @@ pub(crate) fn open(
         return Ok(Recovered { epochs: forget_epochs(disk, dir, known_epochs)?, ..nothing(true) });
     };
     let (epochs_known, mut epochs) = (known_epochs.is_some(), known_epochs.unwrap_or_default());
-    let opening = Opening { disk, dir, config, limits, now_ms, next: None, recovery_point: known.recovery_point };
+    let recovery_point = known.recovery_point;
+    let opening = Opening { disk, dir, config, limits, manifest, now_ms, next: None, recovery_point, epochs_known };
     let mut segments = Vec::with_capacity(bases.len());
     for (base, next) in older.iter().zip(&bases[1..]) {
         let trusted = epochs_known && (known.clean || *next <= known.recovery_point);
@@ -91,15 +103,10 @@ pub(crate) fn open(
     let (end, mut producers, reread_bytes) = match trusted {
         Some((segment, end)) => {
             segments.push(segment);
-            let mut producers = Producers::new(limits.producers_per_log);
-            // A clean stop that left no snapshot had no producers to tell of.
-            if !snapshot_offsets(disk, dir)?.is_empty() {
-                load_producers(disk, dir, &segments, end, now_ms, &mut producers)?;
-            }
-            (end, producers, 0)
+            (end, producers_after_clean_stop(&opening, &segments, end)?, 0)
         }
         None => {
-            let checked = check_active(&opening, *active, &segments, &mut epochs, epochs_known)?;
+            let checked = check_active(&opening, *active, &segments, &mut epochs)?;
             segments.push(Arc::new(checked.segment));
             (checked.end, checked.producers, checked.read_bytes)
         }
@@ -111,6 +118,7 @@ pub(crate) fn open(
     epochs.forget_from(end);
     epochs.save(disk, dir)?;
     remove_snapshots_beyond(disk, dir, end)?;
+    manifest.extend(disk, dir, &segments);
     producers.expire(now_ms, config.producer_id_expiration_ms);
     Ok(Recovered {
         segments,
@@ -121,6 +129,19 @@ pub(crate) fn open(
         has_dir: true,
         reread_bytes,
     })
+}
+
+fn producers_after_clean_stop(
+    opening: &Opening<'_>,
+    segments: &[Arc<Segment>],
+    end: i64,
+) -> Result<Producers, StorageError> {
+    let mut producers = Producers::new(opening.limits.producers_per_log);
+    // A clean stop that left no snapshot had no producers, unless it left a manifest: then the snapshot was lost.
+    if !opening.manifest.is_empty() || !snapshot_offsets(opening.disk, opening.dir)?.is_empty() {
+        load_producers(opening.disk, opening.dir, segments, end, opening.now_ms, &mut producers)?;
+    }
+    Ok(producers)
 }
 
 /// Of a log without records the file says nothing, or it would say it of those that come: they may be of older epochs.
@@ -151,13 +172,12 @@ fn check_active(
     base: i64,
     older: &[Arc<Segment>],
     epochs: &mut LeaderEpochs,
-    epochs_known: bool,
 ) -> Result<CheckedActive, StorageError> {
     let (disk, dir) = (opening.disk, opening.dir);
     let (length, _) = opening.examine(base)?;
     let fresh = || (Segment::at(dir, base, 0, opening.now_ms), Producers::new(opening.limits.producers_per_log));
     let (mut resumed, flushed) = restart::resume(disk, dir, fresh, length, &snapshot_offsets(disk, dir)?)?;
-    if !epochs_known {
+    if !opening.epochs_known {
         // Every batch is to be asked for its epoch.
         resumed = None;
     }
@@ -179,6 +199,7 @@ fn begin_at(
 ) -> Result<Recovered, StorageError> {
     let start = begun.log_start_offset;
     warn!(log = %dir.display(), start, "all records were deleted before the crash; the log begins anew behind them");
+    manifest::remove(disk, dir)?;
     for segment in segments {
         segment.put_aside(disk)?;
     }

@@ -12,6 +12,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::epochs::LeaderEpochs;
 use crate::error::StorageError;
 use crate::files::FileWriter;
+use crate::manifest::Manifest;
 use crate::producers::Producers;
 use crate::recovery::load_producers;
 use crate::restart::Resumed;
@@ -24,10 +25,13 @@ pub(crate) struct Opening<'a> {
     pub(crate) dir: &'a Path,
     pub(crate) config: &'a LogConfig,
     pub(crate) limits: &'a SharedLimits,
+    pub(crate) manifest: &'a Manifest,
     pub(crate) now_ms: i64,
     /// First offset of the next segment; the last one has none.
     pub(crate) next: Option<i64>,
     pub(crate) recovery_point: i64,
+    /// Whether the leader epochs come from an intact file. Otherwise they are rebuilt from all segments.
+    pub(crate) epochs_known: bool,
 }
 
 /// The last segment after a full or partial check.
@@ -81,7 +85,7 @@ impl Opening<'_> {
         let (length, modified_ms) = self.examine(base)?;
         let segment = Segment::at(self.dir, base, length, self.now_ms);
         segment.touch(modified_ms);
-        if segment.load_indexes(self.disk, self.next)? {
+        if segment.load_indexes(self.disk, self.next)? && self.manifest.matches_indexes(self.disk, &segment)? {
             if self.next.is_some() {
                 return Ok(Some((Arc::new(segment), base)));
             }
@@ -98,6 +102,7 @@ impl Opening<'_> {
         let segment = Segment::at(self.dir, base, 0, self.now_ms);
         let file = segment.file(self.disk)?;
         let length = file.len().map_err(StorageError::io("read", segment.path()))?;
+        self.manifest.check_size(self.dir, base, length)?;
         Ok((length, file.modified_ms().map_err(StorageError::io("read", segment.path()))?))
     }
 
@@ -141,7 +146,10 @@ impl Opening<'_> {
         if walked.has_aborts {
             self.rebuild_aborted(&segment, older)?;
         }
-        epochs.save(self.disk, self.dir)?;
+        // After a crash, a partly rebuilt file would pass for a complete one.
+        if self.epochs_known {
+            epochs.save(self.disk, self.dir)?;
+        }
         segment.move_indexes_in_place(self.disk)?;
         self.disk.sync_dir(self.dir).map_err(StorageError::io("flush", self.dir))?;
         Ok(Arc::new(segment))
@@ -196,6 +204,12 @@ impl Opening<'_> {
         let read_bytes = length - segment.size();
         let Walked { end, ended, .. } = self.walk(&segment, begin, length, epochs, Some(&mut producers))?;
         if let Some(reason) = ended.invalid {
+            // Bytes that a clean stop has listed were flushed, whatever the checkpoint says.
+            self.manifest.check_size(self.dir, base, ended.position).map_err(|_| StorageError::Corrupt {
+                path: segment.path().to_owned(),
+                position: ended.position,
+                reason: reason.clone(),
+            })?;
             self.may_cut(&segment, ended.position, end, reason, length)?;
         } else if end < self.recovery_point {
             self.may_cut(&segment, length, end, "records that were flushed are missing".to_owned(), length)?;

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use crate::config::LogConfig;
 use crate::error::StorageError;
 use crate::log::{PartitionLog, Writer, lock};
+use crate::manifest;
 use crate::segment::Segment;
 
 /// A closed segment that may be deleted, as those see it who keep several logs within one budget.
@@ -131,11 +132,13 @@ impl PartitionLog {
             return Ok(());
         }
         let (disk, segments) = (&*self.shared.disk, self.segments());
+        manifest::remove(disk, &self.dir)?;
         self.publish_segments(segments[count..].to_vec());
         for segment in &segments[..count] {
             segment.put_aside(disk)?;
         }
         disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))?;
+        self.update_manifest();
         segments[..count].iter().try_for_each(|segment| self.remove_aside(segment))
     }
 }

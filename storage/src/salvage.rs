@@ -19,11 +19,12 @@ use crate::checkpoint::Checkpoints;
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::files::{self, FileReader};
+use crate::inventory::Inventory;
 use crate::log::remove_file;
 use crate::log_dir::{CLEAN_SHUTDOWN_FILE, TopicPartition, aside_name, parse_dir_name};
 use crate::recovery::{INDEX_SUFFIXES, offset_of};
 use crate::segment::file_name;
-use crate::{epochs, partition_metadata};
+use crate::{epochs, manifest, partition_metadata};
 use survey::{SegmentFile, Survey};
 
 /// Ends the name of the directory that receives what a partition does not keep.
@@ -99,6 +100,14 @@ pub fn apply(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, Sto
         plans.push(survey.plan);
     }
     checkpoints.save(disk)?;
+    // A directory that the copy lacks is an accepted loss, so its partition opens empty.
+    let inventory = Inventory::open(disk, data_dir)?;
+    let names = disk.list(data_dir).map_err(StorageError::io("list", data_dir))?;
+    let present: BTreeSet<_> = names.iter().filter_map(|(name, _)| parse_dir_name(name)).collect();
+    for missing in inventory.partitions().iter().filter(|partition| !present.contains(partition)) {
+        inventory.forget(disk, missing);
+    }
+    inventory.save(disk)?;
     Ok(plans)
 }
 
@@ -116,6 +125,7 @@ fn partitions(
 /// Removes what recovery rebuilds from the segments. A snapshot has a checksum and is true of its offset, so it stays if the
 /// log reaches that.
 fn remove_derived_files(disk: &dyn Disk, dir: &Path, survey: &Survey) -> Result<(), StorageError> {
+    manifest::remove(disk, dir)?;
     for name in &survey.names {
         let is_index = INDEX_SUFFIXES.iter().any(|suffix| offset_of(name, suffix).is_some());
         let is_ahead = offset_of(name, ".snapshot").is_some_and(|offset| offset > survey.plan.end_offset);

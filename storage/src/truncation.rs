@@ -15,6 +15,7 @@ use tracing::{info, warn};
 use crate::error::StorageError;
 use crate::log::{ALL_COMMITTED, PartitionLog, Writer, lock};
 use crate::log_dir::wall_ms;
+use crate::manifest;
 use crate::producers::Producers;
 use crate::recovery;
 use crate::segment::{Kept, Segment};
@@ -81,6 +82,7 @@ impl PartitionLog {
             self.high_watermark.fetch_min(end, Ordering::AcqRel);
         }
         self.shared.checkpoints.cut(disk, &self.partition, end)?;
+        manifest::remove(disk, &self.dir)?;
         lock(&self.restarts).drop_waiting();
         // Durable with the next change of the directory, and no batch goes before.
         recovery::remove_snapshots_beyond(disk, &self.dir, end)
@@ -112,6 +114,7 @@ impl PartitionLog {
         writer.producers = producers;
         self.flushed_offset.store(end, Ordering::Release);
         self.flushed_bytes.store(self.appended_bytes(), Ordering::Release);
+        self.update_manifest();
         // It counts the entries of the indexes, which are to be in the files.
         let is_noted = active.write_indexes(disk).and_then(|()| self.write_last_snapshot(&writer.producers));
         if let Err(error) = is_noted {
@@ -142,6 +145,7 @@ impl PartitionLog {
         let dropped = self.shared.checkpoints.begin(disk, &self.partition, start).and_then(|()| {
             lock(&self.restarts).drop_waiting();
             if writer.has_dir {
+                manifest::remove(disk, &self.dir)?;
                 recovery::remove_snapshots_beyond(disk, &self.dir, -1)?;
                 self.remove_newest_first(&segments)?;
                 self.settle_names()?;

@@ -30,6 +30,7 @@ mod one_request;
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../crash/reader.rs"]
 mod reader;
+mod repair;
 mod restored;
 mod roles;
 mod schemas;

@@ -179,7 +179,12 @@ impl Nodes {
 
     /// Starts all again that are down, together.
     pub(crate) fn restart_all(&mut self) {
-        let down = std::mem::take(&mut self.down);
+        self.restart_some(&self.down.keys().copied().collect::<Vec<_>>());
+    }
+
+    /// Starts these brokers again, together.
+    pub(crate) fn restart_some(&mut self, ids: &[i32]) {
+        let down: Vec<_> = ids.iter().map(|id| self.down.remove_entry(id).unwrap()).collect();
         let started = std::thread::scope(|scope| {
             let threads: Vec<_> =
                 down.into_iter().map(|(id, node)| scope.spawn(move || (id, node.restart()))).collect();

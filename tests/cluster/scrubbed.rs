@@ -102,3 +102,17 @@ async fn a_leader_whose_batch_a_follower_rejects_is_repaired_without_a_pass() {
     until_repaired(&nodes, &intact).await;
     assert_eq!(metric(&nodes.up[&behind], "ottla_scrub_corruptions_total"), 0.0);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replicas_that_are_all_corrupt_at_different_offsets_repair_each_other() {
+    let (nodes, leader) = replicated(&[FREQUENT_PASSES, "min.insync.replicas=3", "ottla.tail.cache.bytes=0"]).await;
+    fill(&Replica::on(&nodes.up[&leader], TOPIC, 0).await).await;
+    let intact = fs::read(segment(&nodes.up[&leader])).unwrap();
+    nodes.up.values().for_each(BrokerProcess::pause);
+    for (id, node) in &nodes.up {
+        let position = (intact.len() as u64 / BATCHES as u64) * *id as u64 + 1_000;
+        OpenOptions::new().write(true).open(segment(node)).unwrap().write_all_at(&[8], position).unwrap();
+    }
+    nodes.up.values().for_each(BrokerProcess::resume);
+    until_repaired(&nodes, &intact).await;
+}

@@ -31,6 +31,7 @@ use crate::transactional::{Transactional, Understanding};
 const ELSEWHERE: &[(&str, &str)] = &[
     ("kafka_log_logmanager_offlinelogdirectorycount", "crash: after_a_failed_flush_nothing_is_acknowledged"),
     ("ottla_log_dir_offline", "crash: after_a_failed_flush_nothing_is_acknowledged"),
+    ("ottla_replicas_repaired_total", "cluster: damaged_replicas_are_fetched_again"),
     ("ottla_flush_failures_total", "crash: after_a_failed_flush_nothing_is_acknowledged"),
     ("kafka_server_kafkaserver_brokerstate", "broker: the_states_have_kafkas_numbers"),
     ("kafka_server_produce_byte_rate", "quotas: a_producer_is_slowed_down_to_its_quota"),

@@ -16,7 +16,7 @@ pub(crate) use fading::FadingRate;
 pub(crate) use growth::{Grown, Growth};
 pub(crate) use histogram::{Counts, Histogram};
 pub(crate) use listeners::{Connected, ListenerTraffic, LoginCounts};
-pub(crate) use replication::{FAILED_ISR_UPDATES, FetcherTraffic, REPLICATED_OUT_BYTES};
+pub(crate) use replication::{FAILED_ISR_UPDATES, FetcherTraffic, REPAIRED_REPLICAS, REPLICATED_OUT_BYTES};
 
 /// Goes up.
 #[derive(Debug, Default)]

@@ -13,6 +13,8 @@ pub(crate) static REPLICATED_OUT_BYTES: Counter = Counter::new();
 
 /// In-sync replicas that a leader wanted, and the controller did not grant.
 pub(crate) static FAILED_ISR_UPDATES: Counter = Counter::new();
+/// Damaged or lost replicas that were fetched again and have rejoined the ISR.
+pub(crate) static REPAIRED_REPLICAS: Counter = Counter::new();
 
 /// What was fetched from one broker, since the start.
 #[derive(Debug, Default)]

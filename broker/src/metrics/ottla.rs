@@ -140,6 +140,8 @@ fn write_disk(view: &View<'_>, out: &mut Exposition<'_>) {
     );
     let offline = partitions.offline_count() as u64;
     gauge("ottla_partitions_offline", "Partitions whose log is damaged and could not be opened.", offline);
+    let help = "Damaged or lost replicas that were fetched again and have rejoined the ISR.";
+    out.single("ottla_replicas_repaired_total", Counter, help, crate::instruments::REPAIRED_REPLICAS.get());
 }
 
 fn write_flushes(out: &mut Exposition<'_>) {

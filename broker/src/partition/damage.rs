@@ -1,17 +1,251 @@
-//! Replicas whose logs are damaged.
+//! Replicas whose logs are damaged, and the local steps of their repair. `replication/repair.rs` decides when each step is
+//! safe.
+//!
+//! A damaged log is offline and untouched until the controller knows of the loss. It is then reopened if it has only lost its
+//! end. Otherwise it is set aside and fetched again, as soon as another replica leads the partition.
 
-use protocol::Uuid;
-use tracing::error;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
+use std::sync::{Arc, Mutex};
 
-use super::Partitions;
+use protocol::{ErrorCode, Uuid};
+use rustix::io::Errno;
+use state::cluster::{Loss, NO_LEADER, PartitionState, Topic};
+use storage::{StorageError, TopicPartition};
+use tracing::{error, info, warn};
+
+use super::{PartitionKey, Partitions};
+use crate::instruments::REPAIRED_REPLICAS;
+use crate::mutex::lock;
+
+/// Logs whose files are checked in one round.
+const FILE_CHECKS_MAX: usize = 1_000;
+
+/// How far the repair of an offline replica has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Offline {
+    /// The controller does not know of the loss yet.
+    Unreported,
+    /// The controller knows, and the log cannot be opened.
+    Unreadable {
+        /// The offset after its last intact record.
+        end_offset: i64,
+        /// Whether the files are at fault, so that opening them again cannot help.
+        is_damaged: bool,
+    },
+}
+
+/// The repairs of one broker.
+#[derive(Default)]
+pub(super) struct Repairs {
+    /// Logs with corruption that opening them does not find.
+    corrupt: Mutex<BTreeSet<PartitionKey>>,
+    /// Reopened logs that have not rejoined the ISR yet.
+    refetching: Mutex<BTreeSet<PartitionKey>>,
+    /// Where the next round of file checks begins.
+    next_file_check: Mutex<usize>,
+}
+
+/// Whether an error is a property of the log's files. A lack of space, permissions or file descriptors is not.
+fn is_damage(error: &StorageError) -> bool {
+    match error {
+        StorageError::Corrupt { .. } => true,
+        StorageError::Io { source, .. } => {
+            let codes = [Errno::IO, Errno::UCLEAN, Errno::BADMSG, Errno::ISDIR, Errno::NOTDIR];
+            matches!(source.kind(), ErrorKind::NotFound | ErrorKind::UnexpectedEof)
+                || Errno::from_io_error(source).is_some_and(|errno| codes.contains(&errno))
+        }
+        _ => false,
+    }
+}
+
+fn name_of(topic: &Topic, index: i32) -> TopicPartition {
+    TopicPartition { topic: Arc::clone(&topic.name), index }
+}
 
 impl Partitions {
-    /// Reports that an open log has a damaged record. The replica leaves the ISR if another replica can take over. Does not
-    /// block, and may be called repeatedly.
+    /// Reports that an open log has a damaged record. The replica keeps serving until another replica can take over; then it
+    /// leaves the ISR and is fetched again. Does not block, and may be called repeatedly.
     pub(crate) fn report_corruption(&self, topic_id: Uuid, index: i32, reason: &str) {
         let Some(partition) = self.open_by_id(topic_id, index) else { return };
-        if self.offline.insert((topic_id, index), ()).is_none() {
-            error!(%partition, reason, "replica is corrupt");
+        if !lock(&self.repairs.corrupt).insert((topic_id, index)) {
+            return;
+        }
+        match partition.is_replicated() {
+            true => {
+                error!(%partition, reason, "replica is corrupt; it is fetched again as soon as another replica can take over")
+            }
+            false => {
+                error!(%partition, reason, "replica is corrupt and has no peer to repair it from; restore the file from a backup")
+            }
+        }
+        self.replicas().request_repair();
+    }
+
+    /// The open replicas that were reported as corrupt.
+    pub(crate) fn corrupt_replicas(&self) -> Vec<PartitionKey> {
+        lock(&self.repairs.corrupt).iter().copied().filter(|key| self.open.contains_key(key)).collect()
+    }
+
+    /// The replicas that are offline.
+    pub(crate) fn offline_replicas(&self) -> BTreeMap<PartitionKey, Offline> {
+        self.offline.iter().map(|entry| (*entry.key(), *entry.value())).collect()
+    }
+
+    /// Closes a damaged log, so that it neither serves nor fetches. Blocks on the disk.
+    pub(crate) fn take_offline(&self, key: PartitionKey) {
+        let _changing = lock(&self.changing);
+        let Some(partition) = self.open_by_id(key.0, key.1) else { return };
+        self.offline.insert(key, Offline::Unreported);
+        self.open.remove(&key);
+        partition.give_up(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        partition.abandon();
+        self.log_dir().release_log(&partition.log);
+        self.replicas().tell_moved();
+        self.replicas().request_repair();
+    }
+
+    /// Logs why a log cannot be opened, and marks it offline.
+    pub(super) fn mark_offline(&self, topic: &Topic, index: i32, error: &StorageError) {
+        let partition = name_of(topic, index);
+        if topic.partition(index).is_some_and(|state| state.replicas.len() > 1) {
+            error!(%partition, %error, "a partition is offline: its log cannot be opened; it is repaired from another replica");
+        } else {
+            let consent = self.log_dir().accept_loss_file(&partition);
+            let consent = consent.display();
+            error!(%partition, %error, "a partition is offline: its log cannot be opened; restore the file from a backup, or accept the loss by creating the file {consent}, then restart");
+        }
+        self.offline.insert((topic.id, index), Offline::Unreported);
+        self.replicas().request_repair();
+    }
+
+    /// What an offline replica has lost. Blocks on the disk.
+    pub(crate) fn loss_of(&self, topic: &Topic, index: i32) -> Loss {
+        let name = name_of(topic, index);
+        let is_gone = self.log_dir().is_missing(&name, topic.id) || self.log_dir().readable_end(&name) == 0;
+        if is_gone { Loss::Everything } else { Loss::Partial }
+    }
+
+    /// Takes the next step for an offline replica whose loss the controller knows. Blocks on the disk.
+    pub(crate) fn repair(&self, key: PartitionKey) {
+        let (image, log_dir) = (self.image(), self.log_dir());
+        let Some(stage) = self.offline.get(&key).map(|stage| *stage) else { return };
+        let Some(name) = image.topic_by_id(key.0).map(|topic| name_of(topic, key.1)) else { return };
+        // Reading the last segment takes long, and must not hold up changes of leadership.
+        let trimmed = if stage == Offline::Unreported { log_dir.trim_to_intact(&name) } else { Ok(()) };
+        match self.reopen(key, stage) {
+            Ok(true) => {
+                lock(&self.repairs.refetching).insert(key);
+                self.replicas().tell_moved();
+            }
+            Ok(false) => {}
+            Err(error) => {
+                let is_damaged = is_damage(&error);
+                let end_offset = match stage {
+                    Offline::Unreadable { end_offset, .. } => end_offset,
+                    Offline::Unreported => {
+                        let error = trimmed.err().unwrap_or(error);
+                        warn!(partition = %name, %error, "replica stays offline until it can be repaired; its files are kept");
+                        log_dir.readable_end(&name)
+                    }
+                };
+                self.offline.alter(&key, |_, _| Offline::Unreadable { end_offset, is_damaged });
+            }
+        }
+    }
+
+    /// Opens an offline log again, or an empty one in its place. Returns false if it has to wait for a leader.
+    fn reopen(&self, key: PartitionKey, stage: Offline) -> Result<bool, StorageError> {
+        let _changing = lock(&self.changing);
+        let image = self.image();
+        let Some(topic) = image.topic_by_id(key.0).filter(|_| self.offline.contains_key(&key)) else {
+            return Ok(false);
+        };
+        // A leader has every committed record, or an operator has accepted that it has not.
+        let leader = topic.partition(key.1).map_or(NO_LEADER, |state| state.leader);
+        let has_source = leader != NO_LEADER && leader != self.node_id;
+        let is_damaged = matches!(stage, Offline::Unreadable { is_damaged: true, .. });
+        if has_source && (is_damaged || lock(&self.repairs.corrupt).contains(&key)) {
+            self.replace_log(topic, key.1)?;
+        } else if is_damaged && !self.log_dir().is_loss_accepted(&name_of(topic, key.1)) {
+            return Ok(false);
+        } else {
+            match self.try_open_log(topic, key.1) {
+                Err(error) if has_source && is_damage(&error) => self.replace_log(topic, key.1)?,
+                opened => drop(opened?),
+            }
+        }
+        self.offline.remove(&key);
+        Ok(true)
+    }
+
+    /// Sets a damaged log aside and opens an empty one.
+    fn replace_log(&self, topic: &Arc<Topic>, index: i32) -> Result<(), StorageError> {
+        let partition = name_of(topic, index);
+        if let Some(copy) = self.log_dir().set_aside_damaged(&partition)? {
+            warn!(%partition, copy = %copy.display(), "damaged log set aside; fetching the partition again from its leader");
+        }
+        lock(&self.repairs.corrupt).remove(&(topic.id, index));
+        self.try_open_log(topic, index).map(drop)
+    }
+
+    /// Counts the repairs whose replicas have rejoined the ISR, and forgets partitions that this broker no longer has.
+    pub(crate) fn finish_repairs(&self) {
+        let image = self.image();
+        let state_of = |key: &PartitionKey| {
+            image.topic_by_id(key.0)?.partition(key.1).filter(|state| state.replicas.contains(&self.node_id))
+        };
+        lock(&self.repairs.corrupt).retain(|key| state_of(key).is_some());
+        lock(&self.repairs.refetching).retain(|key| {
+            let (Some(state), Some(partition)) = (state_of(key), self.open_by_id(key.0, key.1)) else { return false };
+            let is_in_sync = state.isr.contains(&self.node_id);
+            if is_in_sync && state.leader != self.node_id {
+                info!(%partition, "replica repaired: it has rejoined the ISR");
+                REPAIRED_REPLICAS.add(1);
+            }
+            !is_in_sync
+        });
+    }
+
+    /// Takes the next logs offline whose files were removed or truncated while they are open. Blocks on the disk.
+    pub(super) fn check_files(&self) {
+        let all = self.all();
+        let first = {
+            let mut next = lock(&self.repairs.next_file_check);
+            let first = if *next < all.len() { *next } else { 0 };
+            *next = first + FILE_CHECKS_MAX;
+            first
+        };
+        for partition in all.iter().skip(first).take(FILE_CHECKS_MAX) {
+            let Err(error @ StorageError::Corrupt { .. }) = partition.log.check_files() else { continue };
+            let (image, key) = (self.image(), partition.key());
+            let Some(topic) = image.topic_by_id(key.0) else { continue };
+            self.take_offline(key);
+            self.mark_offline(topic, key.1, &error);
+        }
+    }
+
+    /// When space is short, removes the damaged copies of partitions that other replicas hold. Blocks on the disk.
+    pub(super) fn reclaim_damaged_copies(&self) {
+        if !self.disk.space.is_short() {
+            return;
+        }
+        let image = self.image();
+        let is_held_elsewhere = |state: &PartitionState| {
+            let others = state.isr.iter().filter(|id| **id != self.node_id).count();
+            others >= (state.replicas.len() - 1).clamp(1, 2)
+        };
+        for copy in self.log_dir().damaged_copies().unwrap_or_default() {
+            let state = image.topic(&copy.partition.topic).and_then(|topic| topic.partition(copy.partition.index));
+            if state.is_some_and(is_held_elsewhere) {
+                let dir = copy.path.display();
+                match self.log_dir().remove_damaged_copy(&copy) {
+                    Ok(()) => {
+                        warn!(%dir, "removed a damaged copy: the disk is nearly full, and other replicas are in sync")
+                    }
+                    Err(error) => warn!(%dir, %error, "cannot remove a damaged copy; remove it to free space"),
+                }
+            }
         }
     }
 }

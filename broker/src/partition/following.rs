@@ -7,10 +7,10 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use protocol::ErrorCode;
-use state::cluster::{BrokerRun, is_internal};
+use state::cluster::{BrokerRun, LogSummary, is_internal};
 use state::replica::{FollowerFetch, FollowerStep, LeaderAnswer, PartitionFollower};
 use storage::{AppendError, StorageError};
-use tracing::info;
+use tracing::{error, info, warn};
 
 use super::flusher::Reason;
 use super::role::Role;
@@ -131,6 +131,20 @@ impl Partition {
                     self.flush_soon();
                 }
             }
+            FollowerStep::Dispute(offset) => {
+                let (leader_epoch, high_watermark) = (follower.leader_epoch(), self.high_watermark());
+                warn!(partition = %self, offset, high_watermark, end = log.end, "not truncating: the leader lacks records that may be committed; asking the controller to compare the logs");
+                self.disk.replicas.dispute(self.key(), leader_epoch);
+                return Ok(());
+            }
+            FollowerStep::TruncateTo(offset) if offset < self.high_watermark() => {
+                self.keep_committed_tail(offset);
+                self.log.truncate_to(offset)?;
+            }
+            FollowerStep::BeginAt(offset) if offset < log.start => {
+                self.keep_committed_tail(offset);
+                self.log.begin_at(offset)?;
+            }
             FollowerStep::TruncateTo(offset) => {
                 info!(partition = %self, offset, end = log.end, "records that were never committed are dropped: the leader has others");
                 self.log.truncate_to(offset)?;
@@ -141,6 +155,43 @@ impl Partition {
             }
         }
         self.keep_up(follower)
+    }
+
+    /// Saves the records that an unclean election is about to remove. A full disk must not keep the replica out of the ISR.
+    fn keep_committed_tail(&self, offset: i64) {
+        let high_watermark = self.high_watermark();
+        match self.log.copy_tail(offset) {
+            Ok(copy) => {
+                error!(partition = %self, offset, high_watermark, copy = %copy.display(), "truncating committed records after an unclean leader election; a copy of them is kept")
+            }
+            Err(error) => {
+                error!(partition = %self, offset, high_watermark, %error, "truncating committed records after an unclean leader election; no copy of them could be written")
+            }
+        }
+    }
+
+    /// The log for an election, once the partition has stopped writing in `leader_epoch`.
+    pub(crate) fn summary_in(&self, leader_epoch: i32) -> Option<LogSummary> {
+        let role = lock(&self.role);
+        let is_settled = matches!(&*role, Role::Follower { follower, .. } if follower.leader_epoch() == leader_epoch);
+        let log = self.log_range(self.log.last_epoch());
+        is_settled.then(|| log.summary(self.high_watermark(), |epoch| self.end_of_epoch(epoch)))
+    }
+
+    /// Appends the next batches from this replica's own damaged copy, when the leader cannot provide them. The leader checks
+    /// their epoch and offset with the next fetch. Returns whether there were any. Blocks on the disk.
+    pub(crate) fn salvage(&self, asked: &Asked) -> Result<bool, AppendError> {
+        let batches = self.log.salvage_next_batches()?;
+        let mut role = lock(&self.role);
+        let Role::Follower { follower, .. } = &mut *role else { return Ok(false) };
+        let log = self.log_range(self.log.last_epoch());
+        if batches.is_empty() || follower.fetch(asked.fetch.replica, log) != asked.fetch {
+            return Ok(false);
+        }
+        follower.limit_high_watermark(log.end);
+        let appended = self.log.append_as_follower(batches, follower.leader_epoch(), wall_ms())?;
+        info!(partition = %self, offset = log.end, records = appended.records, "the leader cannot provide this offset; copied it from the damaged log that was set aside");
+        Ok(appended.bytes > 0)
     }
 
     /// The high watermark and the start of the log follow the leader's.

@@ -25,7 +25,10 @@ impl Partitions {
         self.image.store(Arc::clone(&image));
         self.config.store(config);
         let any_deleted = self.take_roles(&image, &mut followed);
-        self.offline.retain(|(id, _), ()| image.topic_by_id(*id).is_some());
+        self.offline.retain(|(id, index), _| {
+            let state = image.topic_by_id(*id).and_then(|topic| topic.partition(*index));
+            state.is_some_and(|state| state.replicas.contains(&self.node_id))
+        });
         self.disk.total.ask();
         any_deleted
     }

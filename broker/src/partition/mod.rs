@@ -45,6 +45,7 @@ use crate::config::{SchemaValidation, TopicConfig};
 pub(crate) use append::{AppendJob, append_batches, append_here};
 pub(crate) use checkpoints::keep_checkpoints;
 pub(crate) use cleaner::{CLEANING, Cleaner};
+pub(crate) use damage::Offline;
 pub(crate) use disk_space::DiskSpace;
 pub(crate) use disk_stall::watch_disk;
 pub(crate) use feed::{Feed, PartitionKey};

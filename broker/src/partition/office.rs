@@ -172,5 +172,5 @@ impl Office {
 }
 
 fn is_whole(assignment: &Assignment) -> bool {
-    assignment.isr.len() == assignment.replicas.len() && !assignment.is_recovering
+    assignment.isr.len() == assignment.replicas.len() && !assignment.is_recovering && !assignment.awaits_confirmation
 }

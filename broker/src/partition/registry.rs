@@ -4,6 +4,7 @@
 //! are opened at start, so that recovery happens before the first client comes; a log without data costs a few bytes
 //! and no file, so opening it may happen on the way.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::panic::resume_unwind;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
@@ -17,6 +18,7 @@ use state::cluster::{Image, Topic};
 use storage::{LogDir, StorageError, TopicPartition};
 use tracing::{error, info, warn};
 
+use super::damage::{Offline, Repairs};
 use super::{DiskSpace, Flusher, Partition, Replicas, SharedDisk, TotalRetention};
 use crate::clock::Clock;
 use crate::config::{BrokerConfig, TopicConfig};
@@ -32,8 +34,9 @@ pub(crate) struct Partitions {
     pub(super) node_id: i32,
     log_dir: Arc<LogDir>,
     pub(super) open: DashMap<(Uuid, i32), Arc<Partition>>,
-    /// Partitions whose log is damaged; they answer KAFKA_STORAGE_ERROR until somebody mends them.
-    pub(super) offline: DashMap<(Uuid, i32), ()>,
+    /// Partitions whose log is damaged; they answer KAFKA_STORAGE_ERROR until they are repaired.
+    pub(super) offline: DashMap<(Uuid, i32), Offline>,
+    pub(super) repairs: Repairs,
     pub(super) image: ArcSwap<Image>,
     pub(super) config: ArcSwap<BrokerConfig>,
     pub(super) disk: Arc<SharedDisk>,
@@ -64,6 +67,7 @@ impl Partitions {
             log_dir,
             open: DashMap::with_shard_amount(8),
             offline: DashMap::with_shard_amount(2),
+            repairs: Repairs::default(),
             image: ArcSwap::new(image),
             config: ArcSwap::new(config),
             disk: Arc::new(SharedDisk::new(flusher, space, replicas)),
@@ -91,7 +95,7 @@ impl Partitions {
     pub(crate) fn open_existing(&self) -> Result<(), StorageError> {
         let mut followed = lock(&self.changing);
         let image = self.image.load_full();
-        let mut existing = Vec::new();
+        let (mut existing, mut present) = (Vec::new(), BTreeSet::new());
         for found in self.log_dir.partitions()? {
             let topic = found.topic_id.and_then(|id| image.topic_by_id(id));
             let wanted = topic.filter(|topic| {
@@ -99,8 +103,23 @@ impl Partitions {
                     && usize::try_from(found.partition.index).is_ok_and(|index| index < topic.partitions.len())
             });
             match wanted {
-                Some(topic) => existing.push((topic, found.partition.index)),
+                Some(topic) => {
+                    existing.push((topic, found.partition.index));
+                    present.insert(found.partition);
+                }
                 None => self.set_aside(&found.partition)?,
+            }
+        }
+        for missing in self.log_dir.missing_partitions(&present) {
+            let index = missing.partition.index;
+            let is_held = |topic: &&Arc<Topic>| {
+                missing.topic_id.is_none_or(|id| id == topic.id)
+                    && topic.partition(index).is_some_and(|state| state.replicas.contains(&self.node_id))
+            };
+            match image.topic(&missing.partition.topic).filter(is_held) {
+                // Opening it reports the loss.
+                Some(topic) => existing.push((topic, index)),
+                None => self.log_dir.forget_missing(&missing.partition),
             }
         }
         let next = AtomicUsize::new(0);
@@ -232,23 +251,39 @@ impl Partitions {
 
     /// The caller sees to it that nobody else opens or deletes the same.
     pub(super) fn open_log(&self, topic: &Arc<Topic>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
-        let key = (topic.id, index);
+        self.try_open_log(topic, index).map_err(|error| {
+            self.mark_offline(topic, index, &error);
+            ErrorCode::KAFKA_STORAGE_ERROR
+        })
+    }
+
+    /// Like [`Partitions::open_log`], but a failure is left to the caller.
+    pub(super) fn try_open_log(&self, topic: &Arc<Topic>, index: i32) -> Result<Arc<Partition>, StorageError> {
         let name = TopicPartition { topic: Arc::clone(&topic.name), index };
         let config = self.topic_config(&topic.name);
-        match self.log_dir.open_log(&name, topic.id, config.log_config()) {
-            Ok(log) => {
-                let partition = Arc::new(Partition::new(name.topic, index, topic.id, log, Arc::clone(&self.disk)));
-                partition.configure(&config);
-                self.take_role(&self.image.load(), topic, &partition);
-                self.open.insert(key, Arc::clone(&partition));
-                Ok(partition)
+        let open = || self.log_dir.open_log(&name, topic.id, config.log_config());
+        let opened = if self.log_dir.is_missing(&name, topic.id) {
+            let (path, reason) = (self.log_dir.path().join(name.to_string()), "the directory is missing".to_owned());
+            Err(StorageError::Corrupt { path, position: 0, reason })
+        } else {
+            open()
+        };
+        // A replica with peers keeps the evidence of its loss until `repair`, when the controller knows of it.
+        let may_accept = || {
+            self.is_damaged(topic.id, index) || topic.partition(index).is_some_and(|state| state.replicas.len() == 1)
+        };
+        let log = match opened {
+            Err(error @ StorageError::Corrupt { .. }) if may_accept() && self.log_dir.is_loss_accepted(&name) => {
+                warn!(partition = %name, %error, "opening a damaged log without its lost records, as the operator has accepted");
+                self.log_dir.accept_loss(&name, open)?
             }
-            Err(error) => {
-                error!(partition = %name, %error, "a partition is offline: its log cannot be opened; restore the file from a backup, or delete the topic");
-                self.offline.insert(key, ());
-                Err(ErrorCode::KAFKA_STORAGE_ERROR)
-            }
-        }
+            opened => opened?,
+        };
+        let partition = Arc::new(Partition::new(Arc::clone(&topic.name), index, topic.id, log, Arc::clone(&self.disk)));
+        partition.configure(&config);
+        self.take_role(&self.image.load(), topic, &partition);
+        self.open.insert((topic.id, index), Arc::clone(&partition));
+        Ok(partition)
     }
 
     /// The effective configuration of a topic.

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use state::cluster::IsrChange;
 use tokio::sync::{Notify, watch};
 
-use super::Partition;
+use super::{Partition, PartitionKey};
 use crate::clock::Clock;
 use crate::mutex::lock;
 
@@ -28,6 +28,9 @@ pub(crate) struct Replicas {
     moved: watch::Sender<()>,
     /// Whether others are about to lead what this broker leads.
     is_leaving: AtomicBool,
+    /// The leader epochs of leaders that lack records of this broker's replicas.
+    disputes: Mutex<BTreeMap<PartitionKey, i32>>,
+    repair_requested: Notify,
 }
 
 #[derive(Default)]
@@ -48,6 +51,8 @@ impl Replicas {
             arrivals: Mutex::default(),
             moved: watch::Sender::new(()),
             is_leaving: AtomicBool::new(false),
+            disputes: Mutex::default(),
+            repair_requested: Notify::new(),
         }
     }
 
@@ -100,6 +105,27 @@ impl Replicas {
     pub(crate) fn look_for_laggards(&self) {
         let ahead = std::mem::take(&mut lock(&self.wishes).ahead);
         ahead.iter().for_each(Partition::look_for_laggards);
+    }
+
+    /// Wakes the task that repairs replicas.
+    pub(super) fn request_repair(&self) {
+        self.repair_requested.notify_one();
+    }
+
+    /// Returns when a replica needs a repair or disputes its leader. Cancel-safe.
+    pub(crate) async fn repair_requested(&self) {
+        self.repair_requested.notified().await;
+    }
+
+    /// Queues a report that the leader of this epoch lacks records.
+    pub(super) fn dispute(&self, partition: PartitionKey, leader_epoch: i32) {
+        lock(&self.disputes).insert(partition, leader_epoch);
+        self.request_repair();
+    }
+
+    /// The disputes to report to the controller.
+    pub(crate) fn take_disputes(&self) -> BTreeMap<PartitionKey, i32> {
+        std::mem::take(&mut lock(&self.disputes))
     }
 
     pub(super) fn arrive(&self, leader: i32, partition: Arc<Partition>) {

@@ -9,7 +9,7 @@ use protocol::ErrorCode;
 use state::cluster::{Image, IsrChange, NO_LEADER, PartitionState, Topic};
 use state::replica::{
     Assignment, EpochEnd, FetchVerdict, FollowerFetch, LeaderConfig, LogRange, PartitionFollower, PartitionLeader,
-    check_leader_epoch,
+    TruncationGuard, check_leader_epoch,
 };
 use storage::StorageError;
 use tokio::sync::Notify;
@@ -56,7 +56,8 @@ impl Partition {
         state: &PartitionState,
     ) -> Result<(), StorageError> {
         if state.leader != self.disk.replicas.node_id {
-            self.begin_to_follow(state.leader, state.leader_epoch);
+            let guard = TruncationGuard::new(image, state, self.disk.replicas.node_id);
+            self.begin_to_follow(state.leader, state.leader_epoch, guard);
             return Ok(());
         }
         let is_alone = state.replicas.len() == 1;
@@ -105,17 +106,20 @@ impl Partition {
         Ok(())
     }
 
-    fn begin_to_follow(self: &Arc<Self>, leader: i32, leader_epoch: i32) {
-        if let Role::Follower { leader: known, follower } = &*lock(&self.role)
+    fn begin_to_follow(self: &Arc<Self>, leader: i32, leader_epoch: i32, guard: TruncationGuard) {
+        if let Role::Follower { leader: known, follower } = &mut *lock(&self.role)
             && (*known, follower.leader_epoch()) == (leader, leader_epoch)
         {
+            follower.set_guard(guard);
             return;
         }
         // From here on clients write nothing; what they did before, they are told of by the role that they find.
         let log_end = self.log.follow_leader();
         self.change_role(leader_epoch, |high_watermark| {
             self.show_up_to(high_watermark.min(log_end));
-            Role::Follower { leader, follower: PartitionFollower::new(leader_epoch, high_watermark) }
+            let mut follower = PartitionFollower::new(leader_epoch, high_watermark);
+            follower.set_guard(guard);
+            Role::Follower { leader, follower }
         });
         if leader != NO_LEADER {
             self.disk.replicas.arrive(leader, Arc::clone(self));

@@ -17,6 +17,7 @@ use protocol::wire::Records;
 use protocol::{ErrorCode, Uuid};
 use state::cluster::{BrokerRun, PartitionId};
 use state::replica::{EpochEnd, LeaderAnswer};
+use storage::AppendError;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, error, info, warn};
@@ -25,6 +26,7 @@ use super::failed::leave_to_others;
 use super::log_ends::find_ends;
 use super::throttle::{End, Throttled};
 use crate::cluster::Cluster;
+use crate::disk_work::{self, Writers};
 use crate::instruments::FetcherTraffic;
 use crate::partition::{Asked, Partition, PartitionKey, Received, flush_all, take_answers};
 
@@ -51,6 +53,8 @@ struct Troubles {
     failures: u32,
     /// Whether records came and could not be written.
     is_unwritten: bool,
+    /// The offset at which the replica's damaged copies were last searched.
+    salvaged_offset: Option<i64>,
 }
 
 impl Troubles {
@@ -282,7 +286,7 @@ impl Fetcher {
 
     /// Does what an answer calls for.
     async fn take(&mut self, answer: FetchResponse, asked_in: u64, connection: &Connection) -> Result<(), ClientError> {
-        let (mut received, mut lost) = (Vec::new(), Vec::new());
+        let (mut received, mut lost, mut unreadable) = (Vec::new(), Vec::new(), Vec::new());
         let records_of = |data: &PartitionData| data.records.as_ref().map_or(0, Records::len);
         let total_bytes: usize = answer.responses.iter().flat_map(|topic| &topic.partitions).map(records_of).sum();
         self.traffic.requests.add(1);
@@ -305,6 +309,7 @@ impl Fetcher {
                         let wait = Duration::from_millis(self.cluster.config().replica_fetch_backoff_ms);
                         self.rest_for(key, wait);
                     }
+                    ErrorCode::KAFKA_STORAGE_ERROR | ErrorCode::CORRUPT_MESSAGE => unreadable.push((partition, asked)),
                     code => {
                         debug!(%partition, %code, "refused by its leader");
                         self.let_rest(key);
@@ -315,8 +320,23 @@ impl Fetcher {
         if !lost.is_empty() {
             received.extend(find_ends(connection, self.cluster.node_id(), lost).await?);
         }
+        for (partition, asked) in unreadable {
+            if !self.salvage(&partition, asked).await {
+                self.let_rest(partition.key());
+            }
+        }
+        self.write(received).await;
+        Ok(())
+    }
+
+    /// Applies the leader's answers to the logs.
+    async fn write(&mut self, received: Vec<Received>) {
         let mut unwritten = Vec::new();
         for Received { partition, asked, answer, result, .. } in take_answers(received).await {
+            let is_corrupt = matches!(result, Some(Err(AppendError::Corrupt(_) | AppendError::InvalidRecord { .. })));
+            if is_corrupt && self.salvage(&partition, asked).await {
+                continue;
+            }
             match result {
                 Some(Ok(())) => self.go_on(&partition, asked, answer),
                 Some(Err(error)) => {
@@ -338,7 +358,26 @@ impl Fetcher {
             let cluster = Arc::clone(&self.cluster);
             tokio::spawn(async move { leave_to_others(&cluster, &unwritten).await });
         }
-        Ok(())
+    }
+
+    /// The leader's log is damaged at the fetch offset. Returns whether the replica has passed it with its own damaged copy.
+    async fn salvage(&mut self, partition: &Arc<Partition>, asked: Asked) -> bool {
+        let Some(followed) = self.followed.get_mut(&partition.key()) else { return false };
+        if followed.troubles.salvaged_offset.replace(asked.fetch.offset) == Some(asked.fetch.offset) {
+            return false;
+        }
+        let replica = Arc::clone(partition);
+        match disk_work::run(Writers::Followers, move || replica.salvage(&asked)).await {
+            Ok(Ok(true)) => {
+                self.news.insert(partition.key());
+                true
+            }
+            Ok(Err(error)) => {
+                warn!(%partition, %error, "cannot read the damaged log that was set aside");
+                false
+            }
+            Ok(Ok(false)) | Err(_) => false,
+        }
     }
 
     /// The next request names the partition, if there is anything new to say.

@@ -8,7 +8,9 @@ mod fetcher;
 mod full;
 mod isr;
 mod log_ends;
+mod log_reports;
 mod preferred;
+mod repair;
 mod sessions;
 mod throttle;
 
@@ -20,6 +22,8 @@ use tokio::sync::watch;
 use crate::cluster::Cluster;
 use fetcher::Fetcher;
 
+pub(crate) use log_reports::pending_election;
+pub(crate) use repair::REPORTS_PER_COMMAND;
 pub(crate) use sessions::{FollowerFetching, FollowerRequest, FollowerSessions, Told};
 pub(crate) use throttle::{End, Throttled};
 
@@ -27,6 +31,7 @@ pub(crate) use throttle::{End, Throttled};
 pub(crate) fn start(cluster: Arc<Cluster>, stop: watch::Receiver<bool>) {
     tokio::spawn(isr::keep_isrs(Arc::clone(&cluster), stop.clone()));
     tokio::spawn(failed::give_up(Arc::clone(&cluster), stop.clone()));
+    tokio::spawn(repair::keep_repairing(Arc::clone(&cluster), stop.clone()));
     tokio::spawn(full::step_down(Arc::clone(&cluster), stop.clone()));
     tokio::spawn(preferred::give_back(Arc::clone(&cluster), stop.clone()));
     tokio::spawn(follow_all(cluster, stop));

@@ -4,13 +4,17 @@ use std::io;
 
 use protocol::{ErrorCode, Uuid};
 use raft::Quorum;
-use state::cluster::{BrokerRegistration, Command, Listener, RegisterBroker};
+use state::cluster::{
+    BrokerRegistration, BrokerRun, Command, Finding, Listener, Loss, MetadataVersion, PartitionId, RegisterBroker,
+    ReplicaReport,
+};
 use storage::LogDir;
 use tracing::warn;
 
 use super::BrokerError;
 use crate::cluster::new_id;
 use crate::config::BrokerConfig;
+use crate::replication::REPORTS_PER_COMMAND;
 use crate::server::BoundListener;
 
 /// Registrations that another one of the same number may come before, until it looks as if there were two such brokers.
@@ -49,6 +53,8 @@ pub(super) async fn register(
         let is_older = is_counted_on
             && last
                 .is_some_and(|last| last.directory_id == quorum.directory_id() && is_older_copy(last, &runs, log_dir));
+        let lost_power = is_counted_on && log_dir.lost_memory();
+        let reports_by_partition = image.metadata_version() >= MetadataVersion::V2;
         let command = Command::RegisterBroker(RegisterBroker {
             broker_id: config.node_id,
             incarnation_id,
@@ -57,7 +63,7 @@ pub(super) async fn register(
             rack: config.rack.clone(),
             fenced: config.membership.is_some(),
             replaces_epoch,
-            lost_records: is_counted_on && log_dir.lost_memory() || is_older,
+            lost_records: lost_power && !reports_by_partition || is_older,
         });
         let applied = quorum.propose(command).await.map_err(|error| BrokerError::QuorumFailed(error.to_string()))?;
         match applied.into_broker_epoch() {
@@ -66,6 +72,10 @@ pub(super) async fn register(
                     warn!(
                         "the data directory is an older copy, or its last run was killed while it stopped: what it may lack comes from the other brokers"
                     );
+                }
+                if lost_power && reports_by_partition {
+                    report_power_loss(quorum, config, BrokerRun { broker_id: config.node_id, broker_epoch: epoch })
+                        .await?;
                 }
                 if is_counted_on {
                     log_dir.remember_runs(&[incarnation_id])?;
@@ -77,6 +87,24 @@ pub(super) async fn register(
         }
     }
     Err(BrokerError::Refused(format!("{refused} Give each node a node.id of its own.")))
+}
+
+/// Reports the replicas that acknowledge records before flushing them. The others have lost nothing that was committed.
+async fn report_power_loss(quorum: &Quorum, config: &BrokerConfig, replica: BrokerRun) -> Result<(), BrokerError> {
+    let (image, mut reports) = (quorum.image(), Vec::new());
+    for topic in image.topics().filter(|topic| !config.of_topic(image.topic_configs(&topic.name)).fsync) {
+        let replicated = (0..).zip(&topic.partitions).filter(|(_, state)| state.replicas.len() > 1);
+        let held = replicated.filter(|(_, state)| state.replicas.contains(&replica.broker_id));
+        reports.extend(held.map(|(partition, _)| ReplicaReport {
+            partition: PartitionId { topic_id: topic.id, partition },
+            finding: Finding::Loss(Loss::Unflushed),
+        }));
+    }
+    for reports in reports.chunks(REPORTS_PER_COMMAND) {
+        let command = Command::ReportReplicas { replica, reports: reports.to_vec() };
+        quorum.propose(command).await.map_err(|error| BrokerError::QuorumFailed(error.to_string()))?;
+    }
+    Ok(())
 }
 
 /// Whether the cluster has seen more of the last run than the directory has.

@@ -68,6 +68,7 @@ impl Image {
             Command::GiveUpPartitions { replica, partitions } => {
                 Applied::Items(self.give_up_partitions(*replica, partitions))
             }
+            Command::ReportReplicas { replica, reports } => Applied::Items(self.report_replicas(*replica, reports)),
         }
     }
 

@@ -6,6 +6,8 @@ use protocol::ErrorCode;
 
 use super::command::{BrokerRun, Refusal, RegisterBroker};
 use super::image::{BrokerRegistration, Image, Topic};
+use super::log_election::Loss;
+use super::metadata_version::MetadataVersion;
 use super::partition::{NO_LEADER, PartitionState};
 
 /// What a broker still has of its logs when it starts again.
@@ -49,7 +51,10 @@ impl Image {
         };
         self.next_broker_epoch += 1;
         Arc::make_mut(&mut self.brokers).insert(new.broker_id, Arc::new(registration));
-        self.start_again(new.broker_id, kept, new.fenced);
+        match self.metadata_version >= MetadataVersion::V2 {
+            true => self.demote_restarted(new.broker_id, kept, new.fenced),
+            false => self.start_again(new.broker_id, kept, new.fenced),
+        }
         Ok(self.next_broker_epoch - 1)
     }
 
@@ -91,6 +96,20 @@ impl Image {
         });
     }
 
+    /// Like [`Image::start_again`], but the broker leads a replicated partition only after it has rejoined the ISR or its log
+    /// has been compared with the others: it may have lost records without noticing.
+    fn demote_restarted(&mut self, broker_id: i32, kept: Kept, is_fenced: bool) {
+        let concerned = |partition: &PartitionState| partition.replicas.contains(&broker_id);
+        self.change_partitions(concerned, |partition| match kept {
+            // Only a standalone broker registers unfenced. It has no peers to compare its logs with.
+            _ if !is_fenced => partition.depose(broker_id),
+            Kept::Nothing => partition.record_loss(broker_id, Loss::Everything),
+            _ if partition.replicas == [broker_id] => partition.suspend(broker_id),
+            Kept::Beginnings => partition.record_loss(broker_id, Loss::Partial),
+            Kept::Everything => partition.demote_to_candidate(broker_id),
+        });
+    }
+
     /// Takes a broker out of every ISR.
     pub(super) fn fence_broker(&mut self, run: BrokerRun) -> Result<(), Refusal> {
         let mut broker = self.check_run(run)?.clone();
@@ -114,7 +133,10 @@ impl Image {
     fn suspend_broker(&mut self, broker: BrokerRegistration) {
         let id = broker.broker_id;
         Arc::make_mut(&mut self.brokers).insert(id, Arc::new(broker));
-        let concerned = |partition: &PartitionState| partition.leader == id || partition.isr.contains(&id);
+        let concerned = |partition: &PartitionState| {
+            // A comparison of logs no longer waits for this broker's report.
+            partition.leader == id || partition.isr.contains(&id) || !partition.log_election.reports.is_empty()
+        };
         self.change_partitions(concerned, |partition| partition.suspend(id));
     }
 
@@ -152,6 +174,11 @@ impl Image {
     pub(super) fn unregister_broker(&mut self, broker_id: i32) -> Result<(), Refusal> {
         self.check_unregistration(broker_id)?;
         Arc::make_mut(&mut self.brokers).remove(&broker_id);
+        if self.metadata_version >= MetadataVersion::V2 {
+            let concerned = |partition: &PartitionState| partition.replicas.contains(&broker_id);
+            self.change_partitions(concerned, |partition| partition.record_loss(broker_id, Loss::Everything));
+            return Ok(());
+        }
         let concerned = |partition: &PartitionState| {
             partition.replicas != [broker_id]
                 && [&partition.isr, &partition.elr, &partition.last_known_elr]

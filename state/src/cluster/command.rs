@@ -13,6 +13,7 @@ use super::acls::{AclBinding, AclFilter};
 use super::image::{ConfigResource, Listener};
 use super::metadata_version::MetadataVersion;
 use super::quotas::QuotaAlteration;
+use super::replica_reports::ReplicaReport;
 use super::scram::ScramAlteration;
 use super::serde_form;
 use super::tokens::DelegationToken;
@@ -113,6 +114,13 @@ pub enum Command {
         /// What.
         partitions: Vec<PartitionId>,
     },
+    /// A broker's findings about its replicas, each applied on its own. Requires metadata version 2.
+    ReportReplicas {
+        /// The broker.
+        replica: BrokerRun,
+        /// Its findings.
+        reports: Vec<ReplicaReport>,
+    },
 }
 
 impl Command {
@@ -122,6 +130,8 @@ impl Command {
         match self {
             Command::ClusterCreated { .. } | Command::RegisterBroker(_) | Command::CreateTopics(_) => true,
             Command::CreateAcls(_) | Command::CreateDelegationToken(_) | Command::RemoveDelegationTokens(_) => true,
+            // A repeated finding is recorded once, or refused for its old leader epoch.
+            Command::ReportReplicas { .. } => true,
             // What the first one gave is used by nobody.
             Command::AllocateProducerIds { .. } => true,
             _ => false,
@@ -141,7 +151,7 @@ impl Command {
             Command::RaiseMetadataVersion(_) => false,
             Command::AllocateProducerIds { .. } | Command::AlterPartitions { .. } => false,
             Command::FenceBroker(_) | Command::UnfenceBroker(_) | Command::StopBroker(_) => false,
-            Command::GiveUpPartitions { .. } => false,
+            Command::GiveUpPartitions { .. } | Command::ReportReplicas { .. } => false,
         }
     }
 }
@@ -165,8 +175,8 @@ pub struct RegisterBroker {
     pub fenced: bool,
     /// The epoch of the registration this one replaces, or -1 when the proposer saw none.
     pub replaces_epoch: i64,
-    /// Whether its logs may lack records that it told others it has: the machine lost its memory before they were
-    /// flushed. Such a broker leaves every ISR and ELR, unless nobody else has the partition.
+    /// Whether its logs may lack records that it has acknowledged: its data directory is an older copy or, below metadata
+    /// version 2, the machine lost power. Such a broker leaves the ISR and ELR of every partition that has other replicas.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lost_records: bool,
 }
@@ -334,7 +344,7 @@ pub struct ProducerIdBlock {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Applied {
     /// One result per item, in the order of the command: CreateTopics, DeleteTopics, CreatePartitions, AlterConfigs,
-    /// AlterClientQuotas, AlterPartitions, ElectLeaders, ReassignPartitions, GiveUpPartitions, CreateAcls,
+    /// AlterClientQuotas, AlterPartitions, ElectLeaders, ReassignPartitions, GiveUpPartitions, ReportReplicas, CreateAcls,
     /// AlterScramCredentials and RemoveDelegationTokens; ClusterCreated, FenceBroker, UnfenceBroker, StopBroker, UnregisterBroker,
     /// CreateDelegationToken and RenewDelegationToken are their only item. A refused item left no trace, but for
     /// NEW_LEADER_ELECTED: that ISR is in force, and the one who asked for it does not lead any more.

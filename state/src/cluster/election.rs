@@ -1,6 +1,8 @@
 //! What must hold of a partition after every change: who leads may, and who may, leads.
 
 use super::image::{ConfigResource, Image};
+use super::log_election::LogElection;
+use super::metadata_version::MetadataVersion;
 use super::partition::{NO_LEADER, PartitionState};
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
@@ -15,6 +17,19 @@ pub(super) struct ElectionRules {
     pub(super) prefers_first: bool,
     /// Whether somebody may lead who lacks what was committed.
     pub(super) may_be_unclean: bool,
+    /// Whether an operator demands a leader now, even if replicas have not reported their logs.
+    pub(super) is_forced: bool,
+}
+
+/// How a leader was chosen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Elected {
+    /// From the ISR or ELR, by the rules of metadata version 1, or not at all.
+    Directly,
+    /// By comparing logs.
+    ByLog { is_complete: bool },
+    /// With the consent of an operator or of `unclean.leader.election.enable` to the loss of records.
+    Uncleanly,
 }
 
 impl Image {
@@ -33,6 +48,7 @@ impl Image {
         ElectionRules {
             min_isr: value(MIN_INSYNC_REPLICAS).and_then(|text| text.trim().parse().ok()).or(from_file).unwrap_or(1),
             prefers_first: false,
+            is_forced: false,
             may_be_unclean: value(UNCLEAN_LEADER_ELECTION)
                 .map_or(self.unclean_leader_election, |text| text.trim().eq_ignore_ascii_case("true")),
         }
@@ -48,7 +64,7 @@ impl Image {
     ) -> PartitionState {
         next.finish_reassignment(rules.min_isr);
         let before = next.leader;
-        self.elect(rules, &mut next);
+        let elected = self.elect(rules, &mut next);
         if next.isr.len() >= next.min_isr(rules.min_isr) {
             // From here on records are committed without the others.
             next.elr.clear();
@@ -61,14 +77,43 @@ impl Image {
         let is_dropped = |id: &i32| !next.replicas.contains(id);
         if next.leader != before || next.leader != old.leader || old.replicas.iter().any(is_dropped) {
             next.leader_epoch += 1;
+            next.log_election.compared.clear();
         }
+        self.record_election(elected, &mut next);
         if next != *old {
             next.partition_epoch += 1;
         }
         next
     }
 
-    fn elect(&self, rules: ElectionRules, partition: &mut PartitionState) {
+    /// Updates what the next election and the followers need to know, once the leader epoch is final.
+    fn record_election(&self, elected: Elected, partition: &mut PartitionState) {
+        match elected {
+            Elected::Directly => {}
+            Elected::Uncleanly => partition.mark_unclean_election(),
+            Elected::ByLog { is_complete } => {
+                let election = &mut partition.log_election;
+                let has_reported = |id: &i32| self.is_active(*id) && election.report_of(*id).is_some();
+                (election.compared, election.absent) = partition.replicas.iter().copied().partition(has_reported);
+                election.uncommitted_epoch.get_or_insert(partition.leader_epoch);
+                if !is_complete {
+                    partition.unclean_epoch = Some(partition.leader_epoch);
+                }
+            }
+        }
+        if partition.leader == NO_LEADER {
+            return;
+        }
+        if partition.replicas.len() == 1 {
+            // A sole replica commits without confirming an ISR.
+            partition.log_election = LogElection::default();
+        }
+        let isr = &partition.isr;
+        partition.log_election.reports.clear();
+        partition.log_election.retain(|id| !isr.contains(&id));
+    }
+
+    fn elect(&self, rules: ElectionRules, partition: &mut PartitionState) -> Elected {
         let has_everything = if partition.isr.is_empty() { &partition.elr } else { &partition.isr };
         let preferred = partition.replicas.first().filter(|_| rules.prefers_first);
         let in_turn = preferred.into_iter().chain([&partition.leader]).chain(&partition.replicas);
@@ -78,7 +123,10 @@ impl Image {
             if partition.isr.is_empty() {
                 partition.isr.push(leader);
             }
-            return;
+            return Elected::Directly;
+        }
+        if self.metadata_version >= MetadataVersion::V2 {
+            return self.elect_by_log(rules, partition);
         }
         let last = partition.last_known_elr.iter().filter(|_| has_everything.is_empty());
         let anybody = partition.replicas.iter().filter(|_| rules.may_be_unclean);
@@ -89,5 +137,35 @@ impl Image {
             partition.elr.clear();
             partition.is_recovering = true;
         }
+        Elected::Directly
+    }
+
+    /// Elects a leader when no member of the ISR or ELR is in service.
+    fn elect_by_log(&self, rules: ElectionRules, partition: &mut PartitionState) -> Elected {
+        let accepts_loss = rules.is_forced || rules.may_be_unclean && self.has_live_reports(partition);
+        let winner = match self.compare_logs(partition) {
+            Ok(winner) => Some((winner.broker_id, Elected::ByLog { is_complete: winner.is_complete })),
+            Err(_) if accepts_loss => match self.best_log(partition) {
+                Some(best) if best.is_complete => Some((best.broker_id, Elected::ByLog { is_complete: true })),
+                Some(best) => Some((best.broker_id, Elected::Uncleanly)),
+                None => {
+                    let any = partition.replicas.iter().find(|id| rules.is_forced && self.is_active(**id));
+                    any.map(|id| (*id, Elected::Uncleanly))
+                }
+            },
+            Err(_) => None,
+        };
+        let Some((leader, elected)) = winner else {
+            partition.leader = NO_LEADER;
+            return Elected::Directly;
+        };
+        partition.leader = leader;
+        partition.isr = vec![leader];
+        if elected != (Elected::ByLog { is_complete: true }) {
+            partition.elr.clear();
+            partition.log_election.candidates.clear();
+            partition.is_recovering = true;
+        }
+        elected
     }
 }

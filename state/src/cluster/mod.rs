@@ -8,7 +8,7 @@
 //! Images share what did not change, so a clone costs a few counters and [`changes`] compares pointers first.
 //!
 //! Start at `image.rs` and `partition.rs` for the nouns, `command.rs` for the verbs, `apply.rs` for what they do to
-//! each other, `election.rs` for who leads.
+//! each other, `election.rs` and `log_election.rs` for who leads.
 
 mod acls;
 mod apply;
@@ -19,12 +19,15 @@ mod command;
 mod configs;
 mod election;
 mod image;
+mod log_election;
+mod log_summary;
 mod metadata_version;
 mod partition;
 mod partitions;
 mod placement;
 mod quotas;
 mod record;
+mod replica_reports;
 mod scram;
 mod serde_form;
 mod shared_map;
@@ -40,11 +43,14 @@ pub use command::{
 };
 pub use configs::CLIENT_METRICS_MAX;
 pub use image::{BrokerRegistration, ConfigResource, Configs, Image, Listener, SecurityProtocol, Topic};
+pub use log_election::{LogElection, LogReport, Loss, ReplicaLoss, Undecided};
+pub use log_summary::{EpochStart, LogSummary};
 pub use metadata_version::MetadataVersion;
 pub use partition::{NO_LEADER, PartitionState};
 pub use placement::{PartitionCounts, TopicShape, check_replicas, place_more_partitions, place_topic};
 pub use quotas::{CLIENT_ID, IP, QUOTA_ENTITIES_MAX, QuotaAlteration, QuotaEntity, QuotaValue, Quotas, USER};
 pub use record::{InvalidRecord, Record};
+pub use replica_reports::{Finding, ReplicaReport};
 pub use scram::{SCRAM_ITERATIONS, SCRAM_MECHANISMS, SCRAM_USERS_MAX, ScramAlteration, ScramCredentials, StoredScram};
 pub use tokens::{DelegationToken, TOKENS_MAX};
 pub use topic_name::{

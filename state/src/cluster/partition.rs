@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::log_election::LogElection;
+
 /// The leader of a partition that has none.
 pub const NO_LEADER: i32 = -1;
 
@@ -23,7 +25,7 @@ pub struct PartitionState {
     /// so they too have everything, and may lead when the ISR is empty (KIP-966).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elr: Vec<i32>,
-    /// The last leader, while there is none. When nobody is known to have everything, it leads as soon as it is back.
+    /// The last leader, while there is none. Below metadata version 2 it is elected when the ISR and the ELR are empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub last_known_elr: Vec<i32>,
     /// Replicas that a reassignment adds, and that are not all in sync yet.
@@ -35,6 +37,13 @@ pub struct PartitionState {
     /// Whether the leader was elected without being known to have everything, and has not asked for an ISR since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_recovering: bool,
+    /// The leader epoch of the last unclean election. A log that ends in an earlier epoch may be truncated below its high
+    /// watermark. Recorded from metadata version 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unclean_epoch: Option<i32>,
+    /// What the controller knows about replicas outside the ISR and ELR. Recorded from metadata version 2.
+    #[serde(default, skip_serializing_if = "LogElection::is_empty")]
+    pub log_election: LogElection,
 }
 
 impl PartitionState {
@@ -51,7 +60,21 @@ impl PartitionState {
             adding: Vec::new(),
             removing: Vec::new(),
             is_recovering: false,
+            unclean_epoch: None,
+            log_election: LogElection::default(),
         }
+    }
+
+    /// Records that the current leader epoch began with an unclean election, so that followers adopt the leader's log
+    /// whatever they lose by it. Call it after raising the leader epoch, and only from metadata version 2.
+    pub(super) fn mark_unclean_election(&mut self) {
+        self.unclean_epoch = Some(self.leader_epoch);
+        self.log_election = LogElection::default();
+    }
+
+    /// The replicas that are believed to have all committed records.
+    pub(super) fn complete_replicas(&self) -> Vec<i32> {
+        [&self.isr[..], &self.elr, &self.log_election.candidates].concat()
     }
 
     /// How many replicas must be in sync for anything to be committed when `min.insync.replicas` says `configured`: not
@@ -128,9 +151,10 @@ impl PartitionState {
         let without_removed =
             |ids: &[i32]| -> Vec<i32> { ids.iter().copied().filter(|id| !self.removing.contains(id)).collect() };
         let (target, isr) = (without_removed(&self.replicas), without_removed(&self.isr));
-        let copies = isr.len() + without_removed(&self.elr).len();
+        let complete = self.complete_replicas();
+        let copies = without_removed(&complete).len();
         let promised = |members: usize| members.min(min_isr).min(target.len()).max(1);
-        if isr.len() < promised(self.isr.len()) || copies < promised(self.isr.len() + self.elr.len()) {
+        if isr.len() < promised(self.isr.len()) || copies < promised(complete.len()) {
             return;
         }
         // Fewer replicas than before: one that is behind must not be among the few that are left.
@@ -150,5 +174,6 @@ impl PartitionState {
         for ids in [&mut self.isr, &mut self.elr, &mut self.last_known_elr] {
             ids.retain(|id| replicas.contains(id));
         }
+        self.log_election.retain(|id| replicas.contains(&id));
     }
 }

@@ -20,11 +20,14 @@ impl Image {
         if let Err(refusal) = self.check_run(leader) {
             return vec![Err(refusal); partitions.len()];
         }
-        let change = |image: &Image, rules, partition: &mut PartitionState, asked: &AlterPartition| {
+        let change = |image: &Image, rules: ElectionRules, partition: &mut PartitionState, asked: &AlterPartition| {
             image.check_isr_change(leader.broker_id, partition, &asked.change)?;
             let mut next = partition.clone();
             next.set_isr(asked.change.isr.iter().map(|member| member.broker_id).collect());
             next.is_recovering = false;
+            if next.isr.len() >= next.min_isr(rules.min_isr) {
+                next.log_election.confirm();
+            }
             // Not only if something is different: who asked twice, and heard once, must know that the other is void.
             let partition_epoch = partition.partition_epoch + 1;
             *partition = PartitionState { partition_epoch, ..image.settle(rules, partition, next) };
@@ -69,7 +72,8 @@ impl Image {
         spared
     }
 
-    fn can_spare(&self, partition: &PartitionState, broker_id: i32) -> bool {
+    /// Whether a broker is in the ISR, and another live replica has all committed records.
+    pub fn can_spare(&self, partition: &PartitionState, broker_id: i32) -> bool {
         let mut others = partition.isr.iter().chain(&partition.elr).filter(|id| **id != broker_id);
         partition.isr.contains(&broker_id) && others.any(|id| self.is_active(*id))
     }
@@ -117,7 +121,7 @@ impl Image {
                 ElectionKind::Unclean => (
                     partition.leader != NO_LEADER,
                     ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE,
-                    ElectionRules { may_be_unclean: true, ..rules },
+                    ElectionRules { may_be_unclean: true, is_forced: true, ..rules },
                 ),
             };
             if is_right {
@@ -150,7 +154,7 @@ impl Image {
                     return Err(Refusal::new(error, error.sentence()));
                 }
             }
-            let copies = |state: &PartitionState| state.isr.len() + state.elr.len();
+            let copies = |state: &PartitionState| state.complete_replicas().len();
             let promised = copies(partition).min(next.min_isr(rules.min_isr));
             if copies(&next) < promised || (next.isr.is_empty() && !partition.isr.is_empty()) {
                 let message = format!(
@@ -182,7 +186,7 @@ impl Image {
     }
 
     /// Changes partitions one by one. Each topic is copied once, however many of its partitions change.
-    fn change_each<T>(
+    pub(super) fn change_each<T>(
         &mut self,
         items: &[T],
         place: impl Fn(&T) -> PartitionId,

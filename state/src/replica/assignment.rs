@@ -17,6 +17,8 @@ pub struct Assignment {
     pub min_isr: usize,
     /// Whether its leader may lack records, and has not taken note of it.
     pub is_recovering: bool,
+    /// Whether the leader must confirm its ISR with the controller before it commits records.
+    pub awaits_confirmation: bool,
 }
 
 /// A broker that holds a partition.
@@ -35,13 +37,15 @@ impl Assignment {
             let broker_epoch = image.broker(*id).map_or(-1, |broker| broker.epoch);
             Replica { run: BrokerRun { broker_id: *id, broker_epoch }, is_active: image.is_active(*id) }
         };
+        let min_isr = partition.min_isr(image.min_insync_replicas(&topic.name));
         Assignment {
             leader_epoch: partition.leader_epoch,
             partition_epoch: partition.partition_epoch,
             replicas: partition.replicas.iter().map(replica).collect(),
             isr: partition.isr.clone(),
-            min_isr: partition.min_isr(image.min_insync_replicas(&topic.name)),
+            min_isr,
             is_recovering: partition.is_recovering,
+            awaits_confirmation: partition.log_election.awaits_confirmation() && partition.isr.len() >= min_isr,
         }
     }
 }

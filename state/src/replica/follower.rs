@@ -2,7 +2,7 @@
 
 use super::leader::FollowerFetch;
 use super::log_range::{EpochEnd, LogRange};
-use crate::cluster::BrokerRun;
+use crate::cluster::{BrokerRun, Image, MetadataVersion, PartitionState};
 
 /// What a leader answers to a fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +42,36 @@ pub enum FollowerStep {
     TruncateTo(i64),
     /// Drop everything, and begin at this offset.
     BeginAt(i64),
+    /// Keep the log and report the leader to the controller: it lacks the records from this offset on, which are or may be
+    /// committed.
+    Dispute(i64),
+}
+
+/// Which records a follower refuses to truncate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TruncationGuard {
+    /// None: metadata version 1 neither records unclean elections nor accepts disputes.
+    Off,
+    /// Those below the high watermark, unless an unclean election followed the log's last record.
+    Committed {
+        /// The leader epoch of the last unclean election.
+        unclean_epoch: Option<i32>,
+    },
+    /// All: the leader was elected from restarted replicas without this one, and a checkpointed high watermark lags.
+    All,
+}
+
+impl TruncationGuard {
+    /// The guard for the replica of `partition` on `broker_id`.
+    pub fn new(image: &Image, partition: &PartitionState, broker_id: i32) -> TruncationGuard {
+        if image.metadata_version() < MetadataVersion::V2 {
+            TruncationGuard::Off
+        } else if partition.log_election.absent.contains(&broker_id) {
+            TruncationGuard::All
+        } else {
+            TruncationGuard::Committed { unclean_epoch: partition.unclean_epoch }
+        }
+    }
 }
 
 /// One epoch of following a leader.
@@ -53,12 +83,25 @@ pub struct PartitionFollower {
     leader_epoch: i32,
     leader_high_watermark: i64,
     leader_log_start: i64,
+    guard: TruncationGuard,
 }
 
 impl PartitionFollower {
     /// Follows the leader of an epoch, with the high watermark that this replica had until now.
     pub fn new(leader_epoch: i32, high_watermark: i64) -> PartitionFollower {
-        PartitionFollower { leader_epoch, leader_high_watermark: high_watermark, leader_log_start: 0 }
+        let guard = TruncationGuard::Committed { unclean_epoch: None };
+        PartitionFollower { leader_epoch, leader_high_watermark: high_watermark, leader_log_start: 0, guard }
+    }
+
+    /// Applies the guard of a new image. It can change within a leader epoch.
+    pub fn set_guard(&mut self, guard: TruncationGuard) {
+        self.guard = guard;
+    }
+
+    /// Call before appending records that did not come from the leader: they count as committed only after the leader has
+    /// accepted a fetch that follows them.
+    pub fn limit_high_watermark(&mut self, log_end: i64) {
+        self.leader_high_watermark = self.leader_high_watermark.min(log_end);
     }
 
     /// The epoch of the leader it follows.
@@ -95,19 +138,31 @@ impl PartitionFollower {
         match answer {
             LeaderAnswer::Records { log_start, high_watermark } => {
                 self.leader_log_start = log_start;
-                self.leader_high_watermark = high_watermark;
+                // A new leader's high watermark may lag, which makes no record uncommitted.
+                self.leader_high_watermark = self.leader_high_watermark.min(log.end).max(high_watermark);
                 FollowerStep::Append { epoch_max: self.leader_epoch }
             }
             // If this log has that epoch, it is right up to the shorter end. If not, whatever it has after the epoch
             // before is wrong, and the next fetch tells whether more is.
-            LeaderAnswer::Diverging(theirs) => {
-                FollowerStep::TruncateTo(theirs.end.min(end_of_epoch(theirs.epoch).end).max(log.start))
-            }
-            LeaderAnswer::OutOfRange { log_end, .. } if log_end < log.end => {
-                FollowerStep::TruncateTo(log_end.max(log.start))
-            }
+            LeaderAnswer::Diverging(theirs) => self.truncate(theirs.end.min(end_of_epoch(theirs.epoch).end), log),
+            LeaderAnswer::OutOfRange { log_end, .. } if log_end < log.end => self.truncate(log_end, log),
             LeaderAnswer::OutOfRange { log_start, .. } if log_start > log.end => FollowerStep::BeginAt(log_start),
             LeaderAnswer::OutOfRange { .. } => FollowerStep::Nothing,
         }
+    }
+
+    /// The leader lacks the records from `offset` on.
+    fn truncate(&mut self, offset: i64, log: LogRange) -> FollowerStep {
+        let protected_end = match self.guard {
+            TruncationGuard::Off => 0,
+            TruncationGuard::Committed { unclean_epoch: Some(epoch) } if log.last_epoch < epoch => 0,
+            TruncationGuard::Committed { .. } => self.high_watermark(log),
+            TruncationGuard::All => log.end,
+        };
+        if offset < protected_end {
+            return FollowerStep::Dispute(offset);
+        }
+        self.limit_high_watermark(offset);
+        if offset < log.start { FollowerStep::BeginAt(offset) } else { FollowerStep::TruncateTo(offset) }
     }
 }

@@ -293,7 +293,7 @@ impl PartitionLeader {
         let change = self.isr_change(is_wanted);
         let is_same = change.isr.len() == self.assignment.isr.len()
             && change.isr.iter().all(|run| self.assignment.isr.contains(&run.broker_id));
-        (!is_same || self.assignment.is_recovering).then_some(change)
+        (!is_same || self.assignment.is_recovering || self.assignment.awaits_confirmation).then_some(change)
     }
 
     fn isr_change(&self, is_member: impl Fn(i32) -> bool) -> IsrChange {
@@ -311,7 +311,7 @@ impl PartitionLeader {
 
     /// Records are committed when everybody has them who is in sync, or may be without our knowing.
     fn advance(&mut self, now_ms: u64) {
-        if self.is_below_min_isr() {
+        if self.is_below_min_isr() || self.assignment.awaits_confirmation {
             // Who has left the ISR may lead, as long as nothing is committed without it.
             return;
         }

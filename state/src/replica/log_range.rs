@@ -2,6 +2,11 @@
 
 use protocol::ErrorCode;
 
+use crate::cluster::{EpochStart, LogSummary};
+
+/// Bounds the size of a log summary in the metadata log.
+const SUMMARY_EPOCHS_MAX: usize = 32;
+
 /// How far a log reaches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogRange {
@@ -29,6 +34,22 @@ impl LogRange {
             return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
         }
         Ok(high_watermark.max(offset))
+    }
+
+    /// Summarizes the log for an election. `end_of_epoch` queries the log.
+    pub fn summary(&self, high_watermark: i64, end_of_epoch: impl Fn(i32) -> EpochEnd) -> LogSummary {
+        let high_watermark = high_watermark.clamp(self.start, self.end);
+        let (mut epochs, mut epoch) = (Vec::new(), self.last_epoch);
+        while epoch >= 0 && epochs.len() < SUMMARY_EPOCHS_MAX {
+            let previous = end_of_epoch(epoch - 1);
+            epochs.push(EpochStart { epoch, start: previous.end.max(self.start) });
+            if previous.end < high_watermark || previous.end <= self.start {
+                break;
+            }
+            epoch = previous.epoch;
+        }
+        epochs.reverse();
+        LogSummary { start: self.start, high_watermark, end: self.end, epochs }
     }
 }
 

@@ -1,7 +1,7 @@
 //! The quorum that keeps the metadata log, and the controller that leads it.
 
 use protocol::{ErrorCode, Uuid};
-use state::cluster::{Applied, BrokerRun, Command, Image, RegisterBroker};
+use state::cluster::{Applied, BrokerRun, Command, Image, MetadataVersion, RegisterBroker};
 use state::liveness::{Heartbeat, Sessions};
 
 use crate::process::{ProcessId, Task};
@@ -68,7 +68,7 @@ impl World {
         let mut image = self.image().clone();
         let applied = image.apply(command);
         if let Command::RegisterBroker(new) = command {
-            self.note_registration(&image, new);
+            self.note_registration(&mut image, new);
         }
         self.outcome.note(&self.image().clone(), &image);
         self.images.push(image);
@@ -89,12 +89,13 @@ impl World {
     }
 
     /// From here on the cluster knows what the broker has lost.
-    fn note_registration(&mut self, image: &Image, new: &RegisterBroker) {
+    fn note_registration(&mut self, image: &mut Image, new: &RegisterBroker) {
         let epoch = |image: &Image| image.broker(new.broker_id).map(|broker| broker.epoch);
         let process = self.brokers[new.broker_id as usize].process.as_ref();
         let is_running = process.is_some_and(|process| incarnation(process.number) == new.incarnation_id);
         if is_running && epoch(image) != epoch(self.image()) {
             self.damaged.retain(|id| *id != new.broker_id);
+            self.report_power_loss(image, new.broker_id);
         }
     }
 
@@ -120,7 +121,7 @@ impl World {
             rack: None,
             fenced: true,
             replaces_epoch: self.image().broker(broker.id).map_or(-1, |known| known.epoch),
-            lost_records: broker.lost_records,
+            lost_records: broker.lost_records && self.setup.version == MetadataVersion::V1,
         }
     }
 

@@ -1,12 +1,14 @@
 //! Random lives of a replicated partition, from seeds.
 //!
 //! Each schedule is a cluster of three to five brokers with one partition, producers that ask again until they are
-//! acknowledged, and consumers. Brokers are killed, lose their memory or their disk, are paused, cut off, stopped and
+//! acknowledged, and consumers. Brokers are killed, lose their memory or their disk, are rolled back,
+//! are paused, cut off, stopped and
 //! started again; fetches get lost, late and twice; metadata arrives late, and what is asked of the controller may
 //! happen long after nobody waits for it; replicas move. Then the storm ends: nothing that was acknowledged or shown
 //! may be lost, doubled or another, and everything must work again.
 //!
-//! `world` runs a schedule, `process` is what a broker does, `controller` the quorum and its leader, `client` writes
+//! `world` runs a schedule, `process` is what a broker does, `reports` what it tells the controller about its log,
+//! `controller` the quorum and its leader, `client` writes
 //! and reads, `storm` makes trouble, `log` is a disk, `checker` holds what must be true.
 //!
 //! `REPLICATION_SIM_SEED=n` runs one schedule, `REPLICATION_SIM_RUNS=n` that many.
@@ -16,6 +18,7 @@ mod client;
 mod controller;
 mod log;
 mod process;
+mod reports;
 #[path = "../seeds/mod.rs"]
 mod seeds;
 mod storm;
@@ -42,6 +45,7 @@ fn random_schedules_keep_every_promise() {
         assert!(total.acknowledged > 20 * runs && total.leader_epochs > 2 * runs, "{total:?}");
         assert!(total.truncations > runs / 2 && total.isr_changes > 5 * runs, "{total:?}");
         assert!(total.disks_hurt > runs / 2 && total.reassigned > runs / 8 && total.from_elr > runs / 4, "{total:?}");
+        assert!(total.by_log > runs / 4 && total.rollbacks > runs / 8 && total.disputes > runs / 100, "{total:?}");
     }
 }
 

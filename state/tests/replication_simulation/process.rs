@@ -5,7 +5,7 @@ use state::cluster::{AlterPartition, BrokerRun, Command, ElectionKind, NO_LEADER
 use state::liveness::{Heartbeat, Lease, Standing, Wish};
 use state::replica::{
     Assignment, FetchVerdict, FollowerFetch, FollowerStep, LeaderAnswer, LeaderConfig, PartitionFollower,
-    PartitionLeader,
+    PartitionLeader, TruncationGuard,
 };
 
 use crate::controller::Asker;
@@ -57,6 +57,7 @@ pub(crate) struct Process {
     pub(crate) lease: Lease,
     pub(crate) wish: Wish,
     pub(crate) drain: Option<Drain>,
+    pub(crate) heartbeats: u64,
     turn: u64,
     isr_attempt: Option<u64>,
     is_flushing: bool,
@@ -71,6 +72,8 @@ pub(crate) struct Broker {
     pub(crate) lost_records: bool,
     /// Up to where its records were compared with what is committed.
     pub(crate) checked: i64,
+    /// The high watermark that a restart finds.
+    pub(crate) checkpoint: i64,
     pub(crate) process: Option<Process>,
     pub(crate) paused_until_ms: u64,
     pub(crate) cut_until_ms: u64,
@@ -84,6 +87,7 @@ impl Broker {
             directory: 0,
             lost_records: false,
             checked: 0,
+            checkpoint: 0,
             process: None,
             paused_until_ms: 0,
             cut_until_ms: 0,
@@ -99,7 +103,7 @@ impl Broker {
         match self.process.as_ref().map(|process| &process.role) {
             Some(Role::Leader(leader)) => leader.high_watermark(),
             Some(Role::Follower { follower, .. }) => follower.high_watermark(self.log.range(false)),
-            Some(Role::Nothing) | None => self.log.start(),
+            Some(Role::Nothing) | None => self.checkpoint.clamp(self.log.start(), self.log.end()),
         }
     }
 }
@@ -114,6 +118,7 @@ impl Process {
             lease: Lease::default(),
             wish: Wish::Wait,
             drain: None,
+            heartbeats: 0,
             turn: 0,
             isr_attempt: None,
             is_flushing: false,
@@ -165,7 +170,7 @@ impl World {
         let (now_ms, is_durable) = (self.now_ms, self.setup.is_durable);
         let broker = &mut self.brokers[id.broker];
         let high_watermark = broker.high_watermark();
-        let Broker { id: broker_id, log, process: Some(process), checked, .. } = broker else { return };
+        let Broker { id: broker_id, log, process: Some(process), checked, checkpoint, .. } = broker else { return };
         let image = &self.images[index];
         let run = image.broker(*broker_id).map(|known| known.epoch);
         if index <= process.index || run.is_none() || run != process.broker_epoch {
@@ -176,7 +181,7 @@ impl World {
         let topic = image.topic_by_id(PARTITION.topic_id).expect("it is never deleted");
         let partition = &topic.partitions[0];
         if !partition.replicas.contains(broker_id) {
-            (*log, *checked, process.role) = (Log::default(), 0, Role::Nothing);
+            (*log, *checked, *checkpoint, process.role) = (Log::default(), 0, 0, Role::Nothing);
             return;
         }
         if partition.leader == *broker_id {
@@ -199,10 +204,14 @@ impl World {
             self.look_after_leader(id.broker);
             return;
         }
-        match &process.role {
-            Role::Follower { follower, .. } if follower.leader_epoch() == partition.leader_epoch => {}
+        let guard = TruncationGuard::new(image, partition, *broker_id);
+        match &mut process.role {
+            Role::Follower { follower, .. } if follower.leader_epoch() == partition.leader_epoch => {
+                follower.set_guard(guard);
+            }
             _ => {
-                let follower = PartitionFollower::new(partition.leader_epoch, high_watermark);
+                let mut follower = PartitionFollower::new(partition.leader_epoch, high_watermark);
+                follower.set_guard(guard);
                 process.role = Role::Follower { leader: partition.leader, follower };
                 let turn = process.turn;
                 self.push(1, Event::Process(id, Task::Fetch { turn }));
@@ -260,6 +269,7 @@ impl World {
         let mut is_idle = false;
         match follower.answered(asked, answer, log.range(is_durable), |epoch| log.end_of_epoch(epoch)) {
             FollowerStep::Nothing => return,
+            FollowerStep::Dispute(_) => return self.dispute(id.broker, asked.leader_epoch),
             FollowerStep::Append { epoch_max } => {
                 records.iter().take_while(|record| record.epoch <= epoch_max).for_each(|record| log.append(*record));
                 log.delete_until(follower.log_start(log.range(is_durable)));
@@ -326,6 +336,8 @@ impl World {
 
     fn send_heartbeat(&mut self, id: ProcessId) {
         self.push(LIVENESS.heartbeat_interval_ms, Event::Process(id, Task::Heartbeat));
+        self.checkpoint(id.broker);
+        self.report_log(id.broker);
         let run = self.brokers[id.broker].run();
         let Broker { log, process: Some(process), .. } = &mut self.brokers[id.broker] else { return };
         let mut hands_over = false;

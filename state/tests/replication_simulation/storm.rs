@@ -1,6 +1,6 @@
 //! What goes wrong, and what operators do meanwhile.
 
-use state::cluster::{Command, ElectionKind, Reassignment};
+use state::cluster::{Command, ElectionKind, MetadataVersion, NO_LEADER, Reassignment};
 
 use crate::controller::Asker;
 use crate::log::Log;
@@ -15,7 +15,8 @@ impl World {
         let pause_ms = self.rng.u64(30..250);
         self.push(pause_ms, Event::Trouble);
         let index = self.rng.usize(0..self.brokers.len());
-        match self.rng.u8(0..16) {
+        let kinds = if self.setup.version == MetadataVersion::V1 { 16 } else { 19 };
+        match self.rng.u8(0..kinds) {
             0..3 => self.kill(index),
             3..5 => self.cut_power(index),
             5 => self.wipe(index),
@@ -27,7 +28,13 @@ impl World {
                 let (kind, partitions) = (ElectionKind::Preferred, vec![PARTITION]);
                 self.propose(None, Command::ElectLeaders { kind, partitions }, Asker::Nobody);
             }
-            _ => self.delete_records(),
+            15 => self.delete_records(),
+            16 => self.kill_all(),
+            17 => self.roll_back(index),
+            _ => {
+                self.roll_back(index);
+                self.kill_all();
+            }
         }
     }
 
@@ -35,6 +42,24 @@ impl World {
     pub(crate) fn kill(&mut self, index: usize) {
         if self.brokers[index].process.is_some() {
             self.end_process(index);
+        }
+    }
+
+    fn kill_all(&mut self) {
+        (0..self.brokers.len()).for_each(|index| self.kill(index));
+    }
+
+    /// The broker is killed, and its volume returns to an earlier state. Nothing on it shows that.
+    fn roll_back(&mut self, index: usize) {
+        if self.brokers[index].process.is_some() && self.partition().leader != NO_LEADER && self.may_hurt(index) {
+            self.end_process(index);
+            let broker = &mut self.brokers[index];
+            broker.log.truncate_to(self.rng.i64(broker.log.start()..=broker.log.end()));
+            broker.checked = broker.checked.min(broker.log.end());
+            broker.checkpoint = broker.checkpoint.min(broker.log.end());
+            self.damaged.push(broker.id);
+            self.is_weak_rolled_back = true;
+            self.outcome.rollbacks += 1;
         }
     }
 
@@ -61,6 +86,7 @@ impl World {
         let broker = &mut self.brokers[index];
         broker.log.lose_power(&mut self.rng);
         broker.checked = broker.checked.min(broker.log.end());
+        broker.checkpoint = broker.checkpoint.min(broker.log.end());
         if !is_durable {
             broker.lost_records = true;
             self.damaged.push(broker.id);
@@ -72,18 +98,22 @@ impl World {
         if self.brokers[index].process.is_some() && self.may_hurt(index) {
             self.end_process(index);
             let broker = &mut self.brokers[index];
-            (broker.log, broker.checked) = (Log::default(), 0);
+            (broker.log, broker.checked, broker.checkpoint) = (Log::default(), 0, 0);
             broker.directory += 1;
             self.damaged.push(broker.id);
         }
     }
 
+    pub(crate) fn is_weak_healed(&self) -> bool {
+        self.weak.is_none_or(|weak| self.partition().isr.contains(&weak) && !self.damaged.contains(&weak))
+    }
+
     /// One disk at a time: the next only when the last one that was hurt has everything again.
     fn may_hurt(&mut self, index: usize) -> bool {
         let id = self.brokers[index].id;
-        let is_healed = |weak: i32| self.partition().isr.contains(&weak) && !self.damaged.contains(&weak);
-        let may = self.setup.min_isr > 1 && self.weak.is_none_or(|weak| weak == id || is_healed(weak));
+        let may = self.setup.min_isr > 1 && (self.weak == Some(id) || self.is_weak_healed());
         if may {
+            self.is_weak_rolled_back &= !self.is_weak_healed();
             self.weak = Some(id);
             self.outcome.disks_hurt += 1;
         }

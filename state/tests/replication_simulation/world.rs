@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use protocol::Uuid;
-use state::cluster::{BrokerRun, Command, Image, NO_LEADER, NewTopic, PartitionId, PartitionState};
+use state::cluster::{BrokerRun, Command, Image, MetadataVersion, NO_LEADER, NewTopic, PartitionId, PartitionState};
 use state::liveness::{Heartbeat, LivenessConfig, Wish};
 use state::replica::FollowerFetch;
 
@@ -26,6 +26,7 @@ pub(crate) struct Setup {
     pub(crate) min_isr: usize,
     /// Whether replicas answer for flushed records only.
     pub(crate) is_durable: bool,
+    pub(crate) version: MetadataVersion,
 }
 
 impl Setup {
@@ -34,11 +35,12 @@ impl Setup {
         let is_durable = rng.bool();
         // With one replica in sync, its disk is all there is.
         let min_isr = if is_durable && rng.u8(0..4) == 0 { 1 } else { 2 };
-        Setup { brokers: rng.usize(3..6), min_isr, is_durable }
+        let version = if seed.is_multiple_of(3) { MetadataVersion::V1 } else { MetadataVersion::V2 };
+        Setup { brokers: rng.usize(3..6), min_isr, is_durable, version }
     }
 
     pub(crate) fn quiet(seed: u64) -> Setup {
-        Setup { brokers: 3, min_isr: 2, is_durable: seed.is_multiple_of(2) }
+        Setup { brokers: 3, min_isr: 2, is_durable: seed.is_multiple_of(2), version: MetadataVersion::LATEST }
     }
 }
 
@@ -49,6 +51,9 @@ pub(crate) struct Outcome {
     pub(crate) leader_epochs: u64,
     pub(crate) isr_changes: u64,
     pub(crate) from_elr: u64,
+    pub(crate) by_log: u64,
+    pub(crate) rollbacks: u64,
+    pub(crate) disputes: u64,
     pub(crate) truncations: u64,
     pub(crate) disks_hurt: u64,
     pub(crate) reassigned: u64,
@@ -61,6 +66,9 @@ impl Outcome {
         self.leader_epochs += other.leader_epochs;
         self.isr_changes += other.isr_changes;
         self.from_elr += other.from_elr;
+        self.by_log += other.by_log;
+        self.rollbacks += other.rollbacks;
+        self.disputes += other.disputes;
         self.truncations += other.truncations;
         self.disks_hurt += other.disks_hurt;
         self.reassigned += other.reassigned;
@@ -72,6 +80,8 @@ impl Outcome {
         self.leader_epochs += u64::from(new.leader_epoch > old.leader_epoch);
         self.isr_changes += u64::from(new.isr != old.isr);
         self.from_elr += u64::from(old.elr.contains(&new.leader));
+        let is_elected = old.leader == NO_LEADER && new.leader != NO_LEADER;
+        self.by_log += u64::from(is_elected && !old.elr.contains(&new.leader));
         self.reassigned += u64::from(old.is_reassigning() && !new.is_reassigning());
     }
 }
@@ -114,6 +124,8 @@ pub(crate) struct World {
     pub(crate) damaged: Vec<i32>,
     /// Whose disk was hurt last.
     pub(crate) weak: Option<i32>,
+    /// Whether that disk was rolled back, which its broker cannot detect.
+    pub(crate) is_weak_rolled_back: bool,
     pub(crate) is_storm: bool,
     pub(crate) is_writing: bool,
     pub(crate) acks_all: bool,
@@ -141,6 +153,7 @@ impl World {
             outcome: Outcome::default(),
             damaged: Vec::new(),
             weak: None,
+            is_weak_rolled_back: false,
             is_storm: false,
             is_writing: true,
             acks_all: true,
@@ -153,6 +166,7 @@ impl World {
 
     fn found_cluster(&mut self) {
         let mut image = Image::default();
+        image.apply(&Command::RaiseMetadataVersion(self.setup.version));
         for index in 0..self.brokers.len() {
             self.next_process += 1;
             let mut new = self.registration(index, self.next_process);
@@ -204,6 +218,7 @@ impl World {
             self.step();
         }
         self.checker.check_all();
+        assert_eq!(self.partition().unclean_epoch, None, "one bad disk at a time needs no unclean election");
     }
 
     fn is_quiet(&self) -> bool {

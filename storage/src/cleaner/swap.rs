@@ -15,6 +15,7 @@ use super::{CLEANED_SUFFIX, SWAP_SUFFIX};
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
 use crate::log::{PartitionLog, lock, remove_file};
+use crate::manifest;
 use crate::recovery::offset_of;
 use crate::scan::scan;
 use crate::segment::{Segment, file_name};
@@ -31,6 +32,7 @@ impl PartitionLog {
             return Ok(false);
         };
         let prepared = old.iter().try_for_each(|segment| segment.pin(disk)).and_then(|()| {
+            manifest::remove(disk, &self.dir)?;
             new.rename_indexes(disk, SWAP_SUFFIX)?;
             // Whether a rename that failed came about after all is not known, so this is the last step that may fail.
             disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))
@@ -50,6 +52,7 @@ impl PartitionLog {
             self.publish_segments(replaced);
             self.trim_tail(end);
         });
+        self.update_manifest();
         for segment in old {
             if let Err(error) = self.remove_aside(segment) {
                 warn!(partition = %self.partition, %error, "a compacted segment's old files stay until the next start");

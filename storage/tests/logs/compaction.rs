@@ -290,7 +290,8 @@ fn what_was_compacted_is_remembered_and_forgotten_with_the_topic() {
     roll(&log, 0);
     log.compact(0, MAP_BYTES, &NoLimit).unwrap().unwrap();
     let file = path.path().join("cleaner-offset-checkpoint");
-    assert_eq!(fs::read_to_string(&file).unwrap(), "0\n1\norders 0 1\n");
+    let expected = format!("0\n2\norders 0 1\n__checksum -1 {}\n", crc32c::crc32c(b"orders 0 1"));
+    assert_eq!(fs::read_to_string(&file).unwrap(), expected);
     log.close().unwrap();
     let log = dir.open_log(&partition(0), topic_id(1), config.clone()).unwrap();
     assert_eq!((log.cleaned_offset(), log.cleanable(0)), (1, None));

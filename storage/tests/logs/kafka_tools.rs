@@ -136,7 +136,7 @@ fn kafka_reads_our_files() {
     let epochs = fs::read_to_string(path.path().join("orders-0/leader-epoch-checkpoint")).unwrap();
     assert_eq!(epochs, format!("0\n2\n2 0\n5 {second_epoch}\n"));
     let points = fs::read_to_string(path.path().join("recovery-point-offset-checkpoint")).unwrap();
-    assert_eq!(points, "0\n1\norders 0 220\n");
+    assert_eq!(points, format!("0\n2\norders 0 220\n__checksum -1 {}\n", crc32c::crc32c(b"orders 0 220")));
     for (release, _) in DUMPS {
         if let Some(jars) = jars("kafka_reads_our_files", release) {
             kafka_reads(&jars, path.path(), &ours, producers);

@@ -12,6 +12,7 @@ mod following;
 mod kafka_tools;
 mod lives;
 mod log_life;
+mod loss;
 mod model;
 mod model_log;
 mod power_loss;

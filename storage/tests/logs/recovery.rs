@@ -299,6 +299,7 @@ fn records_of_nobody_knows_whom_are_kept_aside() {
     let (disk, path) = (RigDisk::default(), tempdir());
     filled(&disk, path.path());
     fs::write(path.path().join("orders-0/partition.metadata"), b"").unwrap();
+    fs::remove_file(path.path().join("ottla-partition-inventory")).unwrap();
     let dir = open_dir(&disk, path.path());
     dir.open_log(&partition(0), topic_id(1), config()).unwrap();
     dir.remove_deleted().unwrap();

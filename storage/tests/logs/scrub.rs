@@ -123,7 +123,8 @@ fn shortened_and_missing_segments_are_damage() {
         scrub(log).iter().map(|damage| (damage.offsets.start, damage.offsets.end)).collect()
     };
     assert_eq!(offsets(&log), [(6, 8), (8, 16)]);
-    // After a restart nothing remembers the files, and only the gap is left.
+    // Without a manifest, as in a directory of an older release, a restart finds only the gap.
+    fs::remove_file(path.path().join("orders-0/segment-manifest")).unwrap();
     let config = LogConfig::clone(&log.config());
     drop((log, dir));
     let (_dir, log) = open_one(&RigDisk::default(), path.path(), config);

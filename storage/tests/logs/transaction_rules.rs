@@ -334,6 +334,24 @@ fn an_index_of_aborted_transactions_that_is_gone_is_built_again_the_same() {
 }
 
 #[test]
+fn an_index_of_aborted_transactions_that_is_lost_after_a_clean_stop_is_rebuilt() {
+    let (disk, path) = (RigDisk::default(), tempdir());
+    let (dir, log) = open_one(&disk, path.path(), config());
+    for id in [1, 2] {
+        roll(&log);
+        in_transaction(&log, id, 0, 0, "a").unwrap();
+        end(&log, id, 0, false);
+    }
+    let aborted = listed(&log, 0, log.log_end_offset());
+    log.close().unwrap();
+    dir.close_clean(std::iter::once(&log)).unwrap();
+    drop((dir, log));
+    files(path.path(), ".txnindex").iter().for_each(|index| fs::remove_file(index).unwrap());
+    let (_dir, log) = open_one(&disk, path.path(), config());
+    assert_eq!((aborted.len(), listed(&log, 0, log.log_end_offset())), (2, aborted));
+}
+
+#[test]
 fn an_index_of_aborted_transactions_goes_with_its_segment() {
     let (disk, path) = (RigDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), LogConfig { segment_bytes: 500, ..config() });

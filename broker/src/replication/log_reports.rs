@@ -1,0 +1,116 @@
+//! Reports this broker's logs of partitions without a leader, so that the controller can elect the most complete replica.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use state::cluster::{
+    Finding, Image, LogReport, LogSummary, Loss, MetadataVersion, NO_LEADER, PartitionState, ReplicaReport, Topic,
+    Undecided,
+};
+use tokio::time::Instant;
+use tracing::error;
+
+use super::repair::{id_of, send};
+use crate::cluster::Cluster;
+use crate::partition::{Offline, PartitionKey, flush_all};
+
+/// A replica that may have lost unflushed records waits this many session timeouts for the others; any other waits one.
+const POWER_LOSS_SESSIONS: u32 = 5;
+
+#[derive(Default)]
+pub(super) struct LogReporter {
+    /// When this broker was first in service.
+    active_since: Option<Instant>,
+    /// The last logged reason for each partition that stays without a leader.
+    logged: BTreeMap<PartitionKey, Undecided>,
+}
+
+/// The partitions without a leader of which `node_id` has a replica.
+fn leaderless(image: &Image, node_id: i32) -> impl Iterator<Item = (&Arc<Topic>, i32, &PartitionState)> {
+    let topics = image.topics().filter(|_| image.metadata_version() >= MetadataVersion::V2);
+    let all = topics.flat_map(|topic| (0..).zip(&topic.partitions).map(move |(index, state)| (topic, index, state)));
+    // A member of the ELR is elected without a report as soon as it is unfenced.
+    all.filter(move |(_, _, state)| {
+        state.leader == NO_LEADER && state.replicas.contains(&node_id) && !state.elr.contains(&node_id)
+    })
+}
+
+/// A partition of `node_id` that is about to elect a leader, if there is one.
+pub(crate) fn pending_election(image: &Image, node_id: i32) -> Option<String> {
+    let mut all = leaderless(image, node_id);
+    let (topic, index, _) = all.find(|(_, _, state)| image.why_leaderless(state) == Some(Undecided::Collecting))?;
+    Some(format!("{}-{index}", topic.name))
+}
+
+impl LogReporter {
+    /// Sends the reports that the controller lacks. Returns whether any partition of this broker has no leader.
+    pub(super) async fn report(&mut self, cluster: &Arc<Cluster>) -> bool {
+        let (image, node_id) = (cluster.image(), cluster.node_id());
+        if image.is_active(node_id) {
+            self.active_since.get_or_insert_with(Instant::now);
+        }
+        // The next leader may be elected for records that only this log has, so they must be durable.
+        let open = leaderless(&image, node_id)
+            .filter_map(|(topic, index, _)| cluster.partitions().open_by_id(topic.id, index));
+        flush_all(&open.filter(|partition| !partition.is_kept() && !partition.is_offline()).collect::<Vec<_>>()).await;
+
+        let offline = cluster.partitions().offline_replicas();
+        let (mut reports, mut logged, mut is_any) = (Vec::new(), BTreeMap::new(), false);
+        for (topic, index, state) in leaderless(&image, node_id) {
+            let key = (topic.id, index);
+            is_any = true;
+            let Some(report) = self.report_of(cluster, key, state, offline.get(&key).copied()) else { continue };
+            if state.log_election.report_of(node_id) != Some(&report) {
+                let finding = Finding::Log { leader_epoch: state.leader_epoch, report };
+                reports.push(ReplicaReport { partition: id_of(key), finding });
+            } else if let Some(reason) = image.why_leaderless(state).filter(|why| *why != Undecided::Collecting) {
+                if self.logged.get(&key) != Some(&reason) {
+                    log_reason(&format!("{}-{index}", topic.name), &reason);
+                }
+                logged.insert(key, reason);
+            }
+        }
+        self.logged = logged;
+        send(cluster, &reports).await;
+        is_any
+    }
+
+    /// `None` while the replica's state is not final.
+    fn report_of(
+        &self,
+        cluster: &Cluster,
+        key: PartitionKey,
+        state: &PartitionState,
+        offline: Option<Offline>,
+    ) -> Option<LogReport> {
+        let (log, is_damaged) = match (offline, cluster.partitions().open_by_id(key.0, key.1)) {
+            (Some(Offline::Unreadable { end_offset, .. }), _) => {
+                (LogSummary { end: end_offset, ..LogSummary::default() }, true)
+            }
+            (Some(Offline::Unreported), _) if state.replicas.len() > 1 => return None,
+            (Some(Offline::Unreported), _) => (LogSummary::default(), true),
+            (None, Some(partition)) => {
+                (partition.summary_in(state.leader_epoch)?, partition.is_offline() || !partition.is_kept())
+            }
+            // A sole replica without files is opened only when it leads.
+            (None, None) => (state.replicas.len() == 1).then(|| (LogSummary::default(), false))?,
+        };
+        let broker_id = cluster.node_id();
+        let lost_power = state.log_election.loss_of(broker_id) == Some(Loss::Unflushed);
+        let wait = Duration::from_millis(cluster.config().session_timeout_ms)
+            * if lost_power { POWER_LOSS_SESSIONS } else { 1 };
+        let has_waited = self.active_since.is_some_and(|since| since.elapsed() >= wait);
+        Some(LogReport { broker_id, log, is_damaged, has_waited })
+    }
+}
+
+fn log_reason(partition: &str, reason: &Undecided) {
+    let remedy = match reason {
+        Undecided::Collecting | Undecided::ReplicasDown(_) => "start those brokers",
+        Undecided::BestLogDamaged(_) | Undecided::AllDataLost => {
+            "restore the partition directory from a backup and restart"
+        }
+    };
+    error!(%partition, "no leader can be elected safely: {reason}; {remedy}, or accept the loss with kafka-leader-election --election-type unclean");
+}

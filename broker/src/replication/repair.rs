@@ -1,0 +1,148 @@
+//! Reports this broker's damaged replicas to the controller and repairs them, disputes leaders that lack committed records,
+//! and takes part in elections by log comparison.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use protocol::ErrorCode;
+use state::cluster::{
+    Command, Finding, Image, Loss, MetadataVersion, NO_LEADER, PartitionId, PartitionState, ReplicaReport,
+};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::failed::leave_to_others;
+use super::log_reports::LogReporter;
+use crate::cluster::Cluster;
+use crate::disk_work::{self, Writers};
+use crate::partition::{HandingOver, Offline, PartitionKey, Partitions};
+
+/// Bounds the size of a command.
+pub(crate) const REPORTS_PER_COMMAND: usize = 200;
+/// The interval between attempts while work is pending.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Runs until `stop` changes. Sleeps while every partition of this broker is intact and has a leader.
+pub(super) async fn keep_repairing(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
+    let (mut images, partitions) = (cluster.followed(), cluster.partitions());
+    let mut reporter = LogReporter::default();
+    loop {
+        images.mark_unchanged();
+        partitions.finish_repairs();
+        // Neither a rename nor a truncation is durable in a directory whose flush has failed.
+        if partitions.log_dir().state().offline().is_none() {
+            close_corrupt(&cluster).await;
+            repair_offline(&cluster).await;
+        }
+        dispute_leaders(&cluster).await;
+        let is_electing = reporter.report(&cluster).await;
+        let is_pending = is_electing || partitions.offline_count() > 0 || !partitions.corrupt_replicas().is_empty();
+        tokio::select! {
+            changed = images.changed() => if changed.is_err() { return },
+            () = partitions.replicas().repair_requested() => {}
+            () = sleep(RETRY_INTERVAL), if is_pending => {}
+            _ = stop.changed() => return,
+        }
+    }
+}
+
+pub(super) fn id_of((topic_id, partition): PartitionKey) -> PartitionId {
+    PartitionId { topic_id, partition }
+}
+
+fn state_of(image: &Image, key: PartitionKey) -> Option<&PartitionState> {
+    image.topic_by_id(key.0)?.partition(key.1)
+}
+
+/// Proposes the reports and returns the partitions whose report was accepted. The caller retries the others.
+pub(super) async fn send(cluster: &Arc<Cluster>, reports: &[ReplicaReport]) -> Vec<PartitionKey> {
+    let mut accepted = Vec::new();
+    for reports in reports.chunks(REPORTS_PER_COMMAND) {
+        let command = Command::ReportReplicas { replica: cluster.run(), reports: reports.to_vec() };
+        let Ok(applied) = cluster.propose(command).await else { break };
+        let outcomes = reports.iter().zip(applied.into_items()).filter(|(_, outcome)| outcome.is_ok());
+        accepted.extend(outcomes.map(|(report, _)| (report.partition.topic_id, report.partition.partition)));
+    }
+    accepted
+}
+
+async fn on_disk<T: Send + 'static>(
+    cluster: &Cluster,
+    work: impl FnOnce(&Partitions) -> T + Send + 'static,
+) -> Option<T> {
+    let partitions = Arc::clone(cluster.partitions());
+    // The panic hook has reported a panic.
+    disk_work::run(Writers::Followers, move || work(&partitions)).await.ok()
+}
+
+/// Takes the corrupt replicas offline that the partition can do without. The last in-sync replica keeps serving.
+async fn close_corrupt(cluster: &Arc<Cluster>) {
+    let node_id = cluster.node_id();
+    for key in cluster.partitions().corrupt_replicas() {
+        let image = cluster.image();
+        let Some(state) = state_of(&image, key).filter(|_| image.metadata_version() >= MetadataVersion::V2) else {
+            continue;
+        };
+        let is_released = match state.isr.contains(&node_id) {
+            true => may_leave_isr(&image, state, node_id) && leave_isr(cluster, key).await == Ok(1),
+            false => state.leader != NO_LEADER,
+        };
+        if is_released {
+            on_disk(cluster, move |partitions| partitions.take_offline(key)).await;
+        }
+    }
+}
+
+/// A corrupt follower waits for a replica that is catching up, so that the ISR stays large enough for writes. A corrupt leader
+/// does not wait, because its damage may be what holds that replica up.
+fn may_leave_isr(image: &Image, state: &PartitionState, node_id: i32) -> bool {
+    let is_catching_up = |id: &i32| image.is_active(*id) && !state.isr.contains(id);
+    image.can_spare(state, node_id) && (state.leader == node_id || !state.replicas.iter().any(is_catching_up))
+}
+
+/// The controller refuses if no other replica is in sync, so replicas that are all corrupt cannot all leave.
+async fn leave_isr(cluster: &Arc<Cluster>, key: PartitionKey) -> Result<usize, ErrorCode> {
+    let led = cluster.partitions().open_by_id(key.0, key.1).filter(|partition| partition.is_led());
+    // Followers get the records written with acks=1 first, unless the damage prevents it.
+    let _handing_over = HandingOver::begin(led.into_iter().collect()).await;
+    leave_to_others(cluster, &[id_of(key)]).await
+}
+
+/// Tells the controller of new losses, and repairs the replicas whose loss it knows.
+async fn repair_offline(cluster: &Arc<Cluster>) {
+    let (image, node_id) = (cluster.image(), cluster.node_id());
+    let (mut unreported, mut known) = (Vec::new(), Vec::new());
+    for (key, stage) in cluster.partitions().offline_replicas() {
+        let Some(state) = state_of(&image, key).filter(|state| state.replicas.len() > 1) else { continue };
+        let is_excluded = state.leader != NO_LEADER && !state.isr.contains(&node_id) && !state.elr.contains(&node_id);
+        match stage {
+            Offline::Unreported if image.metadata_version() >= MetadataVersion::V2 => unreported.push(key),
+            // Metadata version 1 has no command for a loss. The controller must have excluded the replica for another reason.
+            Offline::Unreported if !is_excluded => {}
+            Offline::Unreported | Offline::Unreadable { .. } => known.push(key),
+        }
+    }
+    if !unreported.is_empty() {
+        let assess = move |partitions: &Partitions| {
+            let report = |key: PartitionKey| {
+                let loss: Loss = partitions.loss_of(image.topic_by_id(key.0)?, key.1);
+                Some(ReplicaReport { partition: id_of(key), finding: Finding::Loss(loss) })
+            };
+            unreported.into_iter().filter_map(report).collect::<Vec<_>>()
+        };
+        known.extend(send(cluster, &on_disk(cluster, assess).await.unwrap_or_default()).await);
+    }
+    for key in known {
+        on_disk(cluster, move |partitions| partitions.repair(key)).await;
+    }
+}
+
+/// A follower raises its dispute again with every fetch, so a lost one needs no retry here.
+async fn dispute_leaders(cluster: &Arc<Cluster>) {
+    let report = |(key, leader_epoch)| ReplicaReport {
+        partition: id_of(key),
+        finding: Finding::LeaderLacksRecords { leader_epoch },
+    };
+    let reports: Vec<_> = cluster.partitions().replicas().take_disputes().into_iter().map(report).collect();
+    send(cluster, &reports).await;
+}

@@ -1,0 +1,275 @@
+//! Leader election by comparing logs (metadata version 2).
+//!
+//! A restarted broker may have lost records without noticing, for example when its volume was rolled back. It therefore
+//! leaves the ISR and the ELR when it registers, and becomes a *candidate*. If a partition has no live ISR or ELR member, its
+//! replicas report their logs, and the controller elects the most complete log once it can be sure (compare KIP-966).
+
+use std::cmp::Reverse;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::image::Image;
+use super::log_summary::{LogPosition, LogSummary};
+use super::partition::PartitionState;
+
+/// What a replica is known to have lost, in ascending severity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Loss {
+    /// The machine lost power, and the topic acknowledges records before they are flushed.
+    Unflushed,
+    /// The log is damaged, truncated or an older copy.
+    Partial,
+    /// The partition directory or the whole disk is gone.
+    Everything,
+}
+
+/// A loss that lasts until the replica rejoins the ISR.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaLoss {
+    /// The replica.
+    pub broker_id: i32,
+    /// What it lost.
+    pub loss: Loss,
+}
+
+/// One replica's log while the partition has no leader.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogReport {
+    /// The replica.
+    pub broker_id: i32,
+    /// Its log. For a damaged log only the end offset is known.
+    pub log: LogSummary,
+    /// Whether the log cannot be opened, so that the replica cannot lead.
+    pub is_damaged: bool,
+    /// Whether the broker has run long enough for brokers that started with it to have reported too.
+    pub has_waited: bool,
+}
+
+/// The state of elections by log comparison. It is empty while all replicas are in sync.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LogElection {
+    /// Replicas that left the ISR or ELR by a restart. Nothing has been committed without them since, so each has all
+    /// committed records unless its disk lost some.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub candidates: Vec<i32>,
+    /// Known losses.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<ReplicaLoss>,
+    /// The logs reported since the partition lost its leader.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub reports: Vec<LogReport>,
+    /// Replicas whose logs lost the comparison that elected the current leader.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub compared: Vec<i32>,
+    /// Replicas that missed the last comparison. They request another one before they truncate any record.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub absent: Vec<i32>,
+    /// No record of this leader epoch or a later one has been committed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub uncommitted_epoch: Option<i32>,
+}
+
+impl LogElection {
+    pub(super) fn is_empty(&self) -> bool {
+        *self == LogElection::default()
+    }
+
+    /// The known loss of a replica.
+    pub fn loss_of(&self, broker_id: i32) -> Option<Loss> {
+        self.losses.iter().find(|known| known.broker_id == broker_id).map(|known| known.loss)
+    }
+
+    /// The log that a replica has reported.
+    pub fn report_of(&self, broker_id: i32) -> Option<&LogReport> {
+        self.reports.iter().find(|report| report.broker_id == broker_id)
+    }
+
+    /// Whether the leader must confirm its ISR with the controller before it commits records. Until it does, the controller
+    /// knows that the candidates are complete, even if it has elected a leader that was already dead.
+    pub fn awaits_confirmation(&self) -> bool {
+        !self.candidates.is_empty() || self.uncommitted_epoch.is_some()
+    }
+
+    /// The leader has confirmed an ISR that is large enough to commit records.
+    pub(super) fn confirm(&mut self) {
+        self.candidates.clear();
+        self.uncommitted_epoch = None;
+    }
+
+    /// Drops the entries of all replicas for which `keep` is false.
+    pub(super) fn retain(&mut self, keep: impl Fn(i32) -> bool) {
+        for ids in [&mut self.candidates, &mut self.compared, &mut self.absent] {
+            ids.retain(|id| keep(*id));
+        }
+        self.losses.retain(|known| keep(known.broker_id));
+        self.reports.retain(|report| keep(report.broker_id));
+    }
+}
+
+/// Why the reported logs do not decide an election.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Undecided {
+    /// Reports are on their way, or other brokers may be about to start.
+    Collecting,
+    /// These brokers are down and may have committed records that the others lack.
+    ReplicasDown(Vec<i32>),
+    /// This broker's log has the most records, but it is damaged.
+    BestLogDamaged(i32),
+    /// A replica lost its data, and no other replica has any.
+    AllDataLost,
+}
+
+impl fmt::Display for Undecided {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Undecided::Collecting => f.write_str("the replicas are reporting their logs"),
+            Undecided::ReplicasDown(ids) => {
+                write!(f, "brokers {ids:?} are down and may have committed records that the other replicas lack")
+            }
+            Undecided::BestLogDamaged(id) => write!(f, "the most complete log, on broker {id}, is damaged"),
+            Undecided::AllDataLost => f.write_str("a replica lost its data, and no other replica has any records"),
+        }
+    }
+}
+
+/// The best of the reported logs.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Winner {
+    pub(super) broker_id: i32,
+    /// Whether it has every record of a candidate without a known loss, and thus all committed records.
+    pub(super) is_complete: bool,
+    end: i64,
+}
+
+impl PartitionState {
+    /// A broker has restarted, or its leader is disputed: it may lead again only after its log was compared.
+    pub(super) fn demote_to_candidate(&mut self, broker_id: i32) {
+        if self.isr.contains(&broker_id) || self.elr.contains(&broker_id) {
+            self.log_election.candidates.push(broker_id);
+        }
+        self.log_election.reports.retain(|report| report.broker_id != broker_id);
+        self.log_election.compared.retain(|id| *id != broker_id);
+        self.distrust(broker_id);
+    }
+
+    /// A replica has lost records.
+    pub(super) fn record_loss(&mut self, broker_id: i32, loss: Loss) {
+        self.demote_to_candidate(broker_id);
+        let election = &mut self.log_election;
+        let loss = election.loss_of(broker_id).map_or(loss, |known| known.max(loss));
+        election.losses.retain(|known| known.broker_id != broker_id);
+        election.losses.push(ReplicaLoss { broker_id, loss });
+        if loss > Loss::Unflushed {
+            election.candidates.retain(|id| *id != broker_id);
+        }
+    }
+
+    /// Whether a replica has all committed records, unless it lost some without noticing.
+    fn is_trusted(&self, broker_id: i32) -> bool {
+        self.log_election.candidates.contains(&broker_id) && self.log_election.loss_of(broker_id).is_none()
+    }
+
+    /// The end of a log without the records that are known to be uncommitted.
+    fn relevant_end(&self, log: &LogSummary) -> LogPosition {
+        self.log_election.uncommitted_epoch.map_or(log.last(), |epoch| log.last_before(epoch))
+    }
+
+    /// The logs that have every record that any replica knows to be committed.
+    fn without_contradicted<'a>(&self, reports: Vec<&'a LogReport>) -> Vec<&'a LogReport> {
+        // An unclean election voids what older logs consider committed.
+        let is_current = |report: &&&LogReport| {
+            self.is_trusted(report.broker_id) || self.unclean_epoch.is_none_or(|epoch| report.log.last().epoch >= epoch)
+        };
+        let witnesses = reports.iter().filter(is_current);
+        let committed = witnesses.clone().map(|report| report.log.committed()).max();
+        // Only committed records are deleted, and a log without records has no epoch to compare.
+        let deleted_end = witnesses.map(|report| report.log.start).max().unwrap_or(0);
+        let is_consistent = |report: &&LogReport| {
+            report.log.end >= deleted_end && committed.is_none_or(|position| report.log.contains(position))
+        };
+        let consistent: Vec<_> = reports.iter().copied().filter(is_consistent).collect();
+        if consistent.is_empty() { reports } else { consistent }
+    }
+}
+
+impl Image {
+    /// The reports of brokers that may lead now.
+    fn live_reports<'a>(&self, partition: &'a PartitionState) -> impl Iterator<Item = &'a LogReport> {
+        partition.log_election.reports.iter().filter(|report| self.is_active(report.broker_id))
+    }
+
+    /// The most complete of the logs reported so far.
+    pub(super) fn best_log(&self, partition: &PartitionState) -> Option<Winner> {
+        let readable = self.live_reports(partition).filter(|report| !report.is_damaged).collect();
+        let reports = partition.without_contradicted(readable);
+        let rank = |report: &&&LogReport| {
+            let preference = partition.replicas.iter().position(|id| *id == report.broker_id);
+            (partition.relevant_end(&report.log), report.log.last(), Reverse(preference))
+        };
+        let trusted = reports.iter().filter(|report| partition.is_trusted(report.broker_id)).max_by_key(rank);
+        // A higher epoch alone does not beat a trusted log: it may belong to a deposed leader's uncommitted records.
+        let extends_trusted = |report: &&&LogReport| {
+            let Some(end) = trusted.map(|trusted| partition.relevant_end(&trusted.log)) else { return true };
+            // If retention has emptied the trusted log, only the high watermark shows that the other one is a continuation.
+            let is_comparable = end.epoch >= 0 || report.log.high_watermark >= end.end;
+            partition.is_trusted(report.broker_id) || is_comparable && report.log.contains(end)
+        };
+        let best = reports.iter().filter(extends_trusted).max_by_key(rank)?;
+        Some(Winner { broker_id: best.broker_id, is_complete: trusted.is_some(), end: best.log.end })
+    }
+
+    /// The replicas that are registered and have no usable report.
+    fn unreported(&self, partition: &PartitionState) -> Vec<i32> {
+        let has_reported = |id: i32| self.live_reports(partition).any(|report| report.broker_id == id);
+        partition.replicas.iter().copied().filter(|id| self.broker(*id).is_some() && !has_reported(*id)).collect()
+    }
+
+    /// Whether every replica that is in service has reported.
+    pub(super) fn has_live_reports(&self, partition: &PartitionState) -> bool {
+        !self.unreported(partition).iter().any(|id| self.is_active(*id))
+    }
+
+    /// The replica to elect without an operator's consent.
+    pub(super) fn compare_logs(&self, partition: &PartitionState) -> Result<Winner, Undecided> {
+        let unreported = self.unreported(partition);
+        let has_waited = self.live_reports(partition).any(|report| report.has_waited);
+        let is_collected = unreported.is_empty() || has_waited && self.has_live_reports(partition);
+        if !is_collected {
+            return Err(Undecided::Collecting);
+        }
+        let best = self.best_log(partition);
+        if let Some(winner) = best.filter(|winner| winner.is_complete) {
+            return Ok(winner);
+        }
+        if !unreported.is_empty() && !self.can_elect_without(partition, &unreported) {
+            return Err(Undecided::ReplicasDown(unreported));
+        }
+        let is_longer = |report: &&LogReport| report.is_damaged && best.is_none_or(|best| report.log.end > best.end);
+        if let Some(damaged) = self.live_reports(partition).filter(is_longer).max_by_key(|report| report.log.end) {
+            return Err(Undecided::BestLogDamaged(damaged.broker_id));
+        }
+        let was_wiped = partition.log_election.losses.iter().any(|known| known.loss == Loss::Everything);
+        best.filter(|best| best.end > 0 || !was_wiped).ok_or(Undecided::AllDataLost)
+    }
+
+    /// Whether an election need not wait for the replicas that are down, although no trusted log is complete.
+    fn can_elect_without(&self, partition: &PartitionState, down: &[i32]) -> bool {
+        let election = &partition.log_election;
+        let readable = self.live_reports(partition).filter(|report| !report.is_damaged);
+        let candidates: Vec<i32> =
+            readable.map(|report| report.broker_id).filter(|id| election.candidates.contains(id)).collect();
+        // A topic that acknowledges unflushed records accepts their loss when most replicas lose power together.
+        let lost_power = candidates.iter().filter(|id| election.loss_of(**id) == Some(Loss::Unflushed)).count();
+        // Another replica has more than the trusted ones, and those that are down were already behind.
+        let is_eligible = |id: &i32| partition.elr.contains(id) || election.candidates.contains(id);
+        let is_surpassed = candidates.iter().any(|id| partition.is_trusted(*id)) && !down.iter().any(is_eligible);
+        lost_power * 2 > partition.replicas.len() || is_surpassed
+    }
+
+    /// Why a partition without a leader cannot elect one from the logs reported so far.
+    pub fn why_leaderless(&self, partition: &PartitionState) -> Option<Undecided> {
+        self.compare_logs(partition).err()
+    }
+}

@@ -1,0 +1,73 @@
+//! What a replica reports about its log, so that the controller can compare logs without reading records.
+
+use serde::{Deserialize, Serialize};
+
+/// The end of a sequence of records. Two logs that contain the same position are identical up to it.
+///
+/// Positions are ordered by epoch, then by offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct LogPosition {
+    /// The leader epoch of the last record, or -1 if it is unknown.
+    pub(super) epoch: i32,
+    /// The offset after the last record.
+    pub(super) end: i64,
+}
+
+/// The first offset of a leader epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EpochStart {
+    /// The leader epoch.
+    pub epoch: i32,
+    /// The offset of its first record.
+    pub start: i64,
+}
+
+/// The offsets and the newest leader epochs of one replica's log.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogSummary {
+    /// The log start offset.
+    pub start: i64,
+    /// The high watermark known to the replica. After a crash it lags behind the true one.
+    pub high_watermark: i64,
+    /// The log end offset.
+    pub end: i64,
+    /// The newest epochs that have records, in ascending order, back to the last committed record.
+    pub epochs: Vec<EpochStart>,
+}
+
+impl LogSummary {
+    /// The position of the records below `end`.
+    fn position_at(&self, end: i64) -> LogPosition {
+        let entry = self.epochs.iter().rfind(|entry| entry.start < end);
+        LogPosition { epoch: entry.map_or(-1, |entry| entry.epoch), end }
+    }
+
+    /// The end of the log.
+    pub(super) fn last(&self) -> LogPosition {
+        self.position_at(self.end)
+    }
+
+    /// The end of the records that the replica knows to be committed.
+    pub(super) fn committed(&self) -> LogPosition {
+        self.position_at(self.high_watermark)
+    }
+
+    /// The end of the log without the records of `epoch` and later epochs.
+    pub(super) fn last_before(&self, epoch: i32) -> LogPosition {
+        let first_excluded = self.epochs.iter().find(|entry| entry.epoch >= epoch);
+        self.position_at(first_excluded.map_or(self.end, |entry| entry.start))
+    }
+
+    /// Whether the log has, or had before retention, the records up to `position`.
+    pub(super) fn contains(&self, position: LogPosition) -> bool {
+        if position.end > self.end {
+            return false;
+        }
+        match self.position_at(position.end).epoch {
+            _ if position.epoch < 0 => true,
+            // The position precedes the reported epochs.
+            -1 => self.epochs.first().is_none_or(|first| first.epoch >= position.epoch),
+            epoch => epoch == position.epoch,
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! What replicas report to the controller: lost records, their logs, and leaders that lack records (metadata version 2).
+
+use protocol::ErrorCode;
+use serde::{Deserialize, Serialize};
+
+use super::command::{BrokerRun, PartitionId, Refusal};
+use super::image::Image;
+use super::log_election::{LogReport, Loss};
+use super::partition::{NO_LEADER, PartitionState};
+
+/// A replica's finding about one partition.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaReport {
+    /// The partition.
+    pub partition: PartitionId,
+    /// What the replica found.
+    pub finding: Finding,
+}
+
+/// What a replica found.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Finding {
+    /// It has lost records. It must have stopped fetching before it reports this.
+    Loss(Loss),
+    /// Its log, for the election of a partition without a leader.
+    Log {
+        /// The epoch without a leader, in which the log cannot change.
+        leader_epoch: i32,
+        /// The log.
+        report: LogReport,
+    },
+    /// It has records that the leader lacks and that are, or may be, committed.
+    LeaderLacksRecords {
+        /// The epoch of that leader.
+        leader_epoch: i32,
+    },
+}
+
+impl Image {
+    pub(super) fn report_replicas(
+        &mut self,
+        replica: BrokerRun,
+        reports: &[ReplicaReport],
+    ) -> Vec<Result<(), Refusal>> {
+        if let Err(refusal) = self.check_run(replica) {
+            return vec![Err(refusal); reports.len()];
+        }
+        let broker_id = replica.broker_id;
+        let change = |image: &Image, rules, partition: &mut PartitionState, report: &ReplicaReport| {
+            image.check_finding(broker_id, partition, &report.finding)?;
+            let mut next = partition.clone();
+            match &report.finding {
+                Finding::Loss(loss) => next.record_loss(broker_id, *loss),
+                Finding::Log { report, .. } => {
+                    next.log_election.reports.retain(|known| known.broker_id != broker_id);
+                    next.log_election.reports.push(LogReport { broker_id, ..report.clone() });
+                }
+                Finding::LeaderLacksRecords { .. } => next.dispute_leader(broker_id),
+            }
+            let mut next = image.settle(rules, partition, next);
+            let fences_fetches = matches!(report.finding, Finding::Loss(loss) if loss > Loss::Unflushed);
+            if fences_fetches && next.leader != NO_LEADER && next.leader_epoch == partition.leader_epoch {
+                // Otherwise the leader could add the replica to the ISR because of a fetch from before the loss.
+                next.leader_epoch += 1;
+                next.partition_epoch = partition.partition_epoch + 1;
+            }
+            *partition = next;
+            Ok(())
+        };
+        self.change_each(reports, |report| report.partition, change)
+    }
+
+    fn check_finding(&self, broker_id: i32, partition: &PartitionState, finding: &Finding) -> Result<(), Refusal> {
+        let is_current = match finding {
+            Finding::Loss(_) => true,
+            Finding::Log { leader_epoch, .. } => {
+                partition.leader == NO_LEADER && *leader_epoch == partition.leader_epoch
+            }
+            Finding::LeaderLacksRecords { leader_epoch } => {
+                partition.leader != NO_LEADER && *leader_epoch == partition.leader_epoch
+            }
+        };
+        let error = match finding {
+            _ if !partition.replicas.contains(&broker_id) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+            _ if !is_current => ErrorCode::FENCED_LEADER_EPOCH,
+            // The comparison would not count the log of a fenced broker.
+            Finding::LeaderLacksRecords { .. } if !self.is_active(broker_id) => ErrorCode::INELIGIBLE_REPLICA,
+            _ => return Ok(()),
+        };
+        Err(Refusal::new(error, error.sentence()))
+    }
+}
+
+impl PartitionState {
+    /// Deposes the leader, so that no log changes while the logs are compared.
+    fn dispute_leader(&mut self, broker_id: i32) {
+        if self.log_election.compared.contains(&broker_id) {
+            // The leader has won against this log, so it has committed other records at the same offsets.
+            self.unclean_epoch = Some(self.leader_epoch);
+            return;
+        }
+        for member in [self.isr.clone(), self.elr.clone()].concat() {
+            self.demote_to_candidate(member);
+        }
+    }
+}

@@ -1,0 +1,283 @@
+//! Elections by log comparison, and disputes of leaders that lack records (metadata version 2).
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use std::collections::BTreeMap;
+
+use protocol::Uuid;
+use state::cluster::{
+    AlterPartition, BrokerRun, Command, ElectionKind, EpochStart, Finding, Image, IsrChange, LogReport, LogSummary,
+    Loss, MetadataVersion, NO_LEADER, NewTopic, PartitionId, PartitionState, RegisterBroker, ReplicaReport, Undecided,
+};
+
+const PARTITION: PartitionId = PartitionId { topic_id: Uuid([1; 16]), partition: 0 };
+
+/// Brokers 1 to 3 and one partition.
+struct Cluster {
+    image: Image,
+    incarnations: u8,
+}
+
+/// A log from offset 0 to `end`, with the first offset of each epoch.
+fn log(epochs: &[(i32, i64)], high_watermark: i64, end: i64) -> LogSummary {
+    let epochs = epochs.iter().map(|(epoch, start)| EpochStart { epoch: *epoch, start: *start }).collect();
+    LogSummary { start: 0, high_watermark, end, epochs }
+}
+
+/// A log of epoch 0 whose high watermark was not checkpointed.
+fn records(end: i64) -> LogSummary {
+    if end == 0 { LogSummary::default() } else { log(&[(0, 0)], 0, end) }
+}
+
+impl Cluster {
+    fn new(replicas: &[i32], min_isr: &str) -> Cluster {
+        let mut cluster = Cluster { image: Image::default(), incarnations: 0 };
+        cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V2));
+        (1..=3).for_each(|id| cluster.restart(id));
+        let configs = BTreeMap::from([("min.insync.replicas".to_owned(), min_isr.to_owned())]);
+        let assignments = vec![replicas.to_vec()];
+        let topic = NewTopic { name: "t".to_owned(), id: PARTITION.topic_id, assignments, configs };
+        cluster.apply(&Command::CreateTopics(vec![topic]));
+        cluster
+    }
+
+    /// Brokers 3, 2 and 1 have stopped in this order, so that 2 and 1 have all committed records.
+    fn stopped() -> Cluster {
+        let mut cluster = Cluster::new(&[1, 2, 3], "2");
+        [3, 2, 1].into_iter().for_each(|id| cluster.fence(id));
+        cluster
+    }
+
+    fn apply(&mut self, command: &Command) {
+        assert_eq!(self.image.apply(command).into_items(), [Ok(())], "{command:?}");
+        let mut restored = Image::default();
+        for record in self.image.records() {
+            restored.add(serde_json::from_str(&serde_json::to_string(&record).unwrap()).unwrap()).unwrap();
+        }
+        assert_eq!(restored, self.image, "a snapshot keeps the election's state");
+    }
+
+    fn restart_as(&mut self, broker_id: i32, change: impl Fn(&mut RegisterBroker)) {
+        self.incarnations += 1;
+        let mut new = RegisterBroker {
+            broker_id,
+            incarnation_id: Uuid([self.incarnations; 16]),
+            directory_id: Uuid([100 + broker_id as u8; 16]),
+            listeners: Vec::new(),
+            rack: None,
+            fenced: true,
+            replaces_epoch: self.image.broker(broker_id).map_or(-1, |known| known.epoch),
+            lost_records: false,
+        };
+        change(&mut new);
+        self.apply(&Command::RegisterBroker(new));
+        self.apply(&Command::UnfenceBroker(self.run(broker_id)));
+    }
+
+    fn restart(&mut self, broker_id: i32) {
+        self.restart_as(broker_id, |_| {});
+    }
+
+    fn run(&self, broker_id: i32) -> BrokerRun {
+        BrokerRun { broker_id, broker_epoch: self.image.broker(broker_id).unwrap().epoch }
+    }
+
+    fn fence(&mut self, broker_id: i32) {
+        self.apply(&Command::FenceBroker(self.run(broker_id)));
+    }
+
+    fn partition(&self) -> &PartitionState {
+        &self.image.topic("t").unwrap().partitions[0]
+    }
+
+    fn send(&mut self, broker_id: i32, finding: Finding) {
+        let reports = vec![ReplicaReport { partition: PARTITION, finding }];
+        self.apply(&Command::ReportReplicas { replica: self.run(broker_id), reports });
+    }
+
+    fn send_report(&mut self, report: LogReport) {
+        self.send(report.broker_id, Finding::Log { leader_epoch: self.partition().leader_epoch, report });
+    }
+
+    fn report(&mut self, broker_id: i32, log: LogSummary) {
+        self.send_report(LogReport { broker_id, log, is_damaged: false, has_waited: true });
+    }
+
+    fn dispute(&mut self, broker_id: i32) {
+        self.send(broker_id, Finding::LeaderLacksRecords { leader_epoch: self.partition().leader_epoch });
+    }
+
+    fn alter_isr(&mut self, isr: &[i32]) {
+        let PartitionState { leader, leader_epoch, partition_epoch, .. } = *self.partition();
+        let change = IsrChange { leader_epoch, partition_epoch, isr: isr.iter().map(|id| self.run(*id)).collect() };
+        let partitions = vec![AlterPartition { partition: PARTITION, change }];
+        self.apply(&Command::AlterPartitions { leader: self.run(leader), partitions });
+    }
+
+    /// The leader, and whether an unclean election is recorded.
+    fn outcome(&self) -> (i32, bool) {
+        (self.partition().leader, self.partition().unclean_epoch.is_some())
+    }
+
+    fn undecided(&self) -> Option<Undecided> {
+        assert_eq!(self.partition().leader, NO_LEADER);
+        self.image.why_leaderless(self.partition())
+    }
+}
+
+#[test]
+fn a_restarted_leader_that_was_rolled_back_loses_the_comparison() {
+    let mut cluster = Cluster::stopped();
+    (1..=3).for_each(|id| cluster.restart(id));
+    cluster.report(1, records(40));
+    cluster.report(3, records(60));
+    assert_eq!(cluster.undecided(), Some(Undecided::Collecting), "broker 2 is in service and has not reported");
+    cluster.report(2, records(100));
+    assert_eq!(cluster.outcome(), (2, false));
+    cluster.alter_isr(&[1, 2, 3]);
+    assert_eq!(cluster.partition().log_election, state::cluster::LogElection::default());
+}
+
+#[test]
+fn replicas_that_start_together_are_waited_for() {
+    let mut cluster = Cluster::stopped();
+    cluster.restart(1);
+    cluster.send_report(LogReport { broker_id: 1, log: records(100), is_damaged: false, has_waited: false });
+    assert_eq!(cluster.undecided(), Some(Undecided::Collecting));
+    cluster.report(1, records(100));
+    assert_eq!(cluster.outcome(), (1, false));
+}
+
+#[test]
+fn two_replicas_elect_a_leader_after_a_power_cut() {
+    for min_isr in ["1", "2"] {
+        let mut cluster = Cluster::new(&[1, 2, 3], min_isr);
+        // The controller does not know yet that broker 3 is gone, and elects it.
+        (1..=2).for_each(|id| cluster.restart(id));
+        assert_eq!(cluster.partition().leader, 3);
+        cluster.fence(3);
+        cluster.report(1, records(100));
+        cluster.report(2, records(101));
+        assert_eq!(cluster.outcome(), (2, false), "min.insync.replicas={min_isr}");
+    }
+}
+
+#[test]
+fn restarted_replicas_do_not_lead_once_the_leader_has_committed_without_them() {
+    let mut cluster = Cluster::new(&[1, 2, 3], "1");
+    (1..=2).for_each(|id| cluster.restart(id));
+    cluster.alter_isr(&[3]);
+    cluster.fence(3);
+    (1..=2).for_each(|id| cluster.report(id, records(100)));
+    assert_eq!(cluster.undecided(), Some(Undecided::ReplicasDown(vec![3])));
+}
+
+#[test]
+fn unflushed_records_need_a_majority_that_lost_power() {
+    let mut cluster = Cluster::stopped();
+    [1, 3].into_iter().for_each(|id| cluster.restart(id));
+    cluster.send(1, Finding::Loss(Loss::Unflushed));
+    cluster.report(1, records(90));
+    cluster.report(3, records(50));
+    assert_eq!(cluster.undecided(), Some(Undecided::ReplicasDown(vec![2])));
+    cluster.fence(3);
+    cluster.restart(2);
+    cluster.send(2, Finding::Loss(Loss::Unflushed));
+    cluster.report(2, records(95));
+    assert_eq!(cluster.outcome(), (2, true));
+}
+
+#[test]
+fn restored_copies_elect_the_most_complete_log_once_all_have_reported() {
+    let mut cluster = Cluster::stopped();
+    for (id, log) in [(1, records(100)), (2, log(&[(0, 0), (2, 80)], 0, 90))] {
+        cluster.restart_as(id, |new| new.lost_records = true);
+        cluster.report(id, log);
+    }
+    assert_eq!(cluster.undecided(), Some(Undecided::ReplicasDown(vec![3])));
+    cluster.restart_as(3, |new| new.lost_records = true);
+    cluster.report(3, records(10));
+    assert_eq!(cluster.outcome(), (2, true));
+}
+
+#[test]
+fn uncommitted_records_of_a_higher_epoch_do_not_beat_a_complete_log() {
+    let mut cluster = Cluster::stopped();
+    (1..=3).for_each(|id| cluster.restart(id));
+    cluster.report(3, log(&[(0, 0), (1, 90)], 0, 120));
+    (1..=2).for_each(|id| cluster.report(id, records(100)));
+    assert_eq!(cluster.outcome(), (1, false));
+}
+
+#[test]
+fn a_shorter_log_does_not_replace_a_damaged_one() {
+    for (intact_end, leader) in [(60, NO_LEADER), (100, 3)] {
+        let mut cluster = Cluster::stopped();
+        (1..=3).for_each(|id| cluster.restart(id));
+        for broker_id in 1..=2 {
+            cluster.send(broker_id, Finding::Loss(Loss::Partial));
+            cluster.send_report(LogReport { broker_id, log: records(100), is_damaged: true, has_waited: true });
+        }
+        cluster.report(3, records(intact_end));
+        assert_eq!(cluster.partition().leader, leader);
+    }
+}
+
+#[test]
+fn a_sole_replica_on_a_new_disk_leads_only_after_an_unclean_election() {
+    let mut cluster = Cluster::new(&[1], "1");
+    cluster.restart(1);
+    assert_eq!(cluster.outcome(), (1, false));
+    cluster.restart_as(1, |new| new.directory_id = Uuid([7; 16]));
+    cluster.report(1, records(0));
+    assert_eq!(cluster.undecided(), Some(Undecided::AllDataLost));
+    cluster.apply(&Command::ElectLeaders { kind: ElectionKind::Unclean, partitions: vec![PARTITION] });
+    assert_eq!(cluster.outcome(), (1, true));
+}
+
+#[test]
+fn a_loss_takes_a_replica_out_of_the_isr_and_fences_its_earlier_fetches() {
+    let mut cluster = Cluster::new(&[1, 2, 3], "3");
+    cluster.send(2, Finding::Loss(Loss::Partial));
+    let partition = cluster.partition();
+    assert_eq!((partition.leader, partition.leader_epoch), (1, 1));
+    assert_eq!((&partition.isr[..], &partition.elr[..]), (&[1, 3][..], &[][..]));
+}
+
+/// Broker 1 was rolled back to 40 records and leads, because broker 2 returns late with 100. Returns the leader epoch.
+fn with_late_witness(isr: &[i32]) -> (Cluster, i32) {
+    let mut cluster = Cluster::stopped();
+    [1, 3].into_iter().for_each(|id| cluster.restart(id));
+    [1, 3].into_iter().for_each(|id| cluster.report(id, records(40)));
+    cluster.alter_isr(isr);
+    cluster.restart(2);
+    assert_eq!((cluster.outcome(), &cluster.partition().log_election.absent[..]), ((1, false), &[2][..]));
+    let leader_epoch = cluster.partition().leader_epoch;
+    cluster.dispute(2);
+    (cluster, leader_epoch)
+}
+
+#[test]
+fn a_late_witness_replaces_a_leader_that_has_committed_nothing() {
+    let (mut cluster, _) = with_late_witness(&[1, 3]);
+    for (id, end) in [(1, 40), (2, 100), (3, 40)] {
+        cluster.report(id, records(end));
+    }
+    assert_eq!(cluster.outcome(), (2, false));
+
+    let (mut cluster, epoch) = with_late_witness(&[1]);
+    cluster.report(1, log(&[(0, 0), (epoch, 40)], 40, 500));
+    cluster.report(2, records(100));
+    cluster.report(3, records(40));
+    assert_eq!(cluster.outcome(), (2, false), "records written below min.insync.replicas do not count");
+}
+
+#[test]
+fn a_leader_that_has_committed_other_records_stays_and_the_election_becomes_unclean() {
+    let (mut cluster, epoch) = with_late_witness(&[1, 3]);
+    [1, 3].into_iter().for_each(|id| cluster.report(id, log(&[(0, 0), (epoch, 40)], 45, 45)));
+    cluster.report(2, log(&[(0, 0)], 100, 100));
+    assert_eq!(cluster.outcome(), (1, false));
+    cluster.dispute(2);
+    assert_eq!(cluster.outcome(), (1, true), "the dispute ends");
+}

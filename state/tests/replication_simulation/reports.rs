@@ -1,0 +1,58 @@
+//! What a broker reports to the controller about its log, from metadata version 2.
+
+use state::cluster::{BrokerRun, Command, Finding, Image, LogReport, Loss, MetadataVersion, NO_LEADER, ReplicaReport};
+
+use crate::controller::Asker;
+use crate::process::{Broker, Role};
+use crate::world::{PARTITION, World};
+
+/// A broker waits this many heartbeats after its start for the reports of other replicas.
+const WAIT_HEARTBEATS: u64 = 2;
+
+fn command(replica: BrokerRun, finding: Finding) -> Command {
+    Command::ReportReplicas { replica, reports: vec![ReplicaReport { partition: PARTITION, finding }] }
+}
+
+impl World {
+    /// Sometimes writes the high watermark, so that a restart finds one that lags.
+    pub(crate) fn checkpoint(&mut self, index: usize) {
+        if self.setup.version >= MetadataVersion::V2 && self.rng.u8(0..8) == 0 {
+            self.brokers[index].checkpoint = self.brokers[index].high_watermark();
+        }
+    }
+
+    pub(crate) fn report_log(&mut self, index: usize) {
+        // A rollback is undetectable if its only witness stays away for longer than the others wait.
+        let needs_witness = self.is_weak_rolled_back && !self.is_weak_healed();
+        let (run, high_watermark) = (self.brokers[index].run(), self.brokers[index].high_watermark());
+        let Broker { log, process: Some(process), .. } = &mut self.brokers[index] else { return };
+        process.heartbeats += 1;
+        let Role::Follower { leader: NO_LEADER, follower } = &process.role else { return };
+        if self.setup.version < MetadataVersion::V2 {
+            return;
+        }
+        log.flush();
+        let report = LogReport {
+            broker_id: run.broker_id,
+            log: log.range(false).summary(high_watermark, |epoch| log.end_of_epoch(epoch)),
+            is_damaged: false,
+            has_waited: process.heartbeats > WAIT_HEARTBEATS && !needs_witness,
+        };
+        let finding = Finding::Log { leader_epoch: follower.leader_epoch(), report };
+        self.propose(Some(index), command(run, finding), Asker::Nobody);
+    }
+
+    pub(crate) fn dispute(&mut self, index: usize, leader_epoch: i32) {
+        self.outcome.disputes += 1;
+        let dispute = command(self.brokers[index].run(), Finding::LeaderLacksRecords { leader_epoch });
+        self.propose(Some(index), dispute, Asker::Nobody);
+    }
+
+    /// A broker reports this directly after its registration, before it serves.
+    pub(crate) fn report_power_loss(&self, image: &mut Image, broker_id: i32) {
+        if self.setup.version >= MetadataVersion::V2 && self.brokers[broker_id as usize].lost_records {
+            let broker_epoch = image.broker(broker_id).expect("it has just registered").epoch;
+            image.apply(&command(BrokerRun { broker_id, broker_epoch }, Finding::Loss(Loss::Unflushed)));
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! The inventory: which partitions have a directory, and of which topic.
+//!
+//! A partition has no directory before its first append, so only a record outside that directory can tell a removed log
+//! from an empty one. The inventory also holds what verifies the directory's two files that have no checksum of their own:
+//! the topic id of `partition.metadata` and a checksum of `leader-epoch-checkpoint`.
+//!
+//! A change is appended as a line without an fsync, which survives a crash of the process and costs no latency. The next
+//! checkpoint rewrites the file durably. Each line has a checksum, and the last valid line of a partition counts.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use protocol::Uuid;
+use tracing::debug;
+
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::files::{read_file, write_file};
+use crate::log::lock;
+use crate::log_dir::TopicPartition;
+
+const FILE: &str = "ottla-partition-inventory";
+
+/// What is recorded about one partition directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Entry {
+    pub(crate) topic_id: Uuid,
+    pub(crate) epochs_checksum: u32,
+}
+
+/// Marks a directory that the broker itself has removed.
+const REMOVED: Entry = Entry { topic_id: Uuid::ZERO, epochs_checksum: 0 };
+
+/// The inventory of one data directory.
+#[derive(Debug)]
+pub(crate) struct Inventory {
+    path: PathBuf,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    entries: BTreeMap<TopicPartition, Entry>,
+    is_saved: bool,
+}
+
+impl Inventory {
+    /// Reads the valid lines of the file, if there is one.
+    pub(crate) fn open(disk: &dyn Disk, dir: &Path) -> Result<Inventory, StorageError> {
+        let path = dir.join(FILE);
+        let content = read_file(disk, &path).map_err(StorageError::io("read", &path))?.unwrap_or_default();
+        let entries = String::from_utf8_lossy(&content).lines().filter_map(parse_line).collect();
+        let is_saved = text_of(&entries).as_bytes() == content;
+        Ok(Inventory { path, state: Mutex::new(State { entries, is_saved }) })
+    }
+
+    /// The entry of a partition that should have a directory.
+    pub(crate) fn get(&self, partition: &TopicPartition) -> Option<Entry> {
+        lock(&self.state).entries.get(partition).copied().filter(|entry| *entry != REMOVED)
+    }
+
+    /// Whether the inventory knows the partition, as present or as removed.
+    pub(crate) fn mentions(&self, partition: &TopicPartition) -> bool {
+        lock(&self.state).entries.contains_key(partition)
+    }
+
+    /// The partitions that should have a directory.
+    pub(crate) fn partitions(&self) -> Vec<TopicPartition> {
+        let state = lock(&self.state);
+        state.entries.iter().filter(|(_, entry)| **entry != REMOVED).map(|(partition, _)| partition.clone()).collect()
+    }
+
+    /// Records a directory. The directory must be durable.
+    pub(crate) fn record(&self, disk: &dyn Disk, partition: &TopicPartition, entry: Entry) {
+        let mut state = lock(&self.state);
+        if state.entries.insert(partition.clone(), entry) == Some(entry) {
+            return;
+        }
+        state.is_saved = false;
+        // The leading newline ends a torn line.
+        let line = format!("\n{}", line_of(partition, entry));
+        let appended = disk.open(&self.path, true).and_then(|file| file.write_at(line.as_bytes(), file.len()?));
+        if let Err(error) = appended {
+            debug!(%partition, %error, "cannot append to the partition inventory; the next checkpoint rewrites it");
+        }
+    }
+
+    /// Records that the broker has removed a directory, or has accepted its loss.
+    pub(crate) fn forget(&self, disk: &dyn Disk, partition: &TopicPartition) {
+        self.record(disk, partition, REMOVED);
+    }
+
+    /// Rewrites the file durably if it has changed. The offset checkpoints must no longer list the removed partitions.
+    pub(crate) fn save(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        let mut state = lock(&self.state);
+        if !state.is_saved {
+            state.entries.retain(|_, entry| *entry != REMOVED);
+            let text = text_of(&state.entries);
+            write_file(disk, &self.path, text.as_bytes()).map_err(StorageError::io("write", &self.path))?;
+            state.is_saved = true;
+        }
+        Ok(())
+    }
+}
+
+fn text_of(entries: &BTreeMap<TopicPartition, Entry>) -> String {
+    entries.iter().map(|(partition, entry)| line_of(partition, *entry)).collect()
+}
+
+fn line_of(partition: &TopicPartition, entry: Entry) -> String {
+    let fields = format!("{} {} {} {}", partition.topic, partition.index, entry.topic_id, entry.epochs_checksum);
+    format!("{fields} {}\n", crc32c::crc32c(fields.as_bytes()))
+}
+
+fn parse_line(line: &str) -> Option<(TopicPartition, Entry)> {
+    let (fields, checksum) = line.rsplit_once(' ')?;
+    if checksum.parse() != Ok(crc32c::crc32c(fields.as_bytes())) {
+        return None;
+    }
+    let mut words = fields.split(' ');
+    let partition = TopicPartition { topic: Arc::from(words.next()?), index: words.next()?.parse().ok()? };
+    Some((partition, Entry { topic_id: words.next()?.parse().ok()?, epochs_checksum: words.next()?.parse().ok()? }))
+}

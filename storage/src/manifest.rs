@@ -1,0 +1,158 @@
+//! The segment manifest: the segments that a partition directory must contain.
+//!
+//! Retention removes the first segments and compaction leaves gaps, so the segment files alone cannot show that one of them
+//! is missing or truncated. The manifest lists only what is durable. It is written without an fsync, because a missing or
+//! older manifest only checks less, and it is removed durably before the log itself removes or shortens a segment.
+
+use std::io::ErrorKind;
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::sync::Arc;
+
+use tracing::debug;
+
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::files::{read_file, write_unflushed};
+use crate::log::PartitionLog;
+use crate::segment::{Segment, file_name};
+
+const FILE: &str = "segment-manifest";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Entry {
+    base_offset: i64,
+    /// The file has at least this many bytes. It is 0 for a segment that is still being written.
+    size_bytes: u64,
+    /// [`index_checksum`] at that size.
+    index_checksum: u32,
+}
+
+/// The manifest of one log; empty if the file is missing or damaged.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Manifest(Vec<Entry>);
+
+/// Whether the last segment of a log can still grow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LastSegment {
+    Active,
+    Sealed,
+}
+
+impl Manifest {
+    pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Manifest, StorageError> {
+        let path = dir.join(FILE);
+        let content = read_file(disk, &path).map_err(StorageError::io("read", &path))?.unwrap_or_default();
+        Ok(Manifest::parse(&String::from_utf8_lossy(&content)).unwrap_or_default())
+    }
+
+    fn parse(text: &str) -> Option<Manifest> {
+        let (checksum, rows) = text.split_once('\n')?;
+        if checksum.parse() != Ok(crc32c::crc32c(rows.as_bytes())) {
+            return None;
+        }
+        let entry = |row: &str| {
+            let mut words = row.split(' ');
+            let (base_offset, size_bytes) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+            Some(Entry { base_offset, size_bytes, index_checksum: words.next()?.parse().ok()? })
+        };
+        rows.lines().map(entry).collect::<Option<_>>().map(Manifest)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn entry(&self, base_offset: i64) -> Option<&Entry> {
+        self.0.binary_search_by_key(&base_offset, |entry| entry.base_offset).ok().map(|index| &self.0[index])
+    }
+
+    /// The first listed segment that is not among the sorted `bases`.
+    pub(crate) fn first_missing(&self, bases: &[i64]) -> Option<i64> {
+        self.0.iter().map(|entry| entry.base_offset).find(|base| bases.binary_search(base).is_err())
+    }
+
+    /// # Errors
+    /// [`StorageError::Corrupt`] if a listed segment is not among the sorted `bases`.
+    pub(crate) fn check_present(&self, dir: &Path, bases: &[i64]) -> Result<(), StorageError> {
+        let Some(base) = self.first_missing(bases) else { return Ok(()) };
+        let (path, reason) = (dir.join(file_name(base, ".log")), "the segment is missing".to_owned());
+        Err(StorageError::Corrupt { path, position: 0, reason })
+    }
+
+    /// # Errors
+    /// [`StorageError::Corrupt`] if the segment is shorter than listed.
+    pub(crate) fn check_size(&self, dir: &Path, base: i64, size_bytes: u64) -> Result<(), StorageError> {
+        let Some(entry) = self.entry(base).filter(|entry| size_bytes < entry.size_bytes) else { return Ok(()) };
+        let reason = format!("the segment is truncated: it had {} bytes", entry.size_bytes);
+        Err(StorageError::Corrupt { path: dir.join(file_name(base, ".log")), position: size_bytes, reason })
+    }
+
+    /// Whether the indexes that a segment has loaded are the listed ones, as far as the manifest knows them.
+    pub(crate) fn matches_indexes(&self, disk: &dyn Disk, segment: &Segment) -> Result<bool, StorageError> {
+        match self.entry(segment.base_offset()) {
+            Some(entry) if entry.size_bytes > 0 && entry.size_bytes == segment.size() => {
+                Ok(entry.index_checksum == index_checksum(disk, segment)?)
+            }
+            _ => Ok(true),
+        }
+    }
+
+    /// Rewrites the file if a recovered log has closed segments that it does not list.
+    pub(crate) fn extend(&self, disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>]) {
+        if segments.len() > self.0.len().max(1) {
+            write(disk, dir, segments, LastSegment::Active);
+        }
+    }
+}
+
+/// Covers the index contents that no read can verify: the timestamp by which retention deletes the segment, and the aborted
+/// transactions.
+fn index_checksum(disk: &dyn Disk, segment: &Segment) -> Result<u32, StorageError> {
+    let mut checksum = crc32c::crc32c(&segment.max_timestamp().max(-1).to_be_bytes());
+    let _all = segment.each_aborted(disk, 0, |txn| {
+        let words = [txn.producer_id, txn.first_offset, txn.last_offset, txn.last_stable_offset];
+        checksum = crc32c::crc32c_append(checksum, words.map(i64::to_be_bytes).as_flattened());
+        ControlFlow::Continue(())
+    })?;
+    Ok(checksum)
+}
+
+/// Lists the segments. A failure only leaves fewer checks for the next start.
+pub(crate) fn write(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>], last: LastSegment) {
+    let row = |(index, segment): (usize, &Arc<Segment>)| {
+        let base = segment.base_offset();
+        if last == LastSegment::Active && index + 1 == segments.len() {
+            return Ok(format!("{base} 0 0\n"));
+        }
+        Ok(format!("{base} {} {}\n", segment.size(), index_checksum(disk, segment)?))
+    };
+    let path = dir.join(FILE);
+    let written = segments.iter().enumerate().map(row).collect::<Result<String, StorageError>>().and_then(|rows| {
+        let text = format!("{}\n{rows}", crc32c::crc32c(rows.as_bytes()));
+        write_unflushed(disk, &path, text.as_bytes()).map_err(StorageError::io("write", &path))
+    });
+    if let Err(error) = written {
+        debug!(%error, "cannot write the segment manifest");
+    }
+}
+
+/// Removes the manifest durably. This needs no free space, so retention still works on a full disk.
+pub(crate) fn remove(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+    let path = dir.join(FILE);
+    match disk.remove_file(&path) {
+        Ok(()) => disk.sync_dir(dir).map_err(StorageError::io("flush", dir)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(StorageError::io("remove", &path)(error)),
+    }
+}
+
+impl PartitionLog {
+    /// Lists the current segments, whose names must be durable. The caller holds the writer's lock.
+    pub(crate) fn update_manifest(&self) {
+        let segments = self.segments();
+        if segments.len() > 1 {
+            write(&*self.shared.disk, &self.dir, &segments, LastSegment::Active);
+        }
+    }
+}
