@@ -109,12 +109,18 @@ async fn a_single_node_with_a_hung_disk_is_not_ready_and_serves_reads() {
     create(&client::Cluster::connect(&broker.address, "test").await.unwrap(), TOPIC, 1, &[]).await;
     let (writer, reader) = (Replica::on(&broker, TOPIC, 0).await, Replica::on(&broker, TOPIC, 0).await);
     assert_eq!(writer.produce(ACKS_ALL, b"before").await, ErrorCode::NONE);
-    let Some(fault) = Fault::begin(&broker, HUNG_FLUSH, None) else { return };
-    let (answer, ()) = tokio::join!(writer.produce(ACKS_ALL, b"delayed"), async {
-        until_readyz(&broker, "disk stalled: flushing").await;
-        assert_eq!(reader.offsets_from(0).await.unwrap().first(), Some(&0));
-        fault.end();
-    });
-    assert_eq!(answer, ErrorCode::NONE);
-    until_readyz(&broker, "ready").await;
+    let segment = broker.data_dir().join(format!("{TOPIC}-0/00000000000000000000.log"));
+    for (injection, action) in [(HUNG_FLUSH, "flushing"), (HUNG_WRITE, "writing")] {
+        let cause = format!("{action} {}", segment.display());
+        let Some(fault) = Fault::begin(&broker, injection, Some(&segment)) else { return };
+        let (answer, ()) = tokio::join!(writer.produce(ACKS_ALL, b"delayed"), async {
+            // No request arrives before this line, so the broker has to notice by itself.
+            eventually("the stall is logged", async || broker.log().contains(&cause)).await;
+            until_readyz(&broker, &format!("disk stalled: {cause}")).await;
+            assert_eq!(reader.offsets_from(0).await.unwrap().first(), Some(&0));
+            fault.end();
+        });
+        assert_eq!(answer, ErrorCode::NONE);
+        until_readyz(&broker, "ready").await;
+    }
 }

@@ -9,10 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use storage::{Disk, OsDisk, PendingOperation, slowest_disk_operation};
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
-use tracing::{debug, error, info};
+use tracing::{debug, error, info, warn};
 
 use super::Partitions;
 use crate::mutex::lock;
@@ -22,6 +23,10 @@ const PROBE_FILE: &str = ".disk-probe";
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// Between two checks while an operation is overdue or the disk is stalled.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Between two checks whether a blocked worker may have left the runtime unattended.
+const WAKE_INTERVAL: Duration = Duration::from_millis(500);
+const WAKER_STACK_BYTES: usize = 128 << 10;
 
 impl Partitions {
     /// Describes the disk operation that does not return, while the disk counts as stalled.
@@ -35,6 +40,11 @@ pub(crate) async fn watch_disk(partitions: Arc<Partitions>, mut stop: watch::Rec
     let timeout = partitions.config().disk.stall_timeout;
     let probe_path = partitions.config().membership.as_ref().map(|_| partitions.log_dir().path().join(PROBE_FILE));
     let mut watchdog = Watchdog { timeout, probe_path: probe_path.map(Arc::from), probe: None };
+    let (runtime, stopped) = (Handle::current(), stop.clone());
+    let thread = std::thread::Builder::new().name("disk-watchdog".into()).stack_size(WAKER_STACK_BYTES);
+    if let Err(error) = thread.spawn(move || keep_runtime_awake(&runtime, &stopped)) {
+        warn!(%error, "cannot start the disk watchdog's thread; a hung write may delay other requests");
+    }
     let cycle = async {
         loop {
             let PendingOperation { action, path, .. } = watchdog.until_stalled().await;
@@ -53,6 +63,19 @@ pub(crate) async fn watch_disk(partitions: Arc<Partitions>, mut stop: watch::Rec
     tokio::select! {
         () = cycle => {}
         _ = stop.changed() => {}
+    }
+}
+
+/// Runs on a thread of its own until the broker stops.
+///
+/// Small appends run on a worker of the runtime. If that worker was the one that polls sockets and timers, and its write hangs,
+/// tokio does not wake a sleeping worker to take over: no request, heartbeat or timer would run. Spawning any task wakes one.
+fn keep_runtime_awake(runtime: &Handle, stop: &watch::Receiver<bool>) {
+    while !*stop.borrow() && stop.has_changed().is_ok() {
+        std::thread::sleep(WAKE_INTERVAL);
+        if slowest_disk_operation().is_some() {
+            runtime.spawn(async {});
+        }
     }
 }
 
