@@ -162,12 +162,12 @@ fn has_quorum(broker: &Broker) -> Result<(), String> {
 }
 
 fn why_fenced(broker: &Broker) -> String {
-    if broker.partitions().is_image_stale() {
-        return "fenced: this broker has not applied the latest leader changes from the metadata log yet".to_owned();
-    }
     let quorum = broker.cluster().quorum();
     let status = quorum.status();
     match status.leader_id.filter(|id| *id != status.node_id || quorum.is_controller()) {
+        Some(_) if broker.partitions().is_image_stale() => {
+            "fenced: this broker has not applied the latest leader changes from the metadata log yet".to_owned()
+        }
         Some(controller) => format!(
             "fenced: the active controller, node {controller}, is down, does not hear this broker, or has just been elected; \
              others lead meanwhile"

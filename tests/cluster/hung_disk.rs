@@ -47,6 +47,25 @@ async fn a_node_whose_flushes_hang_gives_up_leadership_and_rejoins() {
     check_replicas(&nodes, TOPIC, PARTITIONS);
 }
 
+/// Its successor fences it sooner than its lease ends, and sooner than the stall is noticed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_controller_whose_metadata_log_hangs_acknowledges_nothing_once_replaced() {
+    let nodes = Nodes::start(3, &SETTINGS);
+    let cluster = nodes.client().await;
+    create_topic(&cluster, TOPIC, PARTITIONS, 3).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    let (hung, topic) = (nodes.controller().await, cluster.topic(TOPIC).await.unwrap());
+    let index = (0..PARTITIONS).find(|index| topic.leader(*index).unwrap() == hung).unwrap();
+    let leader = Replica::on(&nodes.up[&hung], TOPIC, index).await;
+    assert_eq!(leader.produce(ACKS_ALL, b"kept").await, ErrorCode::NONE);
+    let Some(_fault) = Fault::begin(&nodes.up[&hung], HUNG_FLUSH, None) else { return };
+    // Any change of the metadata makes the controller flush its log.
+    let change = tokio::spawn(async move { create_topic(&cluster, "change", 1, 1).await });
+    until_excluded(&nodes, hung).await;
+    change.abort();
+    assert_eq!(leader.produce(ACKS_LEADER, b"lost").await, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_that_outlasts_the_leadership_is_not_acknowledged() {
     let nodes = Nodes::start(3, &SETTINGS);

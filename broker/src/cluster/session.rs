@@ -100,6 +100,7 @@ async fn keep(
         (Duration::from_millis(config.heartbeat_interval_ms), config.session_timeout_ms)
     };
     let mut images = cluster.followed();
+    let mut was_controller = false;
     loop {
         let is_stalled = cluster.partitions().disk_stall().is_some();
         if is_stalled {
@@ -117,6 +118,7 @@ async fn keep(
         let mut pause = interval;
         match cluster.quorum().heartbeat(heartbeat).await {
             Ok(standing) => {
+                was_controller = cluster.quorum().leader_id() == Some(cluster.node_id());
                 cluster.partitions().set_image_stale(!standing.is_caught_up);
                 if standing.is_fenced {
                     cluster.partitions().revoke_lease();
@@ -133,6 +135,11 @@ async fn keep(
                     end.send_replace(Some(reason));
                     return;
                 }
+            }
+            // A new controller fences its predecessor before that one's lease ends.
+            Err(_) if was_controller => {
+                cluster.partitions().set_image_stale(true);
+                pause = pause.min(interval / 2);
             }
             // Somebody is being elected, or cannot be reached: the lease says for how long that makes no difference.
             Err(_) => pause = pause.min(interval / 2),

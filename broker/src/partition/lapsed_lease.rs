@@ -23,8 +23,8 @@ impl Partitions {
         self.lease_until_ms.fetch_min(self.clock().monotonic_ms(), Ordering::AcqRel);
     }
 
-    /// Records whether the controller knows of a leader change that this broker has not applied. Until it has, replicated
-    /// partitions accept only acks=all, which cannot succeed on a deposed leader alone.
+    /// Records whether this broker may have lost a leadership that its image still shows, although its lease holds. Meanwhile
+    /// replicated partitions accept only acks=all, which cannot succeed on a deposed leader alone.
     pub(crate) fn set_image_stale(&self, is_stale: bool) {
         self.disk.is_image_stale.store(is_stale, Ordering::Release);
     }

@@ -76,7 +76,7 @@ pub(crate) struct SharedDisk {
     pub(crate) replicas: Replicas,
     /// Describes the stalled disk operation, while there is one.
     stall: Mutex<Option<String>>,
-    /// Whether the controller says that this broker has not applied a change that may have taken a leadership from it.
+    /// Whether this broker may have lost a leadership that its image still shows.
     is_image_stale: AtomicBool,
     suspects: scrubber::Suspects,
 }
