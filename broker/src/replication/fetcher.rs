@@ -333,12 +333,26 @@ impl Fetcher {
     async fn write(&mut self, received: Vec<Received>) {
         let mut unwritten = Vec::new();
         for Received { partition, asked, answer, result, .. } in take_answers(received).await {
-            let is_corrupt = matches!(result, Some(Err(AppendError::Corrupt(_) | AppendError::InvalidRecord { .. })));
+            let is_corrupt = matches!(
+                result,
+                Some(Err(AppendError::Corrupt(_)
+                    | AppendError::InvalidRecord { .. }
+                    | AppendError::UnsupportedCompression(_)))
+            );
             if is_corrupt && self.salvage(&partition, asked).await {
                 continue;
             }
             match result {
                 Some(Ok(())) => self.go_on(&partition, asked, answer),
+                // The fault is the leader's, so this replica stays in the ISR and can take over. The repeated fetch makes
+                // the leader verify its log.
+                Some(Err(error)) if is_corrupt => {
+                    if self.followed.get(&partition.key()).is_some_and(|followed| followed.troubles.failures == 0) {
+                        let offset = asked.fetch.offset;
+                        warn!(%partition, offset, leader = self.source, %error, "rejected a corrupt batch from the leader; retrying");
+                    }
+                    self.let_rest(partition.key());
+                }
                 Some(Err(error)) => {
                     let followed = self.followed.get_mut(&partition.key());
                     if followed.is_some_and(|followed| followed.troubles.are_unwritten()) {
