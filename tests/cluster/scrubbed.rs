@@ -37,7 +37,8 @@ async fn fill(leader: &Replica) {
 
 #[tokio::test]
 async fn the_only_replica_reports_corruption_and_serves_the_rest() {
-    let broker = BrokerProcess::start(&[FREQUENT_PASSES]);
+    // The tail cache would serve its intact copy of the batch.
+    let broker = BrokerProcess::start(&[FREQUENT_PASSES, "ottla.tail.cache.bytes=0"]);
     create(&client::Cluster::connect(&broker.address, "test").await.unwrap(), TOPIC, 1, &[]).await;
     let replica = Replica::on(&broker, TOPIC, 0).await;
     fill(&replica).await;
