@@ -7,12 +7,12 @@ mod registration;
 use std::future::{Future, pending};
 use std::io;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use raft::{METADATA_DIR, Members, Quorum};
+use raft::{FORMAT_FILE, METADATA_DIR, Members, Quorum, QuorumConfig};
 use security::Secret;
 use storage::{LogDir, OsDisk};
 use tokio::sync::watch;
@@ -129,7 +129,7 @@ pub(crate) async fn start_unless(
     let Chosen { source, config, is_joinable } = mode::choose(source).await?;
     // Ports first: a second broker on the same machine must fail before it touches the data.
     let listeners = bind_all(&config)?;
-    refuse_foreign(config.data_dir())?;
+    refuse_foreign(&config)?;
     let certificates = prepare_certificates(&config).await?;
     let membership = config.membership.clone();
     let bind_controllers = |membership| bind_controllers(&config, membership, &certificates);
@@ -222,7 +222,7 @@ async fn enter(
 ) -> Result<Entered, BrokerError> {
     let (node_id, is_broker) = (config.node_id, config.roles() != Roles::Controller);
     let needs_session = is_broker && config.membership.is_some();
-    let quorum = Quorum::start(config.quorum(members)).await?;
+    let quorum = start_quorum(config.quorum(members), health).await?;
     // As while it runs: what was set then must not keep the broker from starting, or nobody could take it back.
     let config = Arc::new(source.resolve(&quorum.image(), node_id).unwrap_or_else(|problem| {
         error!(%problem, "dynamic settings are not in force; delete them with kafka-configs");
@@ -279,6 +279,23 @@ async fn enter(
     Ok(Entered { broker, session, flusher, flusher_thread, stop })
 }
 
+/// Starts the metadata quorum. Meanwhile `/readyz` says why it waits.
+async fn start_quorum(config: QuorumConfig, health: &Health) -> Result<Quorum, BrokerError> {
+    let mut reasons = config.wait_reason.subscribe();
+    let publish = async {
+        while reasons.changed().await.is_ok() {
+            if let Some(reason) = &*reasons.borrow() {
+                health.wait_for(format!("the other nodes of the cluster: {reason}"));
+            }
+        }
+        pending().await
+    };
+    tokio::select! {
+        quorum = Quorum::start(config) => Ok(quorum?),
+        never = publish => never,
+    }
+}
+
 /// Opens a listener for HTTP, if there is to be one.
 fn serve<R: Routes>(
     listener: Option<&HttpListener>,
@@ -323,8 +340,10 @@ async fn forget_silent_clients(broker: Arc<Broker>, mut stop: watch::Receiver<bo
 }
 
 /// Without metadata every partition would be one of no topic, and be set aside: whoever wrote it would not find it again.
-fn refuse_foreign(path: &Path) -> Result<(), BrokerError> {
-    if path.join(METADATA_DIR).exists() {
+fn refuse_foreign(config: &BrokerConfig) -> Result<(), BrokerError> {
+    let path = config.data_dir();
+    // A member of a cluster fetches lost metadata from its peers. Apache Kafka does not write the format file.
+    if path.join(METADATA_DIR).exists() || config.membership.is_some() && path.join(FORMAT_FILE).exists() {
         return Ok(());
     }
     match LogDir::any_partition(&OsDisk, path)? {

@@ -20,6 +20,7 @@ use crate::log::LogVerb;
 use crate::perf::PerfVerb;
 use crate::produce::ProduceArgs;
 use crate::quota::QuotaVerb;
+use crate::recover::RecoverArgs;
 use crate::schema::SchemaArgs;
 use crate::snippet::SnippetArgs;
 use crate::topic::TopicVerb;
@@ -81,6 +82,7 @@ pub(crate) enum Verb {
     Quota(QuotaVerb),
     Cert(CertVerb),
     Cluster(OutputArgs),
+    Recover(RecoverArgs),
     Doctor(DoctorArgs),
     Perf(Box<PerfVerb>),
     Log(LogVerb),
@@ -182,8 +184,8 @@ enum Command {
     /// Make certificates for brokers and clients; it needs no broker
     #[command(subcommand)]
     Cert(CertVerb),
-    /// Show the cluster and its brokers
-    Cluster(OutputArgs),
+    /// Show the cluster and its brokers, or recover it from one data directory
+    Cluster(ClusterArgs),
     /// Find out why clients cannot use a broker, and what to do about it
     Doctor(DoctorArgs),
     /// Measure what a broker can do, of whatever make
@@ -194,6 +196,20 @@ enum Command {
     Log(LogVerb),
     /// Print a script that completes ottla's commands, as `source <(ottla completion bash)`
     Completion { shell: Shell },
+}
+
+#[derive(Debug, Args)]
+struct ClusterArgs {
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(subcommand)]
+    verb: Option<ClusterVerb>,
+}
+
+#[derive(Debug, Subcommand)]
+enum ClusterVerb {
+    /// Restart a cluster from one stopped node's data directory, after a majority is lost or from a single copy
+    Recover(RecoverArgs),
 }
 
 #[derive(Clone, Copy, Debug, Args)]
@@ -249,7 +265,8 @@ impl CommandLine {
             Command::Connector(args) => Verb::Connector(args),
             Command::Schema(args) => Verb::Schema(args),
             Command::Cert(verb) => Verb::Cert(verb),
-            Command::Cluster(output) => Verb::Cluster(output),
+            Command::Cluster(ClusterArgs { output, verb: None }) => Verb::Cluster(output),
+            Command::Cluster(ClusterArgs { verb: Some(ClusterVerb::Recover(args)), .. }) => Verb::Recover(args),
             Command::Completion { shell } => return Ok(Invocation::Completion(shell)),
             Command::Doctor(args) => Verb::Doctor(args),
             Command::Log(verb) => Verb::Log(verb),

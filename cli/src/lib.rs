@@ -44,6 +44,7 @@ mod perf;
 mod print;
 mod produce;
 mod quota;
+mod recover;
 mod reference;
 mod schema;
 mod small_file;
@@ -78,6 +79,7 @@ const CLIENT_ID: &str = "ottla-cli";
 pub fn run(tool: Tool, settings: BrokerSettings) -> ExitCode {
     let (outcome, bootstrap) = match &tool.verb {
         Verb::Log(LogVerb::Dump(args)) => (log::dump(args), String::new()),
+        Verb::Recover(args) => (recover::run(args), String::new()),
         Verb::Cert(verb) => (cert::run(verb, settings), String::new()),
         verb => match target::of_tool(&tool) {
             Ok((target, properties)) => {
@@ -153,7 +155,7 @@ async fn work(verb: &Verb, target: &Target, properties: &Properties) -> Outcome 
         Verb::Acl(verb) => acl::run(&cluster, verb).await,
         Verb::Quota(verb) => quota::run(&cluster, verb).await,
         Verb::Cluster(output) => cluster::run(&cluster, *output).await,
-        Verb::Doctor(_) | Verb::Perf(_) | Verb::Log(_) | Verb::Cert(_) => Ok(()),
+        Verb::Doctor(_) | Verb::Perf(_) | Verb::Log(_) | Verb::Cert(_) | Verb::Recover(_) => Ok(()),
         Verb::Schema(_) | Verb::Snippet(_) | Verb::Connector(_) => Ok(()),
     }
 }

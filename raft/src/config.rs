@@ -8,6 +8,7 @@ use openraft::SnapshotPolicy;
 use security::Secret;
 use state::liveness::LivenessConfig;
 use storage::{Disk, OsDisk};
+use tokio::sync::watch;
 
 use crate::error::RaftError;
 use crate::members::MemberTls;
@@ -28,16 +29,27 @@ pub struct QuorumConfig {
     pub cluster_id: Option<String>,
     /// How often a leader says that it is there, in milliseconds.
     pub heartbeat_interval_ms: u64,
-    /// The shortest time after which a silent leader is replaced, in milliseconds, longer than the heartbeat interval.
+    /// How long a follower waits to campaign after its leader's lease has expired, in milliseconds. Longer than the heartbeat
+    /// interval.
     pub election_timeout_min_ms: u64,
-    /// The longest such time, longer than the shortest.
+    /// The leader's lease: how long after its last message a follower refuses to vote, in milliseconds. Longer than the above.
     pub election_timeout_max_ms: u64,
+    /// How long a candidate waits for votes, in milliseconds. It doubles with each failed election, up to eight times.
+    pub vote_timeout_ms: u64,
+    /// The longest random delay before an election is retried, in milliseconds.
+    pub election_backoff_max_ms: u64,
+    /// How long connecting to another node and a simple request to it may take, in milliseconds.
+    pub request_timeout_ms: u64,
+    /// The delay before a request to the controller is retried, in milliseconds.
+    pub retry_backoff_ms: u64,
     /// How long a command may take before its outcome is reported as unknown, in milliseconds.
     pub propose_timeout_ms: u64,
     /// A snapshot is taken after so many entries, and so many are kept behind it.
     pub snapshot_interval_entries: u64,
     /// The other nodes; `None` when this one is alone.
     pub members: Option<Members>,
+    /// Receives the reason while [`Quorum::start`](crate::Quorum::start) waits for other nodes.
+    pub wait_reason: watch::Sender<Option<String>>,
     /// How fast the active controller gives up a silent broker.
     pub liveness: LivenessConfig,
     /// `min.insync.replicas` as this node's file has it: while this node is the active controller, it holds for every
@@ -75,7 +87,7 @@ pub struct MemberAddress {
 
 impl QuorumConfig {
     /// The recommended set-up. A leader whose process ends is replaced in some 30 ms, because its connections break
-    /// (`members/farewell.rs`); one that stands still or is cut off, in 0.9 to 1.4 s. A pause of 0.9 s costs no election.
+    /// (`members/farewell.rs`); one that is paused or unreachable, in about a second.
     pub fn new(dir: impl Into<PathBuf>, node_id: i32) -> QuorumConfig {
         QuorumConfig {
             disk: Arc::new(OsDisk),
@@ -85,9 +97,14 @@ impl QuorumConfig {
             heartbeat_interval_ms: 100,
             election_timeout_min_ms: 300,
             election_timeout_max_ms: 600,
+            vote_timeout_ms: 1_000,
+            election_backoff_max_ms: 1_000,
+            request_timeout_ms: 2_000,
+            retry_backoff_ms: 20,
             propose_timeout_ms: 30_000,
             snapshot_interval_entries: 10_000,
             members: None,
+            wait_reason: watch::Sender::new(None),
             liveness: LivenessConfig {
                 heartbeat_interval_ms: 250,
                 session_timeout_ms: 3_000,
@@ -96,6 +113,12 @@ impl QuorumConfig {
             min_insync_replicas: None,
             unclean_leader_election: false,
         }
+    }
+
+    /// Sets after how long without a message from the leader a follower campaigns, in milliseconds.
+    pub fn with_fetch_timeout_ms(self, fetch_timeout_ms: u64) -> QuorumConfig {
+        let third_ms = (fetch_timeout_ms / 3).max(self.heartbeat_interval_ms * 3 / 2);
+        QuorumConfig { election_timeout_min_ms: third_ms, election_timeout_max_ms: third_ms * 2, ..self }
     }
 
     pub(crate) fn check_node_id(&self) -> Result<(), RaftError> {

@@ -5,39 +5,82 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use protocol::Uuid;
-use storage::{Disk, files};
+use storage::{Disk, LogDir, files};
 
 use crate::config::{METADATA_DIR, QuorumConfig};
 use crate::error::RaftError;
 use crate::meta_properties::MetaProperties;
+use crate::node_state::NodeState;
 use crate::state_machine::StateMachine;
 use crate::wal::WalStore;
-use crate::{format_version, listing};
+use crate::{format_version, listing, runtime};
 
 /// Ends when it is dropped.
 pub(crate) type Lock = Box<dyn Send + Sync>;
 
+/// The metadata log and its newest snapshot.
+pub(crate) struct Log {
+    pub(crate) wal: WalStore,
+    pub(crate) machine: StateMachine,
+}
+
+impl Log {
+    /// Opens the log in `dir`, or begins one.
+    pub(crate) fn open(config: &QuorumConfig, dir: &Path) -> Result<Log, RaftError> {
+        let machine = StateMachine::open(Arc::clone(&config.disk), dir.to_owned())?;
+        if machine.last_applied().is_some() && listing::list(&*config.disk, dir, ".log")?.is_empty() {
+            let reason = "there is a snapshot, but the log files are missing".to_owned();
+            return Err(RaftError::Corrupt { path: dir.to_owned(), position: 0, reason });
+        }
+        let wal = WalStore::open(Arc::clone(&config.disk), dir.to_owned())?;
+        check_no_gap(dir.to_owned(), &wal, &machine)?;
+        Ok(Log { wal, machine })
+    }
+
+    /// Whether it belongs to a quorum: the first entry of every log names the members.
+    pub(crate) fn has_entries(&self) -> bool {
+        self.wal.end() > 0 || self.machine.last_applied().is_some()
+    }
+}
+
 /// What is read from disk before openraft starts.
 pub(crate) struct Opened {
-    pub(crate) meta: MetaProperties,
+    pub(crate) state: NodeState,
     pub(crate) lock: Lock,
     pub(crate) wal: WalStore,
     pub(crate) machine: StateMachine,
 }
 
 impl Opened {
-    /// Whether it belongs to a quorum: the first entry of every log names the members.
-    pub(crate) fn has_log(&self) -> bool {
-        self.wal.end() > 0 || self.machine.last_applied().is_some()
+    pub(crate) fn of(directory: Directory, log: Log) -> Opened {
+        Opened { state: directory.state, lock: directory.lock, wal: log.wal, machine: log.machine }
     }
 
+    /// Opens a directory that has no other node to repair it from.
     pub(crate) fn open(config: &QuorumConfig) -> Result<Opened, RaftError> {
-        let Directory { dir, meta, lock } = Directory::open(config)?;
-        let machine = StateMachine::open(Arc::clone(&config.disk), dir.clone())?;
-        let wal = WalStore::open(Arc::clone(&config.disk), dir.clone())?;
-        check_no_gap(dir, &wal, &machine)?;
-        Ok(Opened { meta, lock, wal, machine })
+        let directory = Directory::open(config)?;
+        let log = Log::open(config, &directory.dir)?;
+        // With an empty log, every partition would be set aside as belonging to no topic.
+        if !log.has_entries()
+            && let Some(partition) =
+                LogDir::any_partition(&*config.disk, &config.dir).map_err(RaftError::not_started)?
+        {
+            let reason = format!(
+                "the metadata log is missing, but there are partitions, such as {partition}. Restore {METADATA_DIR} from a copy"
+            );
+            return Err(RaftError::Mismatch { path: directory.dir, reason });
+        }
+        Ok(Opened::of(directory, log))
     }
+}
+
+/// Runs disk work on a thread that may block.
+pub(crate) async fn with_config<T: Send + 'static>(
+    config: &Arc<QuorumConfig>,
+    work: impl FnOnce(&QuorumConfig) -> Result<T, RaftError> + Send + 'static,
+) -> Result<T, RaftError> {
+    let config = Arc::clone(config);
+    runtime::blocking(move || work(&config)).await.map_err(RaftError::not_started)?
 }
 
 /// Makes a data directory this node's, before a broker is started on it: its first start finds the ids and keeps them.
@@ -63,7 +106,7 @@ pub fn format_as(config: &QuorumConfig, directory_id: Uuid) -> Result<(), RaftEr
     if MetaProperties::are_there(disk, &config.dir)? {
         return format(config);
     }
-    claim(disk, &config.dir, &MetaProperties { cluster_id, node_id, directory_id, generation: 0 })?;
+    claim(disk, &config.dir, &MetaProperties::new(cluster_id, node_id, directory_id))?;
     disk.sync_dir(&config.dir).map_err(RaftError::io("flush", &config.dir))
 }
 
@@ -71,6 +114,7 @@ pub fn format_as(config: &QuorumConfig, directory_id: Uuid) -> Result<(), RaftEr
 /// that of two first starts at once only one says what they are.
 fn own(config: &QuorumConfig) -> Result<MetaProperties, RaftError> {
     let (disk, cluster_id) = (&*config.disk, config.cluster_id.as_deref());
+    repair_identity(config)?;
     format_version::check(disk, &config.dir)?;
     files::create_dir(disk, &config.dir).map_err(RaftError::io("create", &config.dir))?;
     if let Some(known) = MetaProperties::read(disk, &config.dir, config.node_id, cluster_id)? {
@@ -80,14 +124,42 @@ fn own(config: &QuorumConfig) -> Result<MetaProperties, RaftError> {
     MetaProperties::open(disk, &config.dir, config.node_id, cluster_id)
 }
 
+/// Rewrites `ottla-format` and `meta.properties` from their checksummed copy if they are damaged. The directory of another node
+/// or cluster is left alone.
+fn repair_identity(config: &QuorumConfig) -> Result<(), RaftError> {
+    let (disk, dir) = (&*config.disk, &config.dir);
+    let Some(NodeState { meta, .. }) = NodeState::read(disk, dir)? else { return Ok(()) };
+    if meta.node_id != config.node_id || config.cluster_id.as_ref().is_some_and(|id| *id != meta.cluster_id) {
+        return Ok(());
+    }
+    format_version::repair(disk, dir)?;
+    format_version::check(disk, dir)?;
+    if MetaProperties::read_any(disk, dir)?.as_ref() == Some(&meta) {
+        return Ok(());
+    }
+    tracing::warn!(dir = %dir.display(), "meta.properties is missing or was changed; restoring it from {METADATA_DIR}");
+    let _writing = lock(disk, dir)?;
+    meta.keep(disk, dir)
+}
+
 /// Whose the data directory is, if it is anybody's. One that is nobody's stays so.
 ///
 /// # Errors
 /// As [`format`].
 pub(crate) fn find(config: &QuorumConfig) -> Result<Option<MetaProperties>, RaftError> {
     config.check_node_id()?;
+    repair_identity(config)?;
     format_version::check(&*config.disk, &config.dir)?;
-    if MetaProperties::are_there(&*config.disk, &config.dir)? { own(config).map(Some) } else { Ok(None) }
+    if MetaProperties::are_there(&*config.disk, &config.dir)? {
+        return own(config).map(Some);
+    }
+    let has_log =
+        listing::list(&*config.disk, &config.dir.join(METADATA_DIR), ".log").is_ok_and(|logs| !logs.is_empty());
+    if has_log {
+        let reason = "the directory has a metadata log but no meta.properties: restore that file from a copy, or empty the directory";
+        return Err(RaftError::Mismatch { path: config.dir.clone(), reason: reason.to_owned() });
+    }
+    Ok(None)
 }
 
 /// Makes a data directory say that it is this one. When it returns, that is durable.
@@ -97,6 +169,10 @@ pub(crate) fn find(config: &QuorumConfig) -> Result<Option<MetaProperties>, Raft
 pub(crate) fn claim(disk: &dyn Disk, dir: &Path, properties: &MetaProperties) -> Result<(), RaftError> {
     files::create_dir(disk, dir).map_err(RaftError::io("create", dir))?;
     let _writing = lock(disk, dir)?;
+    // The copy is authoritative, so it is written first.
+    if let Some(state) = NodeState::read(disk, dir)? {
+        NodeState { meta: properties.clone(), ..state }.write(disk, dir)?;
+    }
     properties.keep(disk, dir)
 }
 
@@ -104,7 +180,7 @@ pub(crate) fn claim(disk: &dyn Disk, dir: &Path, properties: &MetaProperties) ->
 pub(crate) struct Directory {
     /// Where the log and the snapshots are.
     pub(crate) dir: PathBuf,
-    pub(crate) meta: MetaProperties,
+    pub(crate) state: NodeState,
     pub(crate) lock: Lock,
 }
 
@@ -119,11 +195,22 @@ impl Directory {
         // What passwords are checked with is enough to guess them, and to pose as the server.
         disk.close_to_others(&dir);
         let lock = lock(disk, &dir)?;
+        let state = match NodeState::read(disk, &config.dir)? {
+            Some(state) if state.meta == meta => state,
+            found => {
+                // Every directory in the current format has had the file.
+                let is_lost =
+                    found.is_some() || format_version::check(disk, &config.dir)? == Some(format_version::VERSION);
+                let state = if is_lost { NodeState::restored(meta) } else { NodeState::intact(meta) };
+                state.write(disk, &config.dir)?;
+                state
+            }
+        };
         format_version::keep(disk, &config.dir)?;
         remove_unfinished(disk, &dir)?;
         // A run that was killed may have left names that are visible and not durable yet.
         disk.sync_dir(&dir).map_err(RaftError::io("flush", &dir))?;
-        Ok(Directory { dir, meta, lock })
+        Ok(Directory { dir, state, lock })
     }
 }
 
@@ -138,7 +225,7 @@ pub(crate) fn check_no_gap(dir: PathBuf, wal: &WalStore, machine: &StateMachine)
     Err(RaftError::Corrupt { path: dir, position: 0, reason })
 }
 
-fn lock(disk: &dyn Disk, dir: &Path) -> Result<Lock, RaftError> {
+pub(crate) fn lock(disk: &dyn Disk, dir: &Path) -> Result<Lock, RaftError> {
     let path: PathBuf = dir.join(".lock");
     disk.lock(&path).map_err(|error| match error.kind() {
         ErrorKind::WouldBlock => RaftError::InUse { path: dir.to_owned() },

@@ -17,8 +17,8 @@ pub enum RaftError {
         source: io::Error,
     },
     /// A file does not hold what was written to it.
-    #[error("{} is corrupt at byte {position}: {reason}. Restore the data directory from a copy, or move it away to \
-             start an empty cluster", path.display())]
+    #[error("{} is corrupt at byte {position}: {reason}. The file is unchanged. Restore the data directory from a copy, or run \
+             `ottla cluster recover` to continue with what is readable", path.display())]
     Corrupt {
         /// Which file.
         path: PathBuf,
@@ -41,6 +41,9 @@ pub enum RaftError {
         /// The directory.
         path: PathBuf,
     },
+    /// A partition cannot be read or repaired.
+    #[error("{0}")]
+    Storage(#[from] storage::StorageError),
     /// The configuration is not possible.
     #[error("{0}")]
     Config(String),
@@ -50,6 +53,10 @@ pub enum RaftError {
 }
 
 impl RaftError {
+    pub(crate) fn not_started(cause: impl ToString) -> RaftError {
+        RaftError::NotStarted(cause.to_string())
+    }
+
     pub(crate) fn io(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> RaftError {
         move |source| RaftError::Io { operation, path: path.to_owned(), source }
     }

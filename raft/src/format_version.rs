@@ -5,6 +5,9 @@
 //! over the file, which is why it is one of its own: `meta.properties` would have to be written again with each new
 //! version, and it is what says whose the directory is.
 //!
+//! Version 2 adds metadata version 2 to the log, and `node.state`, `wal.checkpoint` and `peer-positions` beside it. A directory in
+//! version 1 is upgraded when it is first opened.
+//!
 //! A release that writes what the one before it would misread raises [`VERSION`]; one that writes what the first release
 //! would misread also writes another `version` into `meta.properties`, which that release refuses.
 
@@ -14,10 +17,11 @@ use storage::{Disk, files};
 
 use crate::error::RaftError;
 
-const FILE_NAME: &str = "ottla-format";
+/// The file in the data directory that names its format.
+pub const FILE_NAME: &str = "ottla-format";
 const KEY: &str = "version=";
 /// What this release writes, and the newest that it reads.
-const VERSION: u32 = 1;
+pub(crate) const VERSION: u32 = 2;
 
 /// The version that a directory says it is in, if it says so.
 ///
@@ -26,9 +30,7 @@ const VERSION: u32 = 1;
 pub(crate) fn check(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>, RaftError> {
     let path = dir.join(FILE_NAME);
     let Some(content) = files::read_file(disk, &path).map_err(RaftError::io("read", &path))? else { return Ok(None) };
-    let content = String::from_utf8_lossy(&content);
-    let version = content.lines().find_map(|line| line.strip_prefix(KEY)?.trim().parse().ok());
-    let reason = match version {
+    let reason = match parse(&content) {
         Some(version @ 1..=VERSION) => return Ok(Some(version)),
         Some(version) => format!(
             "the data directory is in format {version}, and this release knows formats up to {VERSION}. Nothing was \
@@ -42,6 +44,21 @@ pub(crate) fn check(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>, RaftErro
     Err(RaftError::Mismatch { path, reason })
 }
 
+fn parse(content: &[u8]) -> Option<u32> {
+    String::from_utf8_lossy(content).lines().find_map(|line| line.strip_prefix(KEY)?.trim().parse().ok())
+}
+
+/// Rewrites a file that names no possible version. The caller knows from another file that the directory is in this version.
+pub(crate) fn repair(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
+    let path = dir.join(FILE_NAME);
+    let content = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
+    if content.is_none_or(|content| parse(&content).is_some_and(|version| version > 0)) {
+        return Ok(());
+    }
+    tracing::warn!(path = %path.display(), "rewriting a damaged file");
+    write(disk, dir)
+}
+
 /// Makes the directory say that it is in the version of this release. When it returns, that is durable: nothing that an
 /// earlier release would misread may be written before. Whoever calls it has the directory's lock, and has flushed the
 /// names in it.
@@ -52,6 +69,10 @@ pub(crate) fn keep(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
     if check(disk, dir)? == Some(VERSION) {
         return Ok(());
     }
+    write(disk, dir)
+}
+
+fn write(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
     let path = dir.join(FILE_NAME);
     files::write_file(disk, &path, format!("{KEY}{VERSION}\n").as_bytes()).map_err(RaftError::io("write", &path))
 }
@@ -73,7 +94,7 @@ mod tests {
             keep(&OsDisk, dir.path()).unwrap();
             assert_eq!(check(&OsDisk, dir.path()).unwrap(), Some(VERSION));
         }
-        assert_eq!(fs::read_to_string(dir.path().join(FILE_NAME)).unwrap(), "version=1\n");
+        assert_eq!(fs::read_to_string(dir.path().join(FILE_NAME)).unwrap(), "version=2\n");
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing is left beside it");
     }
 
@@ -82,7 +103,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(FILE_NAME);
         for (text, said) in [
-            ("version=2\n", "is in format 2, and this release knows formats up to 1."),
+            ("version=3\n", "is in format 3, and this release knows formats up to 2."),
             ("version=0\n", "is in format 0"),
             ("", "does not say"),
             ("version=two\n", "does not say"),

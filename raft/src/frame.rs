@@ -8,6 +8,9 @@
 
 use std::io::{self, BufRead, BufReader, Read};
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
 /// Bytes before the kind.
 pub(crate) const HEADER_BYTES: usize = 8;
 /// No record is larger: a length above it is corruption, and is not allocated.
@@ -146,6 +149,21 @@ pub(crate) fn decode(bytes: &[u8], seed: u32) -> Result<(u8, &[u8]), ReadError> 
         Some((kind, payload)) => Ok((*kind, payload)),
         None => Err(ReadError::Bad("the length of a record is impossible")),
     }
+}
+
+/// The content of a small file that holds one value and its checksum.
+pub(crate) fn encode_json(kind: u8, value: &impl Serialize) -> io::Result<Vec<u8>> {
+    let (json, mut bytes) = (serde_json::to_vec(value)?, Vec::new());
+    encode(&mut bytes, kind, |out| out.extend_from_slice(&json));
+    Ok(bytes)
+}
+
+/// The value that [`encode_json`] wrote, or `None` if it is damaged.
+pub(crate) fn decode_json<T: DeserializeOwned>(bytes: &[u8], kind: u8) -> Option<T> {
+    let (header, rest) = bytes.split_first_chunk()?;
+    let (length, expected) = split_header(*header);
+    let body = rest.get(..length as usize).filter(|body| checksum(length, body) == expected)?;
+    serde_json::from_slice(body.strip_prefix(&[kind])?).ok()
 }
 
 /// Length and checksum.

@@ -4,13 +4,22 @@ use std::sync::Arc;
 
 use crate::proposals::Proposals;
 use crate::state_machine::Published;
-use crate::types::{Raft, RaftId};
+use crate::types::{Membership, Raft, RaftId};
+use crate::wal::WalStore;
 
 /// What others in this crate need of it. Clones are the same member.
 #[derive(Clone)]
 pub(crate) struct Core {
     pub(crate) id: RaftId,
     pub(crate) raft: Raft,
+    pub(crate) wal: WalStore,
     pub(crate) proposals: Proposals,
     pub(crate) published: Arc<Published>,
+}
+
+impl Core {
+    /// The newest membership in the log, committed or not.
+    pub(crate) fn membership(&self) -> Arc<Membership> {
+        Arc::clone(&self.raft.metrics().borrow().membership_config)
+    }
 }

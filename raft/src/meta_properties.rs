@@ -8,14 +8,35 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use protocol::Uuid;
+use serde::{Deserialize, Serialize};
 use storage::{Disk, files};
 
 use crate::error::RaftError;
+use crate::types::{RaftId, raft_id};
 
 const FILE_NAME: &str = "meta.properties";
 const VERSION: &str = "1";
 /// Ours; Kafka passes over it.
 const GENERATION: &str = "ottla.quorum.generation";
+const MEMBER_ID: &str = "ottla.quorum.member.id";
+const RECOVERY: &str = "ottla.quorum.recovery";
+/// The leading bytes that every member id of a directory shares with its directory.id.
+const DIRECTORY_PREFIX_BYTES: usize = 10;
+
+/// The last `ottla cluster recover` that a directory descends from. Nodes with different ones refuse each other.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Recovery {
+    /// How many recoveries there have been; 0 for most clusters.
+    pub(crate) count: u32,
+    /// Random, to tell apart two recoveries of the same cluster.
+    pub(crate) id: String,
+}
+
+/// Whether two member ids, or a member id and a directory.id, belong to the same data directory.
+pub(crate) fn is_same_directory(one: &str, other: &str) -> bool {
+    let prefix = |id: &str| id.parse::<Uuid>().ok().map(|id| id.0[..DIRECTORY_PREFIX_BYTES].to_vec());
+    prefix(one).is_some_and(|one| Some(one) == prefix(other))
+}
 
 /// Whose directory it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,11 +44,58 @@ pub(crate) struct MetaProperties {
     pub(crate) cluster_id: String,
     pub(crate) node_id: i32,
     pub(crate) directory_id: Uuid,
-    /// How many directories of this node the quorum knew before this one.
+    /// How many metadata logs of this node the quorum knew before this one.
     pub(crate) generation: u32,
+    /// What the quorum calls this node since it rejoined with a new metadata log. The partitions stay, so directory.id does too.
+    pub(crate) member_id: Option<Uuid>,
+    pub(crate) recovery: Recovery,
 }
 
 impl MetaProperties {
+    /// The properties of a directory that has never been in a quorum.
+    pub(crate) fn new(cluster_id: String, node_id: i32, directory_id: Uuid) -> MetaProperties {
+        MetaProperties {
+            cluster_id,
+            node_id,
+            directory_id,
+            generation: 0,
+            member_id: None,
+            recovery: Recovery::default(),
+        }
+    }
+
+    pub(crate) fn raft_id(&self) -> RaftId {
+        raft_id(self.node_id, self.generation)
+    }
+
+    pub(crate) fn member_id(&self) -> Uuid {
+        self.member_id.unwrap_or(self.directory_id)
+    }
+
+    /// A member id that this directory has not used before.
+    pub(crate) fn next_member_id(&self) -> Result<Uuid, RaftError> {
+        let mut id = random_uuid()?;
+        id.0[..DIRECTORY_PREFIX_BYTES].copy_from_slice(&self.directory_id.0[..DIRECTORY_PREFIX_BYTES]);
+        Ok(id)
+    }
+
+    /// Parses the properties of any node.
+    pub(crate) fn from_text(text: &str) -> Option<MetaProperties> {
+        let found = parse(text);
+        Self::check(Path::new(FILE_NAME), &found, found.get("node.id")?.parse().ok()?, None).ok()
+    }
+
+    pub(crate) fn to_text(&self) -> String {
+        self.render(&BTreeMap::new())
+    }
+
+    /// Reads the file of any node. `None` if it is missing or damaged.
+    pub(crate) fn read_any(disk: &dyn Disk, dir: &Path) -> Result<Option<MetaProperties>, RaftError> {
+        let path = dir.join(FILE_NAME);
+        let found = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
+        Ok(found.and_then(|found| Self::from_text(&String::from_utf8_lossy(&found))))
+    }
+
     /// Whether a data directory has the file.
     pub(crate) fn are_there(disk: &dyn Disk, dir: &Path) -> Result<bool, RaftError> {
         let path = dir.join(FILE_NAME);
@@ -71,7 +139,7 @@ impl MetaProperties {
                 Some(configured) => check_cluster_id(configured)?.to_owned(),
                 None => random_uuid()?.to_string(),
             };
-            let new = MetaProperties { cluster_id, node_id, directory_id: random_uuid()?, generation: 0 };
+            let new = MetaProperties::new(cluster_id, node_id, random_uuid()?);
             new.write(disk, &path, &BTreeMap::new())?;
             return Ok(new);
         };
@@ -127,8 +195,17 @@ impl MetaProperties {
             Some(Ok(generation)) => generation,
             Some(Err(_)) => return mismatch(format!("{GENERATION} is not a number: restore the file from a copy")),
         };
-        let mut properties =
-            MetaProperties { cluster_id: found_cluster, node_id, directory_id: Uuid::ZERO, generation };
+        let mut properties = MetaProperties { generation, ..MetaProperties::new(found_cluster, node_id, Uuid::ZERO) };
+        match found.get(MEMBER_ID).map(|id| id.parse()).transpose() {
+            Ok(member_id) => properties.member_id = member_id,
+            Err(_) => return mismatch(format!("{MEMBER_ID} is not an id: restore the file from a copy")),
+        }
+        if let Some(recovery) = found.get(RECOVERY) {
+            match recovery.split_once('.').map(|(count, id)| (count.parse(), id.to_owned())) {
+                Some((Ok(count), id)) => properties.recovery = Recovery { count, id },
+                _ => return mismatch(format!("{RECOVERY} is damaged: restore the file from a copy")),
+            }
+        }
         if let Some(id) = found.get("directory.id") {
             match id.parse() {
                 Ok(id) => properties.directory_id = id,
@@ -140,21 +217,31 @@ impl MetaProperties {
 
     /// Writes the file durably, with whatever else stood in it.
     fn write(&self, disk: &dyn Disk, path: &Path, others: &BTreeMap<&str, &str>) -> Result<(), RaftError> {
+        files::write_file(disk, path, self.render(others).as_bytes()).map_err(RaftError::io("write", path))
+    }
+
+    fn render(&self, others: &BTreeMap<&str, &str>) -> String {
         let (node_id, directory_id) = (self.node_id.to_string(), self.directory_id.to_string());
         let mut all = others.clone();
         all.insert("version", VERSION);
         all.insert("cluster.id", &self.cluster_id);
         all.insert("node.id", &node_id);
         all.insert("directory.id", &directory_id);
-        let generation = self.generation.to_string();
-        if self.generation > 0 {
-            all.insert(GENERATION, &generation);
+        let Recovery { count, id } = &self.recovery;
+        let optional = [
+            (GENERATION, (self.generation > 0).then(|| self.generation.to_string())),
+            (MEMBER_ID, self.member_id.map(|id| id.to_string())),
+            (RECOVERY, (*count > 0).then(|| format!("{count}.{id}"))),
+        ];
+        for (key, value) in &optional {
+            all.remove(key);
+            all.extend(value.as_deref().map(|value| (*key, value)));
         }
         let mut text = String::new();
         for (key, value) in all {
             writeln!(text, "{key}={value}").expect("a string takes everything");
         }
-        files::write_file(disk, path, text.as_bytes()).map_err(RaftError::io("write", path))
+        text
     }
 }
 
@@ -186,7 +273,7 @@ fn check_cluster_id(id: &str) -> Result<&str, RaftError> {
 pub(crate) fn random_uuid() -> Result<Uuid, RaftError> {
     loop {
         let mut bytes = [0; 16];
-        getrandom::fill(&mut bytes)
+        crate::runtime::fill_random(&mut bytes)
             .map_err(|error| RaftError::Config(format!("the system gives no random numbers: {error}")))?;
         if let Some(id) = Uuid::from_random(bytes) {
             return Ok(id);

@@ -55,6 +55,11 @@ pub(crate) type Exchange = Pin<Box<dyn Future<Output = io::Result<PeerReply>> + 
 /// Carries requests to other members. A reply of another kind than its request is an error of the transport.
 pub(crate) trait Transport: Send + Sync + 'static {
     fn exchange(&self, target: RaftId, member: Member, request: PeerRequest) -> Exchange;
+
+    /// How much longer than the lease a member waits before it votes for another leader.
+    fn flush_allowance(&self, _member: &Member) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// The transport of a node that is alone.
@@ -205,13 +210,19 @@ impl RaftNetwork<TypeConfig> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<RaftId>, StreamingError<TypeConfig, Fatal<RaftId>>> {
+        let last_log_id = snapshot.meta.last_log_id;
         let request = PeerRequest::Snapshot { vote, meta: snapshot.meta, file: *snapshot.snapshot };
         let reply = tokio::select! {
             closed = cancel => return Err(closed.into()),
             reply = self.way.exchange::<Fatal<RaftId>>(request, RPCTypes::InstallSnapshot, &option) => reply,
         };
         match reply {
-            Ok(PeerReply::Snapshot(Ok(response))) => Ok(response),
+            Ok(PeerReply::Snapshot(Ok(response))) => {
+                if response.vote == vote {
+                    self.lane.note_match(vote, last_log_id);
+                }
+                Ok(response)
+            }
             Ok(PeerReply::Snapshot(Err(fatal))) => Err(RemoteError::new(self.way.target, fatal).into()),
             Ok(_) => Err(mixed_up().into()),
             Err(RPCError::Timeout(timeout)) => Err(timeout.into()),

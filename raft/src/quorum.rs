@@ -4,35 +4,33 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use openraft::ServerState;
 use protocol::{ErrorCode, Uuid};
 use state::cluster::{Applied, Command, Image, MetadataVersion};
 use state::liveness::{Heartbeat, Standing};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::config::{Members, QuorumConfig};
-use crate::directory::{self, Lock, Opened};
+use crate::directory::{self, Lock, Opened, with_config};
 use crate::error::{ProposeError, RaftError};
 use crate::first_users;
 use crate::measures::{Measures, QuorumTotals};
 use crate::member::Core;
-use crate::members::{Node, Settled};
+use crate::members::{Admitted, Node};
 use crate::meta_properties::MetaProperties;
 use crate::network::{Network, NoPeers, Transport};
+use crate::node_state::NodeState;
 use crate::proposals::Proposals;
 use crate::status::QuorumStatus;
-use crate::types::{Member, Raft, RaftId, node_id, raft_id};
-use crate::wal::WalStore;
+use crate::types::{Member, Raft, RaftId, node_id};
 
 /// How long a start may take: generous, because a disk may be slow and the log long.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a stop waits for a change of the voters that is under way: it takes a few flushes.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often and how long whoever founds a cluster stands for election, before it is left to openraft.
-const ELECTIONS: usize = 20;
-const ELECTION_PAUSE: Duration = Duration::from_millis(150);
 
 /// One member of the metadata quorum. Clones are the same member.
 #[derive(Clone)]
@@ -44,13 +42,13 @@ struct Inner {
     node: Option<Arc<Node>>,
     /// Ends what listens and calls when it is sent or dropped.
     stop: watch::Sender<bool>,
-    wal: WalStore,
+    config: Arc<QuorumConfig>,
     /// Where the log ended when it was opened.
     opened_end: u64,
     measures: Arc<Measures>,
     meta: MetaProperties,
-    min_insync_replicas: Option<i32>,
-    unclean_leader_election: bool,
+    was_stale: bool,
+    was_restored: bool,
     stopping: AtomicBool,
     /// Keeps other processes out of the directory until everything is on disk.
     lock: Mutex<Option<Lock>>,
@@ -81,48 +79,58 @@ impl Quorum {
             }
         }
         quorum.take_in_first_users(&config, true).await?;
+        if quorum.0.was_stale || quorum.0.was_restored {
+            quorum.write_state(false).await?;
+        }
         Ok(quorum)
     }
 
     async fn start_among(config: QuorumConfig, members: Members) -> Result<Quorum, RaftError> {
         let config = Arc::new(config);
         let (stop, stopped) = watch::channel(false);
-        let found = blocking(&config, directory::find).await?;
-        let node = Node::listen(&config, members, found.as_ref(), &stopped)?;
-        let found = match found {
-            Some(_) => Some(blocking(&config, Opened::open).await?),
-            None => None,
-        };
-        node.opened(found.as_ref().is_some_and(Opened::has_log));
-        let (opened, founds) = match found {
-            Some(opened) if opened.has_log() => (opened, None),
-            found => {
-                let Settled { generation, founds } = node.settle().await?;
-                let mut opened = match found {
-                    Some(opened) => opened,
-                    None => blocking(&config, Opened::open).await?,
-                };
-                opened.meta.generation = generation;
-                (opened, founds)
-            }
-        };
-        // Who joins a cluster has nothing to say about who its users are.
-        let is_ours = founds.is_some() || opened.has_log();
+        let found = with_config(&config, directory::find).await?;
+        let node = Node::listen(&config, members, found.as_ref(), &stopped).await?;
+        let Admitted { opened, founds, is_original } = node.start_up(&config, found.is_some()).await?;
         let quorum = Quorum::run(&config, opened, node.network(), Some(Arc::clone(&node)), stop).await?;
-        node.take_part(quorum.0.core.clone(), &stopped);
+        let core = &quorum.0.core;
+        node.take_part(core.clone(), &stopped);
         let started = async {
-            match founds {
-                Some(members) => quorum.found(members).await?,
-                None => quorum.resume().await?,
+            if let Some(voters) = founds {
+                core.raft.initialize(voters).await.map_err(RaftError::not_started)?;
+                node.founded();
             }
-            node.catch_up().await?;
-            quorum.take_in_first_users(&config, is_ours).await
+            node.catch_up(core).await?;
+            // Always written, so that the file has a new identity: an older copy that overwrites it in place is then detected.
+            quorum.write_state(quorum.0.was_restored).await?;
+            node.mark_intact();
+            // A node that joins a cluster has no say in who its users are.
+            quorum.take_in_first_users(&config, is_original).await
         };
         if let Err(error) = started.await {
             quorum.shutdown().await;
             return Err(error);
         }
         Ok(quorum)
+    }
+
+    /// Whether the data directory is a restored copy, so that its partitions may lack acknowledged records. It stays so across
+    /// restarts until [`Quorum::restore_reported`].
+    pub fn was_restored(&self) -> bool {
+        self.0.was_restored && !self.is_alone()
+    }
+
+    /// The controller has been informed that this node's partitions may lack records.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub async fn restore_reported(&self) -> Result<(), RaftError> {
+        if self.was_restored() { self.write_state(false).await } else { Ok(()) }
+    }
+
+    /// Records that the metadata log is up to date.
+    async fn write_state(&self, is_restored: bool) -> Result<(), RaftError> {
+        let state = NodeState { meta: self.0.meta.clone(), is_stale: false, is_restored };
+        with_config(&self.0.config, move |config| state.write(&*config.disk, &config.dir)).await
     }
 
     /// The cluster as of the last command applied. Lock-free; hold it for one request, not longer.
@@ -220,7 +228,7 @@ impl Quorum {
 
     /// What this node did since it started.
     pub fn totals(&self) -> QuorumTotals {
-        let appended = self.0.wal.end().saturating_sub(self.0.opened_end);
+        let appended = self.0.core.wal.end().saturating_sub(self.0.opened_end);
         self.0.measures.totals(appended, self.0.core.published.applied_at_ms())
     }
 
@@ -232,12 +240,18 @@ impl Quorum {
         let inner = Arc::clone(&self.0);
         async move {
             let mut metrics = inner.core.raft.metrics();
-            let reason = match metrics.wait_for(|metrics| metrics.running_state.is_err()).await {
-                Ok(metrics) => match &metrics.running_state {
-                    Err(fatal) => fatal.to_string(),
-                    Ok(()) => String::new(),
+            let core_failed = async {
+                match metrics.wait_for(|metrics| metrics.running_state.is_err()).await {
+                    Ok(metrics) => metrics.running_state.as_ref().err().map(ToString::to_string).unwrap_or_default(),
+                    Err(_) => "it ended without a reason".to_owned(),
+                }
+            };
+            let reason = match &inner.node {
+                None => core_failed.await,
+                Some(node) => tokio::select! {
+                    reason = core_failed => reason,
+                    reason = node.failed() => reason,
                 },
-                Err(_) => "it ended without a word".to_owned(),
             };
             if inner.stopping.load(Ordering::Acquire) {
                 std::future::pending::<()>().await;
@@ -259,8 +273,12 @@ impl Quorum {
         if let Err(error) = self.0.core.raft.shutdown().await {
             tracing::warn!(%error, "the metadata quorum did not stop cleanly");
         }
-        if let Err(error) = self.0.wal.flush().await {
+        if let Err(error) = self.0.core.wal.flush().await {
             tracing::warn!(%error, "the end of the metadata log was not flushed");
+        }
+        let holds_lock = self.0.lock.lock().unwrap_or_else(PoisonError::into_inner).is_some();
+        if let Some(node) = self.0.node.as_ref().filter(|_| holds_lock) {
+            node.save_positions(&self.0.core).await;
         }
         drop(self.0.lock.lock().unwrap_or_else(PoisonError::into_inner).take());
     }
@@ -279,14 +297,14 @@ impl Quorum {
     }
 
     async fn open_shared(config: &Arc<QuorumConfig>, transport: Arc<dyn Transport>) -> Result<Quorum, RaftError> {
-        let opened = blocking(config, Opened::open).await?;
+        let opened = with_config(config, Opened::open).await?;
         let network = Network::new(transport, Arc::default());
         Quorum::run(config, opened, network, None, watch::Sender::new(false)).await
     }
 
     /// Tells the cluster of the users that this directory was formatted with, if it is this node's to say.
     async fn take_in_first_users(&self, config: &Arc<QuorumConfig>, is_ours: bool) -> Result<(), RaftError> {
-        let users = blocking(config, first_users::read).await?;
+        let users = with_config(config, first_users::read).await?;
         if users.is_empty() {
             return Ok(());
         }
@@ -297,34 +315,36 @@ impl Quorum {
                 item.map_err(|refusal| RaftError::NotStarted(refusal.message))?;
             }
         }
-        blocking(config, first_users::forget).await
+        with_config(config, first_users::forget).await
     }
 
     async fn run(
-        config: &QuorumConfig,
+        config: &Arc<QuorumConfig>,
         opened: Opened,
         network: Network,
         node: Option<Arc<Node>>,
         stop: watch::Sender<bool>,
     ) -> Result<Quorum, RaftError> {
-        let Opened { meta, lock, wal, machine } = opened;
-        let id = raft_id(meta.node_id, meta.generation);
+        let Opened { state: NodeState { meta, is_stale, is_restored }, lock, wal, machine } = opened;
+        let id = meta.raft_id();
+        // A node of a cluster runs its own election timer: see `members/election.rs`.
+        let raft_config = openraft::Config { enable_elect: node.is_none(), ..config.openraft()? };
         let (published, opened_end, measures) = (machine.published(), wal.end(), Arc::new(Measures::default()));
-        let raft = Raft::new(id, Arc::new(config.openraft()?), network, wal.clone(), machine)
+        let raft = Raft::new(id, Arc::new(raft_config), network, wal.clone(), machine)
             .await
             .map_err(|error| RaftError::NotStarted(error.to_string()))?;
         let propose_timeout = Duration::from_millis(config.propose_timeout_ms);
         let proposals = Proposals::spawn(raft.clone(), propose_timeout, Arc::clone(&measures));
         Ok(Quorum(Arc::new(Inner {
-            core: Core { id, raft, proposals, published },
+            core: Core { id, raft, wal, proposals, published },
             node,
             stop,
-            wal,
+            config: Arc::clone(config),
             opened_end,
             measures,
             meta,
-            min_insync_replicas: config.min_insync_replicas,
-            unclean_leader_election: config.unclean_leader_election,
+            was_stale: is_stale,
+            was_restored: is_restored,
             stopping: AtomicBool::new(false),
             lock: Mutex::new(Some(lock)),
         })))
@@ -345,7 +365,7 @@ impl Quorum {
             return self.return_to_office().await;
         }
         let meta = &self.0.meta;
-        let member = Member { node_id: meta.node_id, directory_id: meta.directory_id.to_string(), address: None };
+        let member = Member { node_id: meta.node_id, directory_id: meta.member_id().to_string(), address: None };
         let members: BTreeMap<RaftId, Member> = BTreeMap::from([(self.0.core.id, member)]);
         let begun = Instant::now();
         self.0.core.raft.initialize(members).await.map_err(|error| RaftError::NotStarted(error.to_string()))?;
@@ -362,38 +382,10 @@ impl Quorum {
         }
         Err(RaftError::Config(format!(
             "the data directory belongs to a cluster whose voters are also the nodes {}, and the configuration names no \
-             other node: set controller.quorum.bootstrap.servers as it was",
+             other node: set controller.quorum.bootstrap.servers as it was. If those nodes are lost for good, or this is a \
+             copy, run `ottla cluster recover`",
             others.join(", ")
         )))
-    }
-
-    /// Founds a cluster with these voters.
-    async fn found(&self, members: BTreeMap<RaftId, Member>) -> Result<(), RaftError> {
-        let raft = &self.0.core.raft;
-        raft.initialize(members).await.map_err(|error| RaftError::NotStarted(error.to_string()))?;
-        let mut metrics = raft.metrics();
-        // The others take part as soon as they see that there is a cluster; openraft alone would try again much later.
-        for _ in 0..ELECTIONS {
-            let elected = metrics.wait_for(|metrics| metrics.current_leader.is_some());
-            if tokio::time::timeout(ELECTION_PAUSE, elected).await.is_ok() {
-                break;
-            }
-            raft.trigger().elect().await.map_err(|fatal| RaftError::NotStarted(fatal.to_string()))?;
-        }
-        Ok(())
-    }
-
-    /// Goes on in a cluster. If nobody else votes there, nobody else can begin.
-    async fn resume(&self) -> Result<(), RaftError> {
-        let votes_alone = {
-            let metrics = self.0.core.raft.metrics();
-            let metrics = metrics.borrow();
-            metrics.membership_config.membership().voter_ids().eq([self.0.core.id])
-        };
-        if votes_alone {
-            self.return_to_office().await?;
-        }
-        Ok(())
     }
 
     /// Stands for election, unless the last run ended in office: then openraft goes on where it was.
@@ -427,8 +419,8 @@ impl Quorum {
         let created = Command::ClusterCreated { cluster_id: self.0.meta.cluster_id.clone(), features: BTreeMap::new() };
         let elected = Command::ControllerElected {
             controller_id: self.0.meta.node_id,
-            min_insync_replicas: self.0.min_insync_replicas,
-            unclean_leader_election: self.0.unclean_leader_election,
+            min_insync_replicas: self.0.config.min_insync_replicas,
+            unclean_leader_election: self.0.config.unclean_leader_election,
         };
         let upgrade = async {
             // Observers may run an older release, and only a controller that is connected to them can tell.
@@ -445,14 +437,4 @@ impl Quorum {
         }
         Ok(())
     }
-}
-
-/// Does what waits for the disk where nobody waits for it.
-async fn blocking<T: Send + 'static>(
-    config: &Arc<QuorumConfig>,
-    work: fn(&QuorumConfig) -> Result<T, RaftError>,
-) -> Result<T, RaftError> {
-    let config = Arc::clone(config);
-    let done = tokio::task::spawn_blocking(move || work(&config)).await;
-    done.map_err(|error| RaftError::NotStarted(error.to_string()))?
 }

@@ -77,6 +77,13 @@ pub(crate) fn receiving(dir: &Path) -> SnapshotFile {
 
 /// Writes a snapshot, durably, and removes those that are no longer needed. Blocks.
 pub(crate) fn write(disk: &dyn Disk, dir: &Path, meta: &SnapshotMeta, image: &Image) -> io::Result<PathBuf> {
+    let path = write_only(disk, dir, meta, image)?;
+    remove_old(disk, dir);
+    Ok(path)
+}
+
+/// Writes a snapshot, durably. Blocks.
+pub(crate) fn write_only(disk: &dyn Disk, dir: &Path, meta: &SnapshotMeta, image: &Image) -> io::Result<PathBuf> {
     let path = dir.join(format!("snapshot-{}{SUFFIX}", snapshot_id(meta.last_log_id.as_ref())));
     files::replace_file(disk, &path, |file| {
         let mut out = Checksummed { out: file, crc: 0, buffer: Vec::new() };
@@ -89,7 +96,6 @@ pub(crate) fn write(disk: &dyn Disk, dir: &Path, meta: &SnapshotMeta, image: &Im
         let crc32c = out.crc;
         out.put(FOOTER, &Footer { records, crc32c })
     })?;
-    remove_old(disk, dir);
     Ok(path)
 }
 

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 
 use crate::clock::wall_ms;
 use crate::error::RaftError;
+use crate::runtime;
 use crate::snapshot::{self, SnapshotFile};
 use crate::types::{
     Entry, Failure, LogId, Member, Membership, Outcomes, RaftId, SnapshotMeta, TypeConfig, snapshot_failed,
@@ -64,6 +65,7 @@ pub(crate) struct StateMachine {
     membership: Membership,
     /// The newest snapshot on disk. Its file may be older than `last_applied`.
     newest: Newest,
+    is_snapshot_verified: bool,
     published: Arc<Published>,
 }
 
@@ -79,10 +81,12 @@ impl StateMachine {
             last_applied: None,
             membership: Membership::default(),
             newest: Newest::default(),
+            is_snapshot_verified: false,
             published: Arc::new(Published::new(Image::default())),
         };
         if let Some(loaded) = snapshot::read_newest(&*machine.disk, &machine.dir)? {
             machine.image = loaded.image;
+            machine.is_snapshot_verified = true;
             machine.last_applied = loaded.meta.last_log_id;
             machine.image.set_applied_index(index(machine.last_applied));
             machine.membership = loaded.meta.last_membership.clone();
@@ -170,7 +174,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         snapshot: Box<SnapshotFile>,
     ) -> Result<(), Failure> {
         let (disk, dir, meta) = (Arc::clone(&self.disk), Arc::clone(&self.dir), meta.clone());
-        let installed = tokio::task::spawn_blocking(move || {
+        let installed = runtime::blocking(move || {
             let loaded = snapshot::read(&*disk, &snapshot.path)?;
             let path = snapshot::write(&*disk, &dir, &meta, &loaded.image)
                 .map_err(RaftError::io("write a snapshot to", &dir))?;
@@ -187,11 +191,19 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, Failure> {
-        let newest = self.newest.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        Ok(newest.as_ref().map(|(meta, path)| Snapshot {
-            meta: meta.clone(),
-            snapshot: Box::new(SnapshotFile { path: path.clone() }),
-        }))
+        let newest = self.newest.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone();
+        let Some((meta, path)) = newest else { return Ok(None) };
+        // openraft asks once at startup, when the file has just been read, and afterwards in order to send it to a follower.
+        if !std::mem::take(&mut self.is_snapshot_verified) {
+            let (disk, checked) = (Arc::clone(&self.disk), path.clone());
+            if let Err(error) =
+                runtime::blocking(move || snapshot::read(&*disk, &checked)).await.map_err(snapshot_failed)?
+            {
+                tracing::warn!(%error, "the metadata snapshot is unreadable; writing a new one");
+                return self.get_snapshot_builder().await.build_snapshot().await.map(Some);
+            }
+        }
+        Ok(Some(Snapshot { meta, snapshot: Box::new(SnapshotFile { path }) }))
     }
 }
 
@@ -208,9 +220,8 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, Failure> {
         let (disk, dir) = (Arc::clone(&self.disk), Arc::clone(&self.dir));
         let (image, meta) = (self.image.clone(), self.meta.clone());
-        let written = tokio::task::spawn_blocking(move || snapshot::write(&*disk, &dir, &meta, &image))
-            .await
-            .map_err(snapshot_failed)?;
+        let written =
+            runtime::blocking(move || snapshot::write(&*disk, &dir, &meta, &image)).await.map_err(snapshot_failed)?;
         let path = written.map_err(|error| {
             let signature = Some(self.meta.signature());
             Failure::from(StorageIOError::write_snapshot(signature, AnyError::new(&error)))

@@ -1,5 +1,6 @@
 //! What openraft is told about us: ids, nodes, entries, answers.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -31,6 +32,18 @@ pub(crate) fn node_id(raft_id: RaftId) -> i32 {
     i32::try_from(raft_id & 0xffff_ffff).unwrap_or(i32::MAX)
 }
 
+/// Whether the voters that are `included` are a majority of every configuration. There are two while the voters change.
+pub(crate) fn is_quorum(configs: &[BTreeSet<RaftId>], included: impl Fn(RaftId) -> bool) -> bool {
+    let has_majority = |voters: &BTreeSet<RaftId>| voters.iter().filter(|id| included(**id)).count() > voters.len() / 2;
+    !configs.is_empty() && configs.iter().all(has_majority)
+}
+
+/// Whether two entries cannot be in the same log, in which terms never decrease.
+pub(crate) fn diverge(one: LogId, other: LogId) -> bool {
+    (one.index <= other.index && one.leader_id > other.leader_id)
+        || (other.index <= one.index && other.leader_id > one.leader_id)
+}
+
 openraft::declare_raft_types!(
     /// openraft, with our types in its places.
     pub(crate) TypeConfig:
@@ -57,7 +70,7 @@ pub(crate) type Raft = openraft::Raft<TypeConfig>;
 pub(crate) struct Member {
     /// Its node.id.
     pub(crate) node_id: i32,
-    /// The directory.id of its meta.properties.
+    /// Its member id: the directory.id of its meta.properties, until it rejoins with a new metadata log.
     pub(crate) directory_id: String,
     /// Where the others reach it. A node that is alone has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]

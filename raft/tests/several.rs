@@ -491,3 +491,87 @@ fn a_directory_is_not_touched_before_it_is_known_whose_it_is() {
     });
     assert!(!Path::exists(&cluster.path(1)));
 }
+
+/// Replaces text in a snapshot and corrects its checksums, as if the node had applied other entries.
+fn forge_snapshot(path: &Path, from: &str, to: &str) {
+    let (bytes, mut forged, mut crc) = (std::fs::read(path).unwrap(), Vec::new(), 0);
+    let mut rest = &bytes[..];
+    while let Some((header, behind)) = rest.split_first_chunk::<8>() {
+        let (body, next) = behind.split_at(u32::from_le_bytes(header[..4].try_into().unwrap()) as usize);
+        let mut json = String::from_utf8_lossy(&body[1..]).replace(from, to);
+        if next.is_empty() {
+            json = format!("{}:{crc}}}", json.rsplit_once(':').unwrap().0);
+        }
+        crc = crc32c::crc32c_append(crc, json.as_bytes());
+        let (length, body) = ((json.len() as u32 + 1).to_le_bytes(), [&body[..1], json.as_bytes()].concat());
+        forged.extend(
+            [&length[..], &crc32c::crc32c_append(crc32c::crc32c(&length), &body).to_le_bytes(), &body].concat(),
+        );
+        rest = next;
+    }
+    std::fs::write(path, forged).unwrap();
+}
+
+fn snapshots(dir: &Path) -> Vec<PathBuf> {
+    let paths = std::fs::read_dir(dir.join(raft::METADATA_DIR)).unwrap().map(|entry| entry.unwrap().path());
+    paths.filter(|path| path.extension().is_some_and(|extension| extension == "snapshot")).collect()
+}
+
+/// Three nodes that have all purged their logs, with the key "early" in their snapshots.
+async fn with_snapshots() -> Cluster {
+    let mut cluster = Cluster::new(1..=3);
+    cluster.snapshot_interval_entries = 10;
+    cluster.start(1..=3).await;
+    propose(&cluster.nodes[&1], "early").await;
+    let purged = async {
+        while cluster.nodes.values().any(|quorum| quorum.status().purged_index.is_none()) {
+            propose(&cluster.nodes[&1], "often").await;
+        }
+    };
+    in_time(purged, "the wait for snapshots").await;
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_whose_image_differs_stops_and_is_repaired_by_removing_its_metadata() {
+    let mut cluster = with_snapshots().await;
+    cluster.stop(3).await;
+    propose(&cluster.nodes[&1], "without-it").await;
+    snapshots(&cluster.path(3)).iter().for_each(|path| forge_snapshot(path, "early", "other"));
+    let reason = match in_time(Quorum::start(cluster.config(3)), "a start").await {
+        Err(error) => error.to_string(),
+        Ok(quorum) => {
+            let reason = in_time(quorum.failed(), "the comparison of images").await;
+            quorum.shutdown().await;
+            reason
+        }
+    };
+    assert!(reason.contains("differs from the cluster's"), "{reason}");
+    std::fs::remove_dir_all(cluster.path(3).join(raft::METADATA_DIR)).unwrap();
+    // The listener of the failed start closes in the background.
+    in_time(
+        async {
+            while TcpListener::bind(("127.0.0.1", cluster.ports[&3])).is_err() {
+                tokio::task::yield_now().await
+            }
+        },
+        "the close",
+    )
+    .await;
+    cluster.start([3]).await;
+    assert!(has(&cluster.agree().await, "early"));
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_snapshot_that_is_damaged_on_the_leader_is_rewritten_before_it_is_sent() {
+    let mut cluster = with_snapshots().await;
+    let leader = cluster.leader();
+    let replaced = leader % 3 + 1;
+    cluster.stop(replaced).await;
+    std::fs::remove_dir_all(cluster.path(replaced)).unwrap();
+    snapshots(&cluster.path(leader)).iter().for_each(|path| std::fs::write(path, "damaged").unwrap());
+    cluster.start([replaced]).await;
+    assert!(has(&cluster.agree().await, "early"));
+    cluster.stop_all().await;
+}

@@ -63,6 +63,10 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     }
     /// When it was last written, in ms since 1970.
     fn modified_ms(&self) -> io::Result<i64>;
+    /// A value that survives renames and restarts, and differs for a copy of the file. `None` if the file system has none.
+    fn identity(&self) -> Option<String> {
+        None
+    }
     /// Writes all of `bytes`. After an error any part of them may stand there.
     fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()>;
     /// Fills `buffer` as far as the file goes; answers how far.
@@ -181,6 +185,17 @@ impl DiskFile for OsFile {
     fn modified_ms(&self) -> io::Result<i64> {
         let since = self.file.metadata()?.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
         Ok(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
+    }
+
+    fn identity(&self) -> Option<String> {
+        use rustix::fs::{AtFlags, StatxFlags, fstat, statx};
+        // The birth time is preferred: inode numbers are reused, and some file systems change them at every mount.
+        match statx(self.file.as_fd(), "", AtFlags::EMPTY_PATH, StatxFlags::BTIME) {
+            Ok(found) if found.stx_mask & StatxFlags::BTIME.bits() != 0 && found.stx_btime.tv_sec > 0 => {
+                Some(format!("born {}.{:09}", found.stx_btime.tv_sec, found.stx_btime.tv_nsec))
+            }
+            _ => Some(format!("inode {}", fstat(self.file.as_fd()).ok()?.st_ino)),
+        }
     }
 
     fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {

@@ -188,6 +188,11 @@ impl FileWriter {
     pub(crate) fn buffered(file: Arc<dyn DiskFile>, position: u64) -> BufWriter<FileWriter> {
         BufWriter::with_capacity(BUFFER_BYTES, FileWriter { file, position })
     }
+
+    /// The file that is being written.
+    pub fn file(&self) -> &dyn DiskFile {
+        &*self.file
+    }
 }
 
 impl Write for FileWriter {

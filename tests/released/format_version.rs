@@ -13,8 +13,8 @@ fn a_newer_format_is_refused_with_the_cure_and_left_alone() {
     assert_eq!(broker.stop().code(), Some(0));
     let data = broker.data_dir();
     let format = data.join("ottla-format");
-    assert_eq!(fs::read_to_string(&format).unwrap(), "version=1\n");
-    fs::write(&format, "version=2\n").unwrap();
+    assert_eq!(fs::read_to_string(&format).unwrap(), "version=2\n");
+    fs::write(&format, "version=3\n").unwrap();
 
     let before = files(&data);
     let mut command = Command::new(OTTLA);
@@ -26,12 +26,12 @@ fn a_newer_format_is_refused_with_the_cure_and_left_alone() {
     let log = String::from_utf8(output.stderr).unwrap();
     let errors: Vec<&str> = log.lines().filter(|line| line.contains("ERROR")).collect();
     assert_eq!(errors.len(), 1, "{log}");
-    for words in ["is in format 2", "knows formats up to 1", "Start the release that wrote it or a later one"] {
+    for words in ["is in format 3", "knows formats up to 2", "Start the release that wrote it or a later one"] {
         assert!(errors[0].contains(words), "{}", errors[0]);
     }
     assert_eq!(files(&data), before);
 
-    fs::write(&format, "version=1\n").unwrap();
+    fs::write(&format, "version=2\n").unwrap();
     drop(broker.restart());
 }
 

@@ -330,6 +330,7 @@ impl BrokerConfig {
             Some(Value::Integer(number)) => i32::try_from(*number).ok().filter(|_| members.is_some()),
             _ => None,
         };
+        let values = Reader(&self.layers);
         QuorumConfig {
             cluster_id: self.cluster_id.clone(),
             members,
@@ -337,7 +338,12 @@ impl BrokerConfig {
             min_insync_replicas,
             unclean_leader_election: self.topic_values.get("unclean.leader.election.enable")
                 == Some(&Value::Boolean(true)),
+            vote_timeout_ms: values.unsigned("controller.quorum.election.timeout.ms").max(100),
+            election_backoff_max_ms: values.unsigned("controller.quorum.election.backoff.max.ms"),
+            request_timeout_ms: values.unsigned("controller.quorum.request.timeout.ms").max(200),
+            retry_backoff_ms: values.unsigned("controller.quorum.retry.backoff.ms").max(1),
             ..QuorumConfig::new(&self.data_dir, self.node_id)
+                .with_fetch_timeout_ms(values.unsigned("controller.quorum.fetch.timeout.ms"))
         }
     }
 

@@ -44,6 +44,44 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
          Without a port it is 9093. Without a list this node is standalone. `--cluster` sets it.",
     ),
     Key::broker(
+        "controller.quorum.election.backoff.max.ms",
+        Int,
+        "1000",
+        "The longest random delay before a failed controller election is retried, in milliseconds.",
+    )
+    .at_least(0),
+    Key::broker(
+        "controller.quorum.election.timeout.ms",
+        Int,
+        "1000",
+        "How long a candidate for controller waits for votes, in milliseconds; at least 100 is used. It doubles with each \
+         failed election, up to eight times, and twice the recent flush time of the metadata log is added.",
+    )
+    .at_least(0),
+    Key::broker(
+        "controller.quorum.fetch.timeout.ms",
+        Int,
+        "900",
+        "How long a voter waits for a silent controller before it starts an election, in milliseconds; at least 450 is used. \
+         Twice the recent flush time of the metadata log is added. Use the same value on every node.",
+    )
+    .at_least(0),
+    Key::broker(
+        "controller.quorum.request.timeout.ms",
+        Int,
+        "2000",
+        "How long connecting to another node of the quorum, or a simple request to it, may take, in milliseconds; at least \
+         200 is used.",
+    )
+    .at_least(0),
+    Key::broker(
+        "controller.quorum.retry.backoff.ms",
+        Int,
+        "20",
+        "The delay before a request to the controller is retried, in milliseconds; at least 1 is used.",
+    )
+    .at_least(0),
+    Key::broker(
         "controller.quorum.voters",
         List,
         "",

@@ -51,8 +51,10 @@ pub(super) async fn register(
         let last = image.broker(config.node_id);
         let replaces_epoch = last.map_or(-1, |last| last.epoch);
         let is_older = is_counted_on
-            && last
-                .is_some_and(|last| last.directory_id == quorum.directory_id() && is_older_copy(last, &runs, log_dir));
+            && last.is_some_and(|last| {
+                last.directory_id == quorum.directory_id()
+                    && (quorum.was_restored() || is_older_copy(last, &runs, log_dir))
+            });
         let lost_power = is_counted_on && log_dir.lost_memory();
         let reports_by_partition = image.metadata_version() >= MetadataVersion::V2;
         let command = Command::RegisterBroker(RegisterBroker {
@@ -79,6 +81,7 @@ pub(super) async fn register(
                 }
                 if is_counted_on {
                     log_dir.remember_runs(&[incarnation_id])?;
+                    quorum.restore_reported().await?;
                 }
                 return Ok(epoch);
             }
@@ -93,7 +96,7 @@ pub(super) async fn register(
 async fn report_power_loss(quorum: &Quorum, config: &BrokerConfig, replica: BrokerRun) -> Result<(), BrokerError> {
     let (image, mut reports) = (quorum.image(), Vec::new());
     for topic in image.topics().filter(|topic| !config.of_topic(image.topic_configs(&topic.name)).fsync) {
-        let replicated = (0..).zip(&topic.partitions).filter(|(_, state)| state.replicas.len() > 1);
+        let replicated = (0..).zip(&topic.partitions).filter(|(_, state)| !state.is_sole_replica(replica.broker_id));
         let held = replicated.filter(|(_, state)| state.replicas.contains(&replica.broker_id));
         reports.extend(held.map(|(partition, _)| ReplicaReport {
             partition: PartitionId { topic_id: topic.id, partition },

@@ -12,32 +12,33 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use state::cluster::MetadataVersion;
 use storage::{Disk, DiskFile};
-use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
 use super::callers::Origin;
-use super::greeting::{Hello, Identity};
-use super::lock;
-use super::message::{CallError, Reply, Request};
+use super::greeting::{Hello, Identity, Role};
+use super::message::{CallError, Envelope, Known, Reply, Request, Unwelcome};
 use super::stream::Stream;
 use super::warnings::{About, Warnings};
-use super::wire::{PIECE, REPLY, REQUEST, Wire};
+use super::wire::{Message, PIECE, REPLY, REQUEST, Wire};
+use super::witness::Witness;
+use super::{lock, remember};
 use crate::MemberAddress;
+use crate::config::QuorumConfig;
 use crate::frame::MAX_RECORD_BYTES;
+use crate::runtime::{self, TcpStream, blocking};
 use crate::types::{Address, Member};
 
-/// How long it may take to connect and to greet: three round trips.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a running node gets to show that a caller with its identity is a copy.
+const DUPLICATE_PROBE_TIMEOUT: Duration = Duration::from_millis(700);
 /// While one is being made, its name is looked up again so often: a container that is made anew has another address, and
 /// nothing answers at the old one.
 const LOOK_UP_PAUSE: Duration = Duration::from_millis(250);
 /// Connections to one address that are kept for the next request.
 const IDLE_MAX: usize = 4;
-/// Directories that are remembered. Whoever greets can name a new one each time; a node that was forgotten is known again
-/// when it greets the next time.
-const DIRECTORIES_MAX: usize = 1024;
 /// A file travels in such pieces.
 const PIECE_BYTES: usize = 256 * 1024;
 
@@ -52,8 +53,10 @@ pub(super) struct Connections {
     heard: Mutex<BTreeMap<String, Address>>,
     /// From where each directory called the last time.
     called: Mutex<BTreeMap<String, IpAddr>>,
-    /// The newest metadata version that each directory supports.
-    versions: Mutex<BTreeMap<String, MetadataVersion>>,
+    /// Each member's last handshake.
+    handshakes: Mutex<BTreeMap<String, Hello>>,
+    pub(super) request_timeout: Duration,
+    pub(super) witness: Witness,
     pub(super) warnings: Warnings,
 }
 
@@ -70,6 +73,8 @@ struct Line {
 struct Connection {
     wire: Wire,
     peer: Hello,
+    /// This node's role in the handshake.
+    role: Role,
 }
 
 /// Whom to ask.
@@ -88,9 +93,23 @@ pub(super) struct Answer {
 }
 
 impl Connections {
-    pub(super) fn new(me: Arc<Identity>, disk: Arc<dyn Disk>, list: Vec<MemberAddress>) -> Connections {
-        let (lines, heard, called) = (Mutex::default(), Mutex::default(), Mutex::default());
-        Connections { me, disk, list, lines, heard, called, versions: Mutex::default(), warnings: Warnings::default() }
+    pub(super) fn new(me: Arc<Identity>, config: &QuorumConfig, list: Vec<MemberAddress>) -> Connections {
+        Connections {
+            me,
+            disk: Arc::clone(&config.disk),
+            list,
+            lines: Mutex::default(),
+            heard: Mutex::default(),
+            called: Mutex::default(),
+            handshakes: Mutex::default(),
+            request_timeout: Duration::from_millis(config.request_timeout_ms),
+            witness: Witness::default(),
+            warnings: Warnings::default(),
+        }
+    }
+
+    pub(super) fn is_listed(&self, address: &Address) -> bool {
+        self.list.iter().any(|listed| Address::from(listed) == *address)
     }
 
     /// The nodes that are to vote, as this one was told.
@@ -161,12 +180,14 @@ impl Connections {
         }))
     }
 
-    /// Where a member may be, the likeliest first: it may have moved since the log was told.
+    /// Where a member may be, the likeliest first. An address that is only in the log is never dialed: this directory may be a
+    /// copy, and the address that of the original cluster.
     fn addresses(&self, member: &Member) -> Vec<Address> {
         let heard = self.heard(&member.directory_id);
         let listed = self.list.iter().filter(|listed| listed.node_id == Some(member.node_id)).map(Address::from);
+        let stored = member.address.clone().filter(|address| self.is_listed(address));
         let mut addresses = Vec::new();
-        for address in heard.into_iter().chain(member.address.clone()).chain(listed) {
+        for address in heard.into_iter().chain(stored).chain(listed) {
             if !addresses.contains(&address) {
                 addresses.push(address);
             }
@@ -182,12 +203,65 @@ impl Connections {
     /// Somebody said who it is.
     pub(super) fn note(&self, peer: &Hello) {
         remember(&mut lock(&self.heard), &peer.directory_id, peer.address.clone());
-        remember(&mut lock(&self.versions), &peer.directory_id, peer.metadata_version);
+        remember(&mut lock(&self.handshakes), &peer.directory_id, peer.clone());
+    }
+
+    /// Learns from a listed node where the members are that have not called this node yet.
+    pub(super) fn note_addresses(&self, known: &Known) {
+        // An older release dials the addresses in its log, so they belong to the cluster that it runs in.
+        let stored =
+            || known.members.values().filter_map(|m| Some((m.directory_id.clone(), m.address.clone()?))).collect();
+        let mut heard = lock(&self.heard);
+        for (member_id, address) in known.status.as_ref().map_or_else(stored, |status| status.addresses.clone()) {
+            if !heard.contains_key(&member_id) {
+                remember(&mut heard, &member_id, address);
+            }
+        }
+    }
+
+    /// Rejects a caller if another process with the same identity still answers.
+    pub(super) async fn check_not_duplicate(&self, caller: &Hello) -> Result<(), Unwelcome> {
+        let known = lock(&self.handshakes).get(&caller.directory_id).cloned();
+        let Some(known) = known.filter(|known| !known.is_same_process(caller)) else { return Ok(()) };
+        match tokio::time::timeout(DUPLICATE_PROBE_TIMEOUT, self.connect(&known.address)).await {
+            Ok(Ok(connection)) if connection.peer.is_same_process(&known) => Err(Unwelcome::Duplicate(format!(
+                "node {} is already running at {}, and the node at {} has a copy of its data directory. To test a backup, \
+                 give it a list of nodes that names no node of the running cluster",
+                known.node_id, known.address, caller.address
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Sends a request or a reply, with this node's progress if the peer understands that.
+    pub(super) async fn send(
+        &self,
+        wire: &mut Wire,
+        peer: &Hello,
+        kind: u8,
+        message: &impl Serialize,
+    ) -> io::Result<()> {
+        match peer.uses_envelopes() {
+            true => wire.send_json(kind, &Envelope { progress: self.witness.own_progress(), message }).await,
+            false => wire.send_json(kind, message).await,
+        }
+    }
+
+    /// Decodes what [`Connections::send`] sent, and records the peer's progress.
+    pub(super) fn decode<T: DeserializeOwned>(&self, peer: &Hello, kind: u8, message: Message) -> io::Result<T> {
+        if !peer.uses_envelopes() {
+            return message.json(kind);
+        }
+        let Envelope { progress, message } = message.json(kind)?;
+        if let Some(progress) = progress {
+            self.witness.note(&peer.directory_id, progress);
+        }
+        Ok(message)
     }
 
     /// The newest metadata version that a member announced in its last handshake.
     pub(super) fn metadata_version(&self, member: &Member) -> MetadataVersion {
-        lock(&self.versions).get(&member.directory_id).copied().unwrap_or_default()
+        lock(&self.handshakes).get(&member.directory_id).map(|hello| hello.metadata_version).unwrap_or_default()
     }
 
     /// Somebody called and said who it is.
@@ -223,11 +297,11 @@ impl Connections {
     async fn connection(self: &Arc<Self>, address: &Address) -> Result<Connection, CallError> {
         let line = self.line(address);
         loop {
-            if let Some(connection) = line.take() {
+            if let Some(connection) = line.take(&self.me.role()) {
                 return Ok(connection);
             }
             let guard = Arc::clone(&line.connecting).lock_owned().await;
-            if let Some(connection) = line.take() {
+            if let Some(connection) = line.take(&self.me.role()) {
                 return Ok(connection);
             }
             let (connections, address, line) = (Arc::clone(self), address.clone(), Arc::clone(&line));
@@ -258,7 +332,7 @@ impl Connections {
                 }
             }
         };
-        let in_time = tokio::time::timeout(CONNECT_TIMEOUT, connected).await;
+        let in_time = tokio::time::timeout(self.request_timeout, connected).await;
         in_time.unwrap_or_else(|_| Err(CallError::Unreachable(ErrorKind::TimedOut.into())))
     }
 
@@ -266,12 +340,13 @@ impl Connections {
         let stream = open(found).await.map_err(CallError::Unreachable)?;
         let stream = Stream::to(address, stream, self.me.tls.as_ref()).await.map_err(CallError::Unreachable)?;
         let mut wire = Wire::new(stream).map_err(CallError::Unreachable)?;
+        let role = self.me.role();
         let peer = self.me.greet(&mut wire).await?;
         if let Some(doubt) = self.me.doubt_clocks(&peer) {
             self.warnings.tell(About::Called(address.clone()), &doubt);
         }
         self.note(&peer);
-        Ok(Connection { wire, peer })
+        Ok(Connection { wire, peer, role })
     }
 
     async fn ask(
@@ -283,12 +358,12 @@ impl Connections {
     ) -> Result<Answer, CallError> {
         let reply = async {
             let wire = &mut connection.wire;
-            wire.send_json(REQUEST, request).await?;
+            self.send(wire, &connection.peer, REQUEST, request).await?;
             if let Some(path) = file {
                 self.send_file(wire, path).await?;
             }
             let message = wire.receive(MAX_RECORD_BYTES).await?.ok_or(ErrorKind::UnexpectedEof)?;
-            message.json(REPLY)
+            self.decode(&connection.peer, REPLY, message)
         };
         let reply = reply.await.map_err(CallError::Unanswered)?;
         let peer = connection.peer.clone();
@@ -298,11 +373,11 @@ impl Connections {
 
     async fn send_file(&self, wire: &mut Wire, path: PathBuf) -> io::Result<()> {
         let disk = Arc::clone(&self.disk);
-        let file = blocking(move || disk.open(&path, false)).await?;
+        let file = blocking(move || disk.open(&path, false)).await??;
         let mut position = 0;
         loop {
             let file = Arc::clone(&file);
-            let piece = blocking(move || read_piece(&*file, position)).await?;
+            let piece = blocking(move || read_piece(&*file, position)).await??;
             // The last one is empty, and says so.
             wire.send(PIECE, &piece).await?;
             if piece.is_empty() {
@@ -320,10 +395,10 @@ impl Connections {
 
 impl Line {
     /// One that was not used for long may have been closed by the other side.
-    fn take(&self) -> Option<Connection> {
+    fn take(&self, role: &Role) -> Option<Connection> {
         let mut idle = lock(&self.idle);
-        while let Some(connection) = idle.pop() {
-            if connection.wire.is_idle() {
+        while let Some(mut connection) = idle.pop() {
+            if connection.role == *role && connection.wire.is_idle() {
                 return Some(connection);
             }
         }
@@ -344,16 +419,8 @@ impl From<&MemberAddress> for Address {
     }
 }
 
-/// Keeps the latest that is known of a directory, of a bounded number of them.
-fn remember<T>(known: &mut BTreeMap<String, T>, directory_id: &str, latest: T) {
-    if known.len() >= DIRECTORIES_MAX && !known.contains_key(directory_id) {
-        known.pop_first();
-    }
-    known.insert(directory_id.to_owned(), latest);
-}
-
 async fn look_up(address: &Address) -> io::Result<Vec<SocketAddr>> {
-    Ok(tokio::net::lookup_host((address.host.as_str(), address.port)).await?.collect())
+    runtime::resolve(&address.host, address.port).await
 }
 
 /// Waits until a name stands for none of the addresses that were `found` any more.
@@ -391,13 +458,6 @@ fn read_piece(file: &dyn DiskFile, position: u64) -> io::Result<Vec<u8>> {
     Ok(piece)
 }
 
-/// Does what waits for the disk where nobody waits for it.
-pub(super) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -414,12 +474,12 @@ mod tests {
     #[test]
     fn ever_new_names_fill_no_memory_and_the_latest_is_known() {
         let mut known = BTreeMap::new();
-        for number in 0..3 * DIRECTORIES_MAX {
+        for number in 0..3 * crate::members::MEMBERS_MAX {
             let directory_id = format!("{number:08}");
             remember(&mut known, &directory_id, 0);
             remember(&mut known, &directory_id, number);
             assert_eq!(known.get(&directory_id), Some(&number));
         }
-        assert_eq!(known.len(), DIRECTORIES_MAX);
+        assert_eq!(known.len(), crate::members::MEMBERS_MAX);
     }
 }

@@ -3,31 +3,27 @@
 //! Whoever notices calls again. If the machine says that nobody listens there, the process is gone: the controller gives
 //! its broker up, and if it was the leader, voters elect another at once. A process that only stands still, or a network
 //! that does, breaks no connection, and is given all the time that the configuration says.
-//!
-//! Voters refuse to vote while they think that there is a leader, by openraft's lease. But all of them see their
-//! connections break, and who stands for election itself has no leader any more. When several stand at once, the one with
-//! the highest id wins, if its log is as long as the others'.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use state::cluster::{BrokerRun, Image};
+use state::cluster::BrokerRun;
 
+use super::election;
 use super::greeting::Hello;
 use super::lock;
 use super::message::CallError;
 use super::node::Node;
 use crate::member::Core;
-use crate::types::{Member, RaftId};
+use crate::meta_properties::is_same_directory;
+use crate::types::Member;
 
 /// A member that answers takes less, on a network that is there.
 const LOOK_TIMEOUT: Duration = Duration::from_millis(300);
 /// A process that is about to end may still accept connections, and then break them.
 const LOOKS: usize = 20;
 const LOOK_PAUSE: Duration = Duration::from_millis(5);
-/// Elections until openraft holds its own.
-const ELECTIONS: usize = 8;
 
 /// A connection of another node has ended.
 pub(super) async fn parted(node: &Arc<Node>, peer: &Hello) {
@@ -68,7 +64,7 @@ pub(super) fn look_for_all(node: &Arc<Node>, core: &Core) {
 
 async fn look_for(node: &Node, core: &Core, member: &Member, has_parted: bool) {
     // Before it is looked for: a process that comes back registers again, and is another run.
-    let run = run_of(&core.published.image(), member);
+    let run = run_of(core, member);
     let Some(is_gone) = is_gone(node, member).await.filter(|is_gone| *is_gone || has_parted) else { return };
     let fate = if is_gone { "its process has ended" } else { "it does not answer" };
     tracing::warn!(node = member.node_id, "lost a node: {fate}");
@@ -76,13 +72,17 @@ async fn look_for(node: &Node, core: &Core, member: &Member, has_parted: bool) {
         node.office.lost(run, is_gone);
     }
     if is_gone {
-        elect_another(core, member).await;
+        elect_another(node, core, member).await;
     }
 }
 
-fn run_of(image: &Image, member: &Member) -> Option<BrokerRun> {
+fn run_of(core: &Core, member: &Member) -> Option<BrokerRun> {
+    let (image, membership) = (core.published.image(), core.membership());
     let broker = image.broker(member.node_id)?;
-    let is_same = broker.directory_id.to_string() == member.directory_id;
+    // The broker outlives an earlier generation of its node.
+    let (_, newest) = membership.nodes().filter(|(_, other)| other.node_id == member.node_id).last()?;
+    let is_same = newest.directory_id == member.directory_id
+        && is_same_directory(&broker.directory_id.to_string(), &member.directory_id);
     is_same.then_some(BrokerRun { broker_id: broker.broker_id, broker_epoch: broker.epoch })
 }
 
@@ -105,32 +105,9 @@ fn is_broken(error: ErrorKind) -> bool {
     matches!(error, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe)
 }
 
-/// Stands for election until somebody leads, if it was `gone` who did.
-async fn elect_another(core: &Core, gone: &Member) {
-    let mut metrics = core.raft.metrics();
-    let leader = {
-        let metrics = metrics.borrow();
-        let membership = metrics.membership_config.membership();
-        let is_gone = |id: &RaftId| membership.get_node(id).is_some_and(|node| node.directory_id == gone.directory_id);
-        let votes = membership.voter_ids().any(|id| id == core.id);
-        metrics.current_leader.filter(|id| votes && is_gone(id))
-    };
-    let Some(leader) = leader else { return };
-    for _ in 0..ELECTIONS {
-        if core.raft.trigger().elect().await.is_err() {
-            return;
-        }
-        let elected = metrics.wait_for(|metrics| metrics.current_leader.is_some_and(|another| another != leader));
-        // Not the same for all, or they would stand in each other's way again.
-        if let Ok(Ok(_)) = tokio::time::timeout(Duration::from_millis(100 + random_ms()), elected).await {
-            return;
-        }
+/// Starts an election if `gone` was the leader.
+async fn elect_another(node: &Node, core: &Core, gone: &Member) {
+    if node.leader().is_some_and(|(_, leader)| leader.directory_id == gone.directory_id) {
+        election::leader_is_gone(node, core).await;
     }
-}
-
-fn random_ms() -> u64 {
-    let mut byte = [0];
-    // Without random numbers nothing would have started.
-    let _ = getrandom::fill(&mut byte);
-    u64::from(byte[0])
 }

@@ -8,87 +8,48 @@
 //! is still the same directory.
 
 use std::collections::BTreeMap;
-use std::io;
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::connections::{Answer, Target};
-use super::greeting::Hello;
-use super::lock;
-use super::message::{CallError, Known, Reply, Request, Unwelcome};
+use super::connections::Target;
+use super::inquiry::{Round, Waiting};
+use super::message::{CallError, Reply, Request, Unwelcome};
 use super::node::Node;
-use crate::MemberAddress;
 use crate::directory;
 use crate::error::RaftError;
 use crate::meta_properties::{MetaProperties, random_uuid};
-use crate::types::{Address, Member, RaftId, generation, raft_id};
+use crate::types::{Member, RaftId, generation, raft_id};
+use crate::wal::WalPosition;
 
 /// Between two rounds of questions.
 const PAUSE: Duration = Duration::from_millis(50);
-const INQUIRY_TIMEOUT: Duration = Duration::from_secs(1);
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often somebody who waits hears for whom.
-const TELL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What a node without a log is to be.
-pub(crate) struct Settled {
-    /// How many directories it had before.
-    pub(crate) generation: u32,
-    /// The voters of the cluster that it is to found.
-    pub(crate) founds: Option<BTreeMap<RaftId, Member>>,
-}
-
-/// What the nodes of the list answered.
-pub(super) struct Round {
-    pub(super) answered: Vec<(Hello, Known)>,
-    /// Who did not answer, and why.
-    pub(super) missing: Vec<(Address, CallError)>,
-    /// Whether this node is in the list.
-    pub(super) has_me: bool,
+/// What a node without a log is to do.
+pub(super) enum Settled {
+    /// Found a cluster with these voters.
+    Founds(BTreeMap<RaftId, Member>),
+    Joins,
+    /// A peer has seen this directory with a log, so it must not come back under the same id.
+    HadLog,
 }
 
 impl Node {
-    /// Asks all others of the list at once.
-    pub(super) async fn inquire(&self) -> Round {
-        let is_me = |listed: &&MemberAddress| {
-            listed.node_id == Some(self.me.node_id) || Address::from(*listed) == self.me.address
-        };
-        let list = self.connections.list();
-        let mut round = Round { answered: Vec::new(), missing: Vec::new(), has_me: list.iter().any(|one| is_me(&one)) };
-        let calls: Vec<_> = list
-            .iter()
-            .filter(|listed| !is_me(listed))
-            .map(|listed| {
-                let address = Address::from(listed);
-                let call = self.connections.call(Target::Address(address.clone()), Request::Inquire, INQUIRY_TIMEOUT);
-                (address, tokio::time::timeout(INQUIRY_TIMEOUT, call))
-            })
-            .collect();
-        for (address, call) in calls {
-            let answer = call.await.unwrap_or_else(|_| Err(CallError::Unanswered(io::ErrorKind::TimedOut.into())));
-            match answer {
-                // It is called otherwise in the list.
-                Ok(Answer { peer, .. }) if peer.directory_id == self.me.directory_id.to_string() => round.has_me = true,
-                Ok(Answer { peer, reply: Reply::Known(known) }) => round.answered.push((peer, known)),
-                Ok(Answer { reply: Reply::Refused(reason), .. }) => {
-                    round.missing.push((address, CallError::Unanswered(io::Error::other(reason))));
-                }
-                Ok(_) => round.missing.push((address, CallError::Unanswered(io::ErrorKind::InvalidData.into()))),
-                Err(error) => round.missing.push((address, error)),
-            }
-        }
-        round
-    }
-
     /// Finds out where a node without a log belongs. Waits for as long as that cannot be known.
-    pub(crate) async fn settle(&self) -> Result<Settled, RaftError> {
-        let mut waiting = Waiting::new();
+    pub(super) async fn settle(&self) -> Result<Settled, RaftError> {
+        let mut waiting = Waiting::new(self);
         loop {
             let round = self.inquire().await;
             for (_, error) in &round.missing {
                 if let CallError::Unwelcome(reason @ Unwelcome::AnotherCluster(_)) = error {
                     return Err(reason.clone().into());
                 }
+            }
+            round.check_not_rejected()?;
+            let member_id = self.me.member_id().to_string();
+            let mut statuses = round.answered.iter().filter_map(|(_, known)| known.status.as_ref());
+            if statuses.any(|status| status.witnessed.get(&member_id).is_some_and(|at| *at > WalPosition::default())) {
+                return Ok(Settled::HadLog);
             }
             if let Some(settled) = self.join(&round, &mut waiting).await? {
                 return Ok(settled);
@@ -98,7 +59,7 @@ impl Node {
             {
                 return Ok(settled);
             }
-            waiting.tell(&round);
+            waiting.report(&round);
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -108,11 +69,11 @@ impl Node {
         for (peer, known) in round.answered.iter().filter(|(_, known)| known.has_log) {
             let Some(cluster_id) = &known.cluster_id else { continue };
             self.belong_to(cluster_id, 0).await?;
-            let directory_id = self.me.directory_id.to_string();
+            let directory_id = self.me.member_id().to_string();
             let taken_in = known.members.iter().find(|(_, member)| member.directory_id == directory_id);
             let id = match taken_in {
                 Some((id, _)) => *id,
-                None => match self.ask_to_join(peer).await {
+                None => match self.ask_to_join(&peer.member()).await {
                     Ok(id) => id,
                     Err(reason) => {
                         waiting.reason = Some(reason);
@@ -120,16 +81,17 @@ impl Node {
                     }
                 },
             };
-            let generation = generation(id);
-            self.belong_to(cluster_id, generation).await?;
+            self.me.set_recovery(Some(round.recovery()));
+            self.belong_to(cluster_id, generation(id)).await?;
             tracing::info!(cluster_id, "joins the cluster that node {} knows", peer.node_id);
-            return Ok(Some(Settled { generation, founds: None }));
+            return Ok(Some(Settled::Joins));
         }
         Ok(None)
     }
 
-    async fn ask_to_join(&self, peer: &Hello) -> Result<RaftId, String> {
-        let mut target = Target::Address(peer.address.clone());
+    /// Returns the id that the leader gave to this node.
+    pub(super) async fn ask_to_join(&self, peer: &Member) -> Result<RaftId, String> {
+        let mut target = Target::Member(peer.clone());
         // The first knows who leads, if anybody does.
         for _ in 0..2 {
             let call = self.connections.call(target, Request::Join(self.me.member()), JOIN_TIMEOUT);
@@ -198,7 +160,8 @@ impl Node {
             }
         }
         tracing::info!(cluster_id, voters = members.len(), "founds a cluster");
-        Ok(Some(Settled { generation: 0, founds: Some(members) }))
+        self.me.set_recovery(Some(round.recovery()));
+        Ok(Some(Settled::Founds(members)))
     }
 
     /// Writes down which cluster this directory belongs to.
@@ -210,72 +173,14 @@ impl Node {
         }
         let (disk, dir) = (Arc::clone(&self.disk), self.dir.clone());
         let (node_id, directory_id) = (self.me.node_id, self.me.directory_id);
-        let properties = MetaProperties { cluster_id: own.clone(), node_id, directory_id, generation };
-        let written = tokio::task::spawn_blocking(move || directory::claim(&*disk, &dir, &properties)).await;
-        written.map_err(|error| RaftError::NotStarted(error.to_string()))?
-    }
-
-    /// Waits until the image has everything that was committed when this was called.
-    pub(crate) async fn catch_up(&self) -> Result<(), RaftError> {
-        let reason = Mutex::new(None);
-        tokio::select! {
-            caught_up = self.await_committed(&reason) => caught_up,
-            // Others hear at once where this node is, if it has moved.
-            error = self.look_around(&reason) => Err(error),
-        }
-    }
-
-    async fn await_committed(&self, reason: &Mutex<Option<String>>) -> Result<(), RaftError> {
-        let core = self.core().ok_or_else(|| RaftError::NotStarted("it does not take part yet".to_owned()))?;
-        loop {
-            match self.committed().await {
-                Ok(index) => {
-                    *lock(reason) = Some(format!("this node does not have entry {index} of the log yet"));
-                    let mut images = core.published.subscribe();
-                    let caught_up = images.wait_for(|image| image.applied_index() >= index).await;
-                    return caught_up.map(drop).map_err(|error| RaftError::NotStarted(error.to_string()));
-                }
-                Err(why) => *lock(reason) = Some(why),
-            }
-            if let Err(fatal) = &core.raft.metrics().borrow().running_state {
-                return Err(RaftError::NotStarted(fatal.to_string()));
-            }
-            tokio::time::sleep(PAUSE / 2).await;
-        }
-    }
-
-    /// Ends only with an error.
-    async fn look_around(&self, reason: &Mutex<Option<String>>) -> RaftError {
-        let mut waiting = Waiting::new();
-        loop {
-            let round = self.inquire().await;
-            if let Err(error) = self.check_not_replaced(&round) {
-                return error;
-            }
-            waiting.reason.clone_from(&*lock(reason));
-            waiting.tell(&round);
-            tokio::time::sleep(INQUIRY_TIMEOUT).await;
-        }
-    }
-
-    /// A directory that was lost, replaced, and found again would wait forever: nobody tells it anything.
-    fn check_not_replaced(&self, round: &Round) -> Result<(), RaftError> {
-        let (node_id, directory_id) = (self.me.node_id, self.me.directory_id.to_string());
-        let is_replaced = |(_, known): &(Hello, Known)| {
-            let mut same = known.members.values().filter(|member| member.node_id == node_id).peekable();
-            known.leader.is_some() && same.peek().is_some() && same.all(|member| member.directory_id != directory_id)
+        let properties = MetaProperties {
+            generation,
+            member_id: Some(self.me.member_id()).filter(|member_id| *member_id != directory_id),
+            recovery: self.me.recovery().unwrap_or_default(),
+            ..MetaProperties::new(own.clone(), node_id, directory_id)
         };
-        match round.answered.iter().find(|answer| is_replaced(answer)) {
-            None => Ok(()),
-            Some((peer, _)) => Err(RaftError::Mismatch {
-                path: self.dir.clone(),
-                reason: format!(
-                    "node {} knows another data directory of node.id={node_id}, which has taken the place of this one: \
-                     use that, or an empty one",
-                    peer.node_id
-                ),
-            }),
-        }
+        let written = crate::runtime::blocking(move || directory::claim(&*disk, &dir, &properties)).await;
+        written.map_err(|error| RaftError::NotStarted(error.to_string()))?
     }
 }
 
@@ -287,27 +192,5 @@ pub(super) async fn agree(node: &Node, cluster_id: String) -> Reply {
     match node.belong_to(&cluster_id, 0).await {
         Ok(()) => Reply::Agreed,
         Err(error) => Reply::Refused(error.to_string()),
-    }
-}
-
-/// Somebody waits for other nodes, and says so now and then.
-struct Waiting {
-    told: Instant,
-    reason: Option<String>,
-}
-
-impl Waiting {
-    fn new() -> Waiting {
-        Waiting { told: Instant::now(), reason: None }
-    }
-
-    fn tell(&mut self, round: &Round) {
-        if self.told.elapsed() < TELL_INTERVAL {
-            return;
-        }
-        self.told = Instant::now();
-        let missing = round.missing.iter().map(|(address, error)| format!("{address}: {error}"));
-        let reasons: Vec<String> = self.reason.take().into_iter().chain(missing).collect();
-        tracing::warn!("waits for other nodes of the metadata quorum: {}", reasons.join("; "));
     }
 }

@@ -5,19 +5,21 @@
 //! nothing on another connection. Without TLS, what follows is not encrypted.
 
 use std::io::{self, ErrorKind};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use protocol::Uuid;
 use security::{KeyedHash, Secret};
 use serde::{Deserialize, Serialize};
 use state::cluster::MetadataVersion;
 
+use super::lock;
 use super::message::{CallError, Unwelcome};
 use super::stream::MemberTls;
 use super::wire::{HELLO, Message, PROOF, UNWELCOME, Wire};
 use crate::clock::wall_ms;
+use crate::config::METADATA_DIR;
 use crate::error::RaftError;
-use crate::meta_properties::random_uuid;
+use crate::meta_properties::{Recovery, random_uuid};
 use crate::types::{Address, Member};
 
 /// The newest form of the messages that this release speaks. Two nodes speak the older one of theirs.
@@ -49,9 +51,30 @@ pub(super) struct Hello {
     /// The newest metadata version that it can apply.
     #[serde(default)]
     pub(super) metadata_version: MetadataVersion,
+    /// Random for each process.
+    #[serde(default)]
+    instance: Option<String>,
+    /// `None` while it has no log, and from protocol 1.
+    #[serde(default)]
+    recovery: Option<Recovery>,
 }
 
 impl Hello {
+    /// Whether requests and replies travel in an envelope.
+    pub(super) fn uses_envelopes(&self) -> bool {
+        self.protocol >= 2
+    }
+
+    /// `None` if the node may join any recovery of its cluster.
+    pub(super) fn recovery(&self) -> Option<Recovery> {
+        if self.protocol >= 2 { self.recovery.clone() } else { Some(Recovery::default()) }
+    }
+
+    /// Whether both handshakes come from the same process. In protocol 1 only the address can tell.
+    pub(super) fn is_same_process(&self, other: &Hello) -> bool {
+        (&self.instance, &self.address) == (&other.instance, &other.address)
+    }
+
     pub(super) fn member(&self) -> Member {
         Member { node_id: self.node_id, directory_id: self.directory_id.clone(), address: Some(self.address.clone()) }
     }
@@ -62,6 +85,9 @@ impl Hello {
 pub(super) struct Identity {
     pub(super) node_id: i32,
     pub(super) directory_id: Uuid,
+    /// Random for each process.
+    pub(super) instance: Uuid,
+    pub(super) role: Mutex<Role>,
     pub(super) address: Address,
     /// Once it is known, it never changes.
     pub(super) cluster_id: OnceLock<String>,
@@ -69,13 +95,45 @@ pub(super) struct Identity {
     pub(super) tls: Option<Arc<MemberTls>>,
 }
 
+/// The part of a node's identity that can change during its startup. Connections made under another role are closed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Role {
+    pub(super) member_id: Uuid,
+    pub(super) recovery: Option<Recovery>,
+}
+
 impl Identity {
     pub(super) fn member(&self) -> Member {
         Member {
             node_id: self.node_id,
-            directory_id: self.directory_id.to_string(),
+            directory_id: self.member_id().to_string(),
             address: Some(self.address.clone()),
         }
+    }
+
+    pub(super) fn role(&self) -> Role {
+        lock(&self.role).clone()
+    }
+
+    pub(super) fn member_id(&self) -> Uuid {
+        lock(&self.role).member_id
+    }
+
+    pub(super) fn set_member_id(&self, member_id: Uuid) {
+        lock(&self.role).member_id = member_id;
+    }
+
+    pub(super) fn recovery(&self) -> Option<Recovery> {
+        self.role().recovery
+    }
+
+    pub(super) fn set_recovery(&self, recovery: Option<Recovery>) {
+        lock(&self.role).recovery = recovery;
+    }
+
+    /// Whether this process has called itself, under another name.
+    pub(super) fn is_myself(&self, other: &Hello) -> bool {
+        other.instance == Some(self.instance.to_string())
     }
 
     /// Greets whoever was called.
@@ -91,11 +149,16 @@ impl Identity {
         if proof.kind() != PROOF || !self.is_proven(CALLED, &mine, answer.payload(), proof.payload()) {
             return Err(CallError::Unwelcome(self.stranger(&hello)));
         }
+        self.check_recovery(&hello).map_err(CallError::Unwelcome)?;
         Ok(hello)
     }
 
-    /// Answers the greeting of whoever calls.
-    pub(super) async fn answer(&self, wire: &mut Wire) -> Result<Hello, CallError> {
+    /// Answers a caller's handshake. `vet` may reject the caller once it is authenticated.
+    pub(super) async fn answer<F: Future<Output = Result<(), Unwelcome>>>(
+        &self,
+        wire: &mut Wire,
+        vet: impl FnOnce(Hello) -> F,
+    ) -> Result<Hello, CallError> {
         let greeting = heard(wire).await?;
         let hello = greeting.json(HELLO).map_err(CallError::Unreachable)?;
         if let Err(reason) = self.check(&hello) {
@@ -107,20 +170,28 @@ impl Identity {
         if proof.kind() != PROOF || !self.is_proven(CALLER, greeting.payload(), &mine, proof.payload()) {
             return Err(turn_away(wire, self.stranger(&hello)).await);
         }
+        if let Err(reason) = vet(hello.clone()).await {
+            return Err(turn_away(wire, reason).await);
+        }
         wire.send(PROOF, &self.proof(CALLED, greeting.payload(), &mine)).await.map_err(CallError::Unreachable)?;
+        // After the proof, so that the caller can trust this node's handshake and reach the same conclusion.
+        self.check_recovery(&hello).map_err(CallError::Unwelcome)?;
         Ok(hello)
     }
 
     fn hello(&self) -> io::Result<Vec<u8>> {
+        let Role { member_id, recovery } = self.role();
         let hello = Hello {
             protocol: PROTOCOL,
             cluster_id: self.cluster_id.get().cloned(),
             node_id: self.node_id,
-            directory_id: self.directory_id.to_string(),
+            directory_id: member_id.to_string(),
             address: self.address.clone(),
             nonce: random_uuid().map_err(io::Error::other)?.to_string(),
             now_ms: Some(wall_ms()),
             metadata_version: MetadataVersion::LATEST,
+            instance: Some(self.instance.to_string()),
+            recovery,
         };
         Ok(serde_json::to_vec(&hello)?)
     }
@@ -154,12 +225,30 @@ impl Identity {
                  not, another list of nodes (controller.quorum.bootstrap.servers)"
             )));
         }
-        if id == other_id && self.directory_id.to_string() != other.directory_id {
+        if id == other_id && !self.is_myself(other) {
             return Err(Unwelcome::Stranger(format!(
                 "two nodes have node.id={id}, here and at {address}: give each its own"
             )));
         }
         Ok(())
+    }
+
+    fn check_recovery(&self, other: &Hello) -> Result<(), Unwelcome> {
+        let (Some(mine), Some(theirs)) = (self.recovery(), other.recovery()) else { return Ok(()) };
+        let (id, address) = (other.node_id, &other.address);
+        if mine == theirs {
+            Ok(())
+        } else if mine.count > theirs.count {
+            Err(Unwelcome::Stranger(format!(
+                "node {id} at {address} is fenced: it has the metadata from before `ottla cluster recover`"
+            )))
+        } else {
+            Err(Unwelcome::Fenced(format!(
+                "this node is fenced: `ottla cluster recover` has restarted the cluster from another directory, and node {id} \
+                 at {address} belongs to the recovered cluster. This node's files are unchanged. To join that cluster, copy \
+                 what you need from the data directory, move {METADATA_DIR} out of it, and start the node again"
+            )))
+        }
     }
 
     fn stranger(&self, other: &Hello) -> Unwelcome {
@@ -230,6 +319,8 @@ mod tests {
         Identity {
             node_id,
             directory_id: Uuid::ZERO,
+            instance: Uuid([node_id as u8; 16]),
+            role: Mutex::new(Role { member_id: Uuid::ZERO, recovery: None }),
             address: Address { host: "localhost".to_owned(), port: 1 },
             cluster_id: OnceLock::new(),
             secret: Some(Secret::new("between us")),
@@ -273,6 +364,6 @@ mod tests {
         let me = identity(1);
         let reason = Unwelcome::Stranger("the disk of node 1 is full".to_owned());
         caller.send_json(UNWELCOME, &reason).await.unwrap();
-        assert!(matches!(me.answer(&mut called).await, Err(CallError::Unreachable(_))));
+        assert!(matches!(me.answer(&mut called, |_| async { Ok(()) }).await, Err(CallError::Unreachable(_))));
     }
 }

@@ -15,11 +15,8 @@ use crate::member::Core;
 use crate::proposals::Done;
 use crate::types::{Member, RaftId};
 
-/// Between two tries, when nothing was done.
-const PAUSE: Duration = Duration::from_millis(20);
 /// For so long a leader that was replaced may still tell what came of a command. It often does: the next one has it, too.
 const FAREWELL: Duration = Duration::from_millis(300);
-const COMMITTED_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Node {
     /// Does what a command asks, and waits until this node's image shows it.
@@ -34,7 +31,7 @@ impl Node {
             let Some((id, leader)) = self.leader() else {
                 self.await_another(core, None, deadline).await;
                 // A node that was just taken in hears of its leader before it knows where that is.
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(self.retry_backoff).await;
                 continue;
             };
             let proposed = async {
@@ -58,7 +55,7 @@ impl Node {
                 Err(ProposeError::OutcomeUnknown) if command.is_repeatable() => failed = ProposeError::OutcomeUnknown,
                 Err(error) => return Err(error),
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(self.retry_backoff).await;
         }
         Err(failed)
     }
@@ -155,7 +152,8 @@ impl Node {
         let reply = if id == core.id {
             self.committed_here(core).await
         } else {
-            let call = self.connections.call(Target::Member(leader), Request::Committed, COMMITTED_TIMEOUT);
+            let call =
+                self.connections.call(Target::Member(leader), Request::Committed, self.connections.request_timeout);
             call.await.map_err(|error| error.to_string())?.reply
         };
         match reply {

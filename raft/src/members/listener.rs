@@ -1,36 +1,33 @@
 //! Other nodes call here.
 
 use std::io::ErrorKind;
-use std::net::{IpAddr, SocketAddr, TcpListener as StdListener};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use super::callers::{Callers, Origin, Place};
 use super::farewell;
-use super::greeting::Hello;
+use super::greeting::{Hello, Role};
 use super::message::{CallError, Request};
 use super::node::Node;
 use super::stream::Stream;
 use super::warnings::About;
 use super::wire::{REPLY, REQUEST, Wire};
 use crate::frame::MAX_RECORD_BYTES;
+use crate::runtime::{TcpListener, TcpStream};
 
 /// Whoever has not said in this time who it is goes.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Accepts connections until `stop` changes or is gone. The ports are free then.
-pub(super) fn listen(node: &Arc<Node>, sockets: Vec<StdListener>, stop: &watch::Receiver<bool>) -> std::io::Result<()> {
+pub(super) fn listen(node: &Arc<Node>, sockets: Vec<TcpListener>, stop: &watch::Receiver<bool>) {
     let callers: Arc<Callers> = Arc::default();
     for socket in sockets {
-        socket.set_nonblocking(true)?;
-        let socket = TcpListener::from_std(socket)?;
         tokio::spawn(accept(Arc::clone(node), socket, Arc::clone(&callers), stop.clone()));
     }
-    Ok(())
 }
 
 /// Nobody waits to be accepted: only then is it known from where he comes.
@@ -60,7 +57,7 @@ async fn meet(
     mut place: Place,
     mut stop: watch::Receiver<bool>,
 ) {
-    let origin = place.origin;
+    let (origin, role) = (place.origin, node.me.role());
     let greeted = tokio::select! {
         greeted = greet(&node, stream, address.ip(), origin) => greeted,
         () = place.lost() => return,
@@ -68,7 +65,7 @@ async fn meet(
     };
     drop(place);
     match greeted {
-        Ok((peer, wire)) => serve(&node, peer, wire, stop).await,
+        Ok((peer, wire)) => serve(&node, peer, role, wire, stop).await,
         Err(CallError::Unwelcome(reason)) => {
             node.connections.warnings.tell(About::Caller(origin), &reason.to_string());
         }
@@ -80,7 +77,10 @@ async fn greet(node: &Node, stream: TcpStream, ip: IpAddr, origin: Origin) -> Re
     let greeted = async {
         let stream = Stream::from(stream, node.me.tls.as_ref(), origin).await.map_err(CallError::Unreachable)?;
         let mut wire = Wire::new(stream).map_err(CallError::Unreachable)?;
-        let peer = node.me.answer(&mut wire).await?;
+        let peer = node
+            .me
+            .answer(&mut wire, |caller| async move { node.connections.check_not_duplicate(&caller).await })
+            .await?;
         if let Some(doubt) = node.me.doubt_clocks(&peer) {
             node.connections.warnings.tell(About::Caller(origin), &doubt);
         }
@@ -92,13 +92,16 @@ async fn greet(node: &Node, stream: TcpStream, ip: IpAddr, origin: Origin) -> Re
 }
 
 /// Answers one request after the other.
-async fn serve(node: &Arc<Node>, peer: Hello, mut wire: Wire, mut stop: watch::Receiver<bool>) {
+async fn serve(node: &Arc<Node>, peer: Hello, role: Role, mut wire: Wire, mut stop: watch::Receiver<bool>) {
     let served = async {
         while let Some(message) = wire.receive(MAX_RECORD_BYTES).await? {
-            let request: Request = message.json(REQUEST)?;
-            drop(message);
+            if node.me.role() != role {
+                // The request is for the member that this node was during the handshake.
+                break;
+            }
+            let request: Request = node.connections.decode(&peer, REQUEST, message)?;
             let reply = node.answer(request, &mut wire).await?;
-            wire.send_json(REPLY, &reply).await?;
+            node.connections.send(&mut wire, &peer, REPLY, &reply).await?;
         }
         Ok::<_, std::io::Error>(())
     };

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::time::Instant;
+
+use tokio::time::Instant;
 
 use super::lock;
-use crate::types::{LeaderId, Membership, RaftId};
+use crate::types::{LeaderId, LogId, Membership, RaftId};
 
 /// When members last accepted what a leader sent them.
 ///
@@ -18,18 +19,39 @@ struct Accepted {
     leader: LeaderId,
     /// When it was sent: it was accepted later.
     sent: BTreeMap<RaftId, Instant>,
+    /// The last entry that each member acknowledged.
+    matched: BTreeMap<RaftId, Option<LogId>>,
 }
 
 impl Majority {
     /// A member has accepted something that was sent then.
     pub(crate) fn accepted(&self, leader: LeaderId, member: RaftId, sent_at: Instant) {
-        let mut accepted = lock(&self.0);
-        if accepted.as_ref().is_none_or(|accepted| accepted.leader < leader) {
-            *accepted = Some(Accepted { leader, sent: BTreeMap::new() });
-        }
-        if let Some(accepted) = accepted.as_mut().filter(|accepted| accepted.leader == leader) {
+        self.update(leader, |accepted| {
             let last = accepted.sent.entry(member).or_insert(sent_at);
             *last = sent_at.max(*last);
+        });
+    }
+
+    pub(crate) fn note_match(&self, leader: LeaderId, member: RaftId, log_id: Option<LogId>) {
+        self.update(leader, |accepted| {
+            let matched = accepted.matched.entry(member).or_default();
+            *matched = log_id.max(*matched);
+        });
+    }
+
+    /// The last entry that a member acknowledged to this leader.
+    pub(crate) fn matched(&self, leader: LeaderId, member: RaftId) -> Option<LogId> {
+        *lock(&self.0).as_ref().filter(|accepted| accepted.leader == leader)?.matched.get(&member)?
+    }
+
+    /// Ignores what an earlier leader heard.
+    fn update(&self, leader: LeaderId, change: impl FnOnce(&mut Accepted)) {
+        let mut accepted = lock(&self.0);
+        if accepted.as_ref().is_none_or(|accepted| accepted.leader < leader) {
+            *accepted = Some(Accepted { leader, sent: BTreeMap::new(), matched: BTreeMap::new() });
+        }
+        if let Some(accepted) = accepted.as_mut().filter(|accepted| accepted.leader == leader) {
+            change(accepted);
         }
     }
 

@@ -1,16 +1,26 @@
 //! What nodes ask each other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::Arc;
 
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
 use state::cluster::Command;
 use state::liveness::{Heartbeat, Standing};
 
+use super::witness::{Positions, Progress};
 use crate::error::ProposeError;
 use crate::proposals::Done;
-use crate::types::{Address, Member, RaftId, SnapshotMeta, TypeConfig, Vote};
+use crate::types::{Address, LogId, Member, Membership, RaftId, SnapshotMeta, TypeConfig, Vote};
+use crate::wal::{WalPosition, WalStore};
+
+/// A request or reply as nodes send it from protocol 2 on.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Envelope<T> {
+    pub(super) progress: Option<Progress>,
+    pub(super) message: T,
+}
 
 /// What a node asks another. Fields and variants are only ever added: nodes of two releases speak with each other while a
 /// cluster is upgraded.
@@ -39,6 +49,10 @@ pub(super) enum Request {
     Heartbeat(Heartbeat),
     /// The progress of all members.
     Describe,
+    /// The hash of its image after this entry. Only for nodes that report a [`Status`].
+    ImageHash {
+        index: u64,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -46,7 +60,7 @@ pub(super) enum Reply {
     AppendEntries(AppendEntriesResponse<RaftId>),
     Vote(VoteResponse<RaftId>),
     Snapshot(SnapshotResponse<RaftId>),
-    Known(Known),
+    Known(Box<Known>),
     Agreed,
     /// Its id from now on.
     Joined(RaftId),
@@ -55,6 +69,8 @@ pub(super) enum Reply {
     Proposed(Result<Done, ProposeError>),
     /// Or Kafka's number of an error.
     Standing(Result<Standing, i16>),
+    /// `None` if the node is at another entry.
+    ImageHash(Option<u32>),
     /// The request is for the leader, and here it is, if it is known.
     NotLeader(Option<Member>),
     /// The request was not looked at.
@@ -72,6 +88,66 @@ pub(super) struct Known {
     pub(super) nodes: Vec<Address>,
     pub(super) members: BTreeMap<RaftId, Member>,
     pub(super) leader: Option<RaftId>,
+    /// Missing from protocol 1.
+    #[serde(default)]
+    pub(super) status: Option<Status>,
+}
+
+/// What a node reports about its log and its peers.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Status {
+    pub(super) condition: Condition,
+    /// Whether it leads and a majority has recently confirmed that.
+    pub(super) is_active_controller: bool,
+    pub(super) term: u64,
+    pub(super) last_log_id: Option<LogId>,
+    pub(super) committed: Option<LogId>,
+    /// 0 until it has started openraft.
+    pub(super) applied_index: u64,
+    pub(super) voters: Vec<BTreeSet<RaftId>>,
+    pub(super) witnessed: Positions,
+    /// The addresses that members have announced, by member id.
+    pub(super) addresses: BTreeMap<String, Address>,
+}
+
+/// How far a node's metadata log can be trusted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Condition {
+    #[default]
+    Intact,
+    /// It is a copy, rolled back or damaged.
+    Stale,
+    /// It is gone, together with any record of how much it held.
+    Lost,
+}
+
+/// A node's own metadata log.
+#[derive(Clone, Debug, Default)]
+pub(super) struct LogSummary {
+    pub(super) condition: Condition,
+    pub(super) durable: WalPosition,
+    pub(super) term: u64,
+    pub(super) last_log_id: Option<LogId>,
+    pub(super) committed: Option<LogId>,
+    pub(super) membership: Arc<Membership>,
+}
+
+impl LogSummary {
+    /// Of an intact log, without its membership.
+    pub(super) fn of(wal: &WalStore) -> LogSummary {
+        LogSummary {
+            durable: wal.flush_state().durable,
+            term: wal.vote().leader_id.term,
+            last_log_id: wal.last_log_id(),
+            committed: wal.committed(),
+            ..LogSummary::default()
+        }
+    }
+
+    /// Whether the node has belonged to a cluster. If so, it must never help to found another.
+    pub(super) fn was_member(&self) -> bool {
+        self.last_log_id.is_some() || self.condition != Condition::Intact
+    }
 }
 
 /// Why nothing came of a request.
@@ -95,6 +171,12 @@ pub(super) enum Unwelcome {
     AnotherCluster(String),
     #[error("{0}")]
     Stranger(String),
+    /// The calling node is a copy of a node that is running.
+    #[error("{0}")]
+    Duplicate(String),
+    /// The other node descends from a recovery that this node is not part of. Never sent.
+    #[error("{0}")]
+    Fenced(String),
 }
 
 impl CallError {

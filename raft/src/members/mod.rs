@@ -1,38 +1,63 @@
-//! THE OTHER NODES: a metadata quorum of several.
+//! A metadata quorum of several nodes. A standalone node uses none of this. Start at `node.rs`.
 //!
-//! Every node listens for the others, and calls them (`connections.rs`, `listener.rs`); what they say is in `message.rs`,
-//! and who may say anything in `greeting.rs`. Who has not greeted yet is in nobody's way (`callers.rs`). A node without a log
-//! finds out whether it founds a cluster or joins one (`founding.rs`). Whoever leads keeps the members what the list of nodes
-//! says (`voters.rs`) and is the active controller (`office.rs`); commands and heartbeats find it from any node (`leader.rs`).
-//! A process that ends is noticed by its connections (`farewell.rs`). What an operator can cure is logged (`warnings.rs`).
-//!
-//! A node that is alone has nothing of this. Start at `node.rs`.
+//! - Transport: `connections.rs` and `listener.rs` carry the messages of `message.rs` after the handshake of `greeting.rs`.
+//! - Startup: `startup.rs` opens the directory. A node without a log founds or joins a cluster (`founding.rs`). Any other node
+//!   is checked against what its peers have seen of it (`witness.rs`, `admission.rs`). `catch_up.rs` ends the startup.
+//! - Consensus: `election.rs` decides when to campaign, `raft_requests.rs` guards openraft against peers that have lost data,
+//!   `farewell.rs` detects a process that has ended, and `monitor.rs` compares images.
+//! - The leader: it keeps the voters equal to the configured list (`voters.rs`) and is the active controller (`office.rs`).
+//!   Commands and heartbeats reach it from any node (`leader.rs`).
 
+mod admission;
 mod callers;
+mod catch_up;
 mod connections;
+mod election;
 mod farewell;
 mod founding;
 mod greeting;
+mod inquiry;
 mod leader;
 mod listener;
 mod majority;
 mod message;
+mod monitor;
 mod node;
 mod office;
+mod raft_requests;
 mod roles;
+mod startup;
 mod stream;
 mod transport;
 mod voters;
 mod warnings;
 mod wire;
+mod witness;
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-pub(crate) use founding::Settled;
 pub(crate) use majority::Majority;
 pub(crate) use node::Node;
 pub use roles::{MemberDescription, QuorumDescription, StoredMembers, stored_members, wait_for_joiner};
+pub(crate) use startup::Admitted;
 pub use stream::MemberTls;
+pub(crate) use witness::FILE_NAME as PEER_POSITIONS_FILE;
+
+/// Members that are remembered. A peer can name a new one in every handshake; a forgotten node is known again after its next one.
+const MEMBERS_MAX: usize = 1024;
+
+/// Keeps the latest value for a member, for a bounded number of members.
+fn remember<T>(known: &mut BTreeMap<String, T>, member_id: &str, latest: T) {
+    if let Some(value) = known.get_mut(member_id) {
+        *value = latest;
+        return;
+    }
+    if known.len() >= MEMBERS_MAX {
+        known.pop_first();
+    }
+    known.insert(member_id.to_owned(), latest);
+}
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // Nothing panics while holding one; if something did, the process is gone: panics abort.

@@ -4,28 +4,30 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use openraft::ServerState;
 use storage::Disk;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio::time::Instant;
 
-use super::connections::{Connections, blocking};
-use super::greeting::Identity;
+use super::connections::Connections;
+use super::election::{self, Elections};
+use super::greeting::{Identity, Role};
 use super::majority::Majority;
-use super::message::{Known, Reply, Request};
+use super::message::{Condition, Known, LogSummary, Reply, Request, Status};
+use super::monitor::{self, ImageHashes};
 use super::office::Office;
 use super::transport::Tcp;
-use super::wire::{PIECE, Wire};
-use super::{founding, listener, office, voters};
+use super::wire::Wire;
+use super::{founding, listener, lock, office, raft_requests, voters};
 use crate::config::{METADATA_DIR, Members, QuorumConfig};
 use crate::error::RaftError;
-use crate::frame::MAX_RECORD_BYTES;
 use crate::member::Core;
 use crate::meta_properties::{MetaProperties, random_uuid};
-use crate::network::{Network, PeerRequest, serve};
-use crate::snapshot::{self, SnapshotFile};
-use crate::types::{Address, Member, RaftId, SnapshotMeta, Vote};
+use crate::network::{Network, PeerRequest};
+use crate::runtime;
+use crate::types::{Address, Member, Membership, RaftId};
 
 /// This node among several.
 pub(crate) struct Node {
@@ -47,31 +49,46 @@ pub(crate) struct Node {
     pub(super) parted: Mutex<BTreeMap<String, bool>>,
     /// Somebody came, or is somewhere else: the membership may have to change.
     pub(super) came: Notify,
-    /// Whether the directory had a log when this node started. Until that is known, nobody may take it for an empty one.
-    had_log: OnceLock<bool>,
+    pub(super) elections: Elections,
+    pub(super) image_hashes: ImageHashes,
+    /// Limits the Raft requests that wait for openraft.
+    pub(super) raft_requests: Semaphore,
+    pub(super) retry_backoff: Duration,
+    pub(super) wait_reason: watch::Sender<Option<String>>,
+    /// Why this node must stop, once it must.
+    failure: watch::Sender<Option<String>>,
+    /// The log as it was found. `None` until the directory is open: no peer may take it for an empty one before that.
+    stored: Mutex<Option<LogSummary>>,
     /// Missing until it is known what this node belongs to.
     core: OnceLock<Core>,
 }
 
 impl Node {
     /// Listens, and answers those who ask, until `stop` changes or is gone.
-    pub(crate) fn listen(
+    pub(crate) async fn listen(
         config: &QuorumConfig,
-        members: Members,
+        mut members: Members,
         found: Option<&MetaProperties>,
         stop: &watch::Receiver<bool>,
     ) -> Result<Arc<Node>, RaftError> {
+        let sockets = runtime::listeners(&mut members)
+            .await
+            .map_err(|error| RaftError::NotStarted(format!("cannot listen for other nodes: {error}")))?;
         let (host, port) = members.advertised;
         let cluster_id = found.map(|found| found.cluster_id.clone()).or_else(|| config.cluster_id.clone());
+        let directory_id = found.map_or_else(random_uuid, |found| Ok(found.directory_id))?;
+        let member_id = found.map_or(directory_id, MetaProperties::member_id);
         let me = Arc::new(Identity {
             node_id: config.node_id,
-            directory_id: found.map_or_else(random_uuid, |found| Ok(found.directory_id))?,
+            directory_id,
+            instance: random_uuid()?,
+            role: Mutex::new(Role { member_id, recovery: found.map(|found| found.recovery.clone()) }),
             address: Address { host, port },
             cluster_id: cluster_id.map_or_else(OnceLock::new, OnceLock::from),
             secret: members.secret,
             tls: members.tls.map(Arc::new),
         });
-        let connections = Arc::new(Connections::new(Arc::clone(&me), Arc::clone(&config.disk), members.nodes));
+        let connections = Arc::new(Connections::new(Arc::clone(&me), config, members.nodes));
         let node = Arc::new(Node {
             me,
             connections,
@@ -86,11 +103,16 @@ impl Node {
             admitting: tokio::sync::Mutex::default(),
             parted: Mutex::default(),
             came: Notify::new(),
-            had_log: OnceLock::new(),
+            elections: Elections::new(config),
+            image_hashes: ImageHashes::default(),
+            raft_requests: Semaphore::new(raft_requests::IN_PROGRESS_MAX),
+            retry_backoff: Duration::from_millis(config.retry_backoff_ms),
+            wait_reason: config.wait_reason.clone(),
+            failure: watch::Sender::new(None),
+            stored: Mutex::default(),
             core: OnceLock::new(),
         });
-        listener::listen(&node, members.sockets, stop)
-            .map_err(|error| RaftError::NotStarted(format!("cannot listen for other nodes: {error}")))?;
+        listener::listen(&node, sockets, stop);
         Ok(node)
     }
 
@@ -107,7 +129,51 @@ impl Node {
     pub(crate) fn take_part(self: &Arc<Self>, core: Core, stop: &watch::Receiver<bool>) {
         let _ = self.core.set(core.clone());
         tokio::spawn(office::run(Arc::clone(self), core.clone(), stop.clone()));
-        tokio::spawn(voters::run(Arc::clone(self), core, stop.clone()));
+        tokio::spawn(voters::run(Arc::clone(self), core.clone(), stop.clone()));
+        self.connections.witness.start_reporting(core.wal.clone());
+        let (node, mut stop) = (Arc::clone(self), stop.clone());
+        tokio::spawn(async move {
+            tokio::select! {
+                () = election::run(&node, &core) => {}
+                () = monitor::run(&node, &core) => {}
+                () = monitor::keep_positions_saved(&node, &core) => {}
+                _ = node.failed() => {}
+                _ = stop.changed() => {}
+            }
+        });
+    }
+
+    /// Records that this node must stop. It answers no more Raft requests. The first reason is kept.
+    pub(super) fn fail(&self, reason: String) {
+        self.failure.send_modify(|failure| *failure = failure.take().or(Some(reason)));
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.failure.borrow().is_some()
+    }
+
+    /// Waits until this node must stop, and returns why.
+    pub(crate) async fn failed(&self) -> String {
+        let mut failure = self.failure.subscribe();
+        failure.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone()).unwrap_or_default()
+    }
+
+    pub(crate) async fn save_positions(&self, core: &Core) {
+        let membership = core.membership();
+        let is_member = |member_id: &str| membership.nodes().any(|(_, member)| member.directory_id == member_id);
+        // A learner that has no log yet does not know the members.
+        if membership.log_id().is_some() {
+            self.connections.witness.save(&self.disk, &self.dir.join(METADATA_DIR), is_member).await;
+        }
+    }
+
+    pub(super) fn flush_allowance(&self) -> Duration {
+        self.connections.witness.own_flush_allowance()
+    }
+
+    /// This node has founded the cluster, which starts an election.
+    pub(crate) fn founded(&self) {
+        self.elections.started_directly(self.flush_allowance());
     }
 
     pub(super) fn core(&self) -> Option<&Core> {
@@ -119,29 +185,57 @@ impl Node {
         self.connections.close();
     }
 
-    /// The directory was opened.
-    pub(crate) fn opened(&self, has_log: bool) {
-        let _ = self.had_log.set(has_log);
+    /// Sets what this node reports about its log until openraft runs.
+    pub(super) fn set_summary(&self, summary: LogSummary) {
+        *lock(&self.stored) = Some(summary);
     }
 
-    /// What this node knows of a cluster, or `None` while it does not know that itself.
+    /// This node has everything that is committed.
+    pub(crate) fn mark_intact(&self) {
+        if let Some(stored) = lock(&self.stored).as_mut() {
+            stored.condition = Condition::Intact;
+        }
+    }
+
+    /// The membership that was in the log at startup.
+    pub(super) fn stored_membership(&self) -> Arc<Membership> {
+        lock(&self.stored).as_ref().map(|stored| Arc::clone(&stored.membership)).unwrap_or_default()
+    }
+
+    /// What this node knows of a cluster, or `None` until its directory is open.
     pub(super) fn known(&self) -> Option<Known> {
-        let had_log = *self.had_log.get()?;
+        let (stored, core) = (lock(&self.stored).clone()?, self.core());
+        let was_member = stored.was_member();
+        let log = match core {
+            Some(core) => {
+                LogSummary { condition: stored.condition, membership: core.membership(), ..LogSummary::of(&core.wal) }
+            }
+            None => stored,
+        };
+        let members: BTreeMap<RaftId, Member> =
+            log.membership.nodes().map(|(id, member)| (*id, member.clone())).collect();
+        let announced =
+            |member: &Member| Some((member.directory_id.clone(), self.connections.heard(&member.directory_id)?));
+        let status = Status {
+            condition: log.condition,
+            is_active_controller: core.is_some_and(|core| self.is_in_office(core)),
+            term: log.term,
+            last_log_id: log.last_log_id,
+            committed: log.committed,
+            applied_index: core.map_or(0, |core| core.published.image().applied_index()),
+            voters: log.membership.membership().get_joint_config().clone(),
+            witnessed: self.connections.witness.positions(),
+            addresses: members.values().filter_map(announced).collect(),
+        };
         let mut nodes: Vec<Address> = self.connections.list().iter().map(Address::from).collect();
         nodes.sort_unstable();
-        let cluster_id = self.cluster_id().cloned();
-        let Some(core) = self.core() else {
-            return Some(Known { has_log: had_log, cluster_id, nodes, ..Known::default() });
-        };
-        let metrics = core.raft.metrics();
-        let metrics = metrics.borrow();
-        let members = metrics.membership_config.membership().nodes();
         Some(Known {
-            has_log: had_log || metrics.last_log_index.is_some(),
-            cluster_id,
+            has_log: was_member || log.was_member(),
+            cluster_id: self.cluster_id().cloned(),
             nodes,
-            members: members.map(|(id, member)| (*id, member.clone())).collect(),
-            leader: metrics.current_leader,
+            members,
+            leader: core.and_then(|core| core.raft.metrics().borrow().current_leader),
+            status: Some(status),
         })
     }
 
@@ -170,17 +264,20 @@ impl Node {
             // A standalone node waits for this in `wait_for_joiner`.
             self.came.notify_one();
             return match request {
-                Request::Inquire => Ok(self.known().map_or_else(starting, Reply::Known)),
+                Request::Inquire => Ok(self.known().map(Box::new).map_or_else(starting, Reply::Known)),
                 Request::Agree { cluster_id } => Ok(founding::agree(self, cluster_id).await),
                 Request::Snapshot { .. } => Err(io::Error::other("this node is not ready for a snapshot")),
                 _ => Ok(starting()),
             };
         };
         Ok(match request {
-            Request::AppendEntries(request) => serve(&core.raft, PeerRequest::AppendEntries(request)).await.into(),
-            Request::Vote(request) => serve(&core.raft, PeerRequest::Vote(request)).await.into(),
-            Request::Snapshot { vote, meta } => return self.receive(core, vote, meta, wire).await,
-            Request::Inquire => self.known().map_or_else(starting, Reply::Known),
+            Request::AppendEntries(request) => {
+                raft_requests::answer(self, core, PeerRequest::AppendEntries(request)).await
+            }
+            Request::Vote(request) => raft_requests::answer(self, core, PeerRequest::Vote(request)).await,
+            Request::Snapshot { vote, meta } => raft_requests::receive_snapshot(self, core, vote, meta, wire).await?,
+            Request::ImageHash { index } => Reply::ImageHash(self.image_hashes.at(core, index).await),
+            Request::Inquire => self.known().map(Box::new).map_or_else(starting, Reply::Known),
             Request::Agree { cluster_id } => founding::agree(self, cluster_id).await,
             Request::Join(member) => voters::admit(self, core, member).await,
             Request::Describe => self.describe_here(core),
@@ -188,41 +285,5 @@ impl Node {
             Request::Propose(command) => self.propose_here(core, command).await,
             Request::Heartbeat(heartbeat) => Reply::Standing(self.hear(core, &heartbeat).map_err(|error| error.0)),
         })
-    }
-
-    async fn receive(&self, core: &Core, vote: Vote, meta: SnapshotMeta, wire: &mut Wire) -> io::Result<Reply> {
-        let SnapshotFile { path } = snapshot::receiving(&self.dir.join(METADATA_DIR));
-        let received = self.receive_file(&path, wire).await;
-        let reply = match received {
-            Ok(()) => {
-                let file = SnapshotFile { path: path.clone() };
-                Ok(serve(&core.raft, PeerRequest::Snapshot { vote, meta, file }).await.into())
-            }
-            Err(error) => Err(error),
-        };
-        let disk = Arc::clone(&self.disk);
-        if let Err(error) = blocking(move || disk.remove_file(&path)).await {
-            tracing::warn!(%error, "a snapshot that was received stays until the next start");
-        }
-        reply
-    }
-
-    async fn receive_file(&self, path: &std::path::Path, wire: &mut Wire) -> io::Result<()> {
-        let (disk, path) = (Arc::clone(&self.disk), path.to_owned());
-        let file = blocking(move || disk.open(&path, true)).await?;
-        let mut position = 0;
-        loop {
-            let message = wire.receive(MAX_RECORD_BYTES).await?.ok_or(io::ErrorKind::UnexpectedEof)?;
-            if message.kind() != PIECE {
-                return Err(io::ErrorKind::InvalidData.into());
-            }
-            let length = message.payload().len() as u64;
-            if length == 0 {
-                return Ok(());
-            }
-            let file = Arc::clone(&file);
-            blocking(move || file.write_at(message.payload(), position)).await?;
-            position += length;
-        }
     }
 }

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use openraft::ServerState;
 use protocol::ErrorCode;
 use state::cluster::{BrokerRun, Command, Image, MetadataVersion};
 use state::liveness::{Heartbeat, LivenessConfig, Sessions, Standing};
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 use super::node::Node;
 use super::{farewell, lock};
@@ -189,7 +190,7 @@ fn version_upgrade(node: &Node, core: &Core) -> Option<Command> {
     if current >= MetadataVersion::LATEST {
         return None;
     }
-    let membership = Arc::clone(&core.raft.metrics().borrow().membership_config);
+    let membership = core.membership();
     let others = membership.nodes().filter(|(id, _)| **id != core.id);
     let supported = others.map(|(_, member)| node.connections.metadata_version(member));
     let supported = supported.fold(MetadataVersion::LATEST, Ord::min);

@@ -13,7 +13,7 @@ use super::connections::Target;
 use super::message::{Reply, Request};
 use super::node::Node;
 use crate::config::{METADATA_DIR, Members, QuorumConfig};
-use crate::directory::{self, Opened};
+use crate::directory::{self, Directory, Log, with_config};
 use crate::error::RaftError;
 use crate::member::Core;
 use crate::status::{QuorumMember, QuorumStatus};
@@ -37,13 +37,17 @@ pub struct StoredMembers {
 /// # Errors
 /// If the directory belongs to another node, is in use, or cannot be read.
 pub async fn stored_members(config: QuorumConfig) -> Result<Option<StoredMembers>, RaftError> {
-    let open = move || match config.disk.list(&config.dir.join(METADATA_DIR)) {
-        Ok(_) => Opened::open(&config).map(Some),
+    let open = |config: &QuorumConfig| match config.disk.list(&config.dir.join(METADATA_DIR)) {
+        Ok(_) => Directory::open(config).and_then(|directory| Log::open(config, &directory.dir)).map(Some),
         Err(_) => Ok(None),
     };
-    let opened = tokio::task::spawn_blocking(open).await.map_err(not_started)??;
-    let Some(mut opened) = opened.filter(Opened::has_log) else { return Ok(None) };
-    let state = StorageHelper::new(&mut opened.wal, &mut opened.machine).get_membership().await.map_err(not_started)?;
+    let Some(mut opened) = with_config(&Arc::new(config), open).await?.filter(Log::has_entries) else {
+        return Ok(None);
+    };
+    let state = StorageHelper::new(&mut opened.wal, &mut opened.machine)
+        .get_membership()
+        .await
+        .map_err(RaftError::not_started)?;
     let membership = state.effective().membership();
     Ok(Some(StoredMembers {
         voters: membership.voter_ids().map(node_id).collect(),
@@ -59,15 +63,10 @@ pub async fn stored_members(config: QuorumConfig) -> Result<Option<StoredMembers
 /// If the data directory cannot be read, or the sockets cannot be used.
 pub async fn wait_for_joiner(config: QuorumConfig, members: Members) -> Result<(), RaftError> {
     let config = Arc::new(config);
-    let reading = Arc::clone(&config);
-    let found = tokio::task::spawn_blocking(move || directory::find(&reading)).await.map_err(not_started)??;
+    let found = with_config(&config, directory::find).await?;
     let (_stop, stopped) = watch::channel(false);
-    Node::listen(&config, members, found.as_ref(), &stopped)?.came.notified().await;
+    Node::listen(&config, members, found.as_ref(), &stopped).await?.came.notified().await;
     Ok(())
-}
-
-fn not_started(error: impl ToString) -> RaftError {
-    RaftError::NotStarted(error.to_string())
 }
 
 /// The quorum as its leader sees it.

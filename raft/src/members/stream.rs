@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::server::Acceptor;
@@ -15,7 +14,7 @@ use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 
 use super::callers::Origin;
-use super::connections::blocking;
+use crate::runtime::{TcpStream, blocking};
 use crate::turns::in_turns;
 use crate::types::Address;
 
@@ -49,7 +48,7 @@ impl Stream {
     /// To a node that was called.
     pub(super) async fn to(address: &Address, tcp: TcpStream, tls: Option<&Arc<MemberTls>>) -> Result<Stream> {
         let Some(tls) = tls.map(Arc::clone) else { return Ok(Stream::Plain(tcp)) };
-        let config = blocking(move || Ok((tls.client)())).await?;
+        let config = blocking(move || (tls.client)()).await?;
         let host = address.host.split('%').next().unwrap_or_default().to_owned();
         let name = ServerName::try_from(host).map_err(|error| io::Error::new(ErrorKind::InvalidInput, error))?;
         let stream = TlsConnector::from(config).connect(name, tcp).await?;
@@ -67,10 +66,10 @@ impl Stream {
         Ok(Stream::Tls(Box::new(stream.into())))
     }
 
-    pub(super) fn tcp(&self) -> &TcpStream {
+    pub(super) fn tcp(&mut self) -> &mut TcpStream {
         match self {
             Stream::Plain(stream) => stream,
-            Stream::Tls(stream) => stream.get_ref().0,
+            Stream::Tls(stream) => stream.get_mut().0,
         }
     }
 }

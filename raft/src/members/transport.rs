@@ -11,7 +11,6 @@ use crate::types::{Member, RaftId};
 
 /// A large command over a slow network may take so long.
 const BATCH_PATIENCE: Duration = Duration::from_secs(60);
-const VOTE_PATIENCE: Duration = Duration::from_secs(2);
 const SNAPSHOT_PATIENCE: Duration = Duration::from_secs(600);
 
 pub(super) struct Tcp(pub(super) Arc<Connections>);
@@ -20,7 +19,7 @@ impl Transport for Tcp {
     fn exchange(&self, _: RaftId, member: Member, request: PeerRequest) -> Exchange {
         let (request, file, patience) = match request {
             PeerRequest::AppendEntries(request) => (Request::AppendEntries(request), None, BATCH_PATIENCE),
-            PeerRequest::Vote(request) => (Request::Vote(request), None, VOTE_PATIENCE),
+            PeerRequest::Vote(request) => (Request::Vote(request), None, self.0.request_timeout),
             PeerRequest::Snapshot { vote, meta, file } => {
                 (Request::Snapshot { vote, meta }, Some(file.path), SNAPSHOT_PATIENCE)
             }
@@ -35,6 +34,10 @@ impl Transport for Tcp {
                 _ => Err(io::Error::other("the reply is not one to this request")),
             }
         })
+    }
+
+    fn flush_allowance(&self, member: &Member) -> Duration {
+        self.0.witness.flush_allowance(&member.directory_id)
     }
 }
 

@@ -40,6 +40,9 @@ pub(super) async fn admit(node: &Node, core: &Core, member: Member) -> Reply {
     if let Some((id, _)) = members().find(|(_, known)| known.directory_id == member.directory_id) {
         return Reply::Joined(*id);
     }
+    if node.connections.metadata_version(&member) < core.published.image().metadata_version() {
+        return Reply::Refused(format!("node {} runs an older release than the cluster: upgrade it", member.node_id));
+    }
     let newest = members().filter(|(_, known)| known.node_id == member.node_id).max_by_key(|(id, _)| **id);
     let next = match newest {
         None => 0,

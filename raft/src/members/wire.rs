@@ -1,16 +1,14 @@
 //! Frames on a connection: records as in files (`frame.rs`), one after the other.
 
 use std::io::{Error, ErrorKind, Result};
-use std::mem::MaybeUninit;
-use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 use super::stream::Stream;
 use crate::frame::{self, HEADER_BYTES};
+use crate::runtime;
 
 /// Who calls, and who answers.
 pub(super) const HELLO: u8 = 32;
@@ -23,10 +21,6 @@ pub(super) const REPLY: u8 = 36;
 /// A piece of a file.
 pub(super) const PIECE: u8 = 37;
 
-/// A machine that vanished without a word is noticed after these two, and after what was sent to it is so old.
-const KEEPALIVE: Duration = Duration::from_secs(3);
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
-const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(6);
 const READ_BUFFER_BYTES: usize = 8 * 1024;
 
 /// A connection with another node.
@@ -41,12 +35,8 @@ pub(super) struct Message {
 }
 
 impl Wire {
-    pub(super) fn new(stream: Stream) -> Result<Wire> {
-        stream.tcp().set_nodelay(true)?;
-        let socket = SockRef::from(stream.tcp());
-        socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_INTERVAL))?;
-        #[cfg(target_os = "linux")]
-        socket.set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX))?;
+    pub(super) fn new(mut stream: Stream) -> Result<Wire> {
+        runtime::configure(stream.tcp())?;
         Ok(Wire { stream: BufReader::with_capacity(READ_BUFFER_BYTES, stream) })
     }
 
@@ -91,10 +81,8 @@ impl Wire {
     }
 
     /// Whether it can carry a request: it is open, and nothing is left of the one before.
-    pub(super) fn is_idle(&self) -> bool {
-        let mut byte = [MaybeUninit::uninit()];
-        let there = SockRef::from(self.stream.get_ref().tcp()).peek(&mut byte);
-        self.stream.buffer().is_empty() && matches!(there, Err(error) if error.kind() == ErrorKind::WouldBlock)
+    pub(super) fn is_idle(&mut self) -> bool {
+        self.stream.buffer().is_empty() && runtime::is_idle(self.stream.get_mut().tcp())
     }
 }
 

@@ -5,11 +5,12 @@
 //! openraft sends it again, it hears what came of it, or that nothing has arrived yet: the member was asked in between.
 
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use openraft::RPCTypes;
 use openraft::error::{RPCError, RaftError, Timeout};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use tokio::time::Instant;
 
 use super::{Exchange, PeerError, PeerReply, PeerRequest, Way, mixed_up, unreachable};
 use crate::members::Majority;
@@ -47,6 +48,28 @@ impl Lane {
 
     /// Sends a batch, or waits for the one that is on its way. Answers before `patience` is over.
     pub(super) async fn append(&mut self, request: Request, patience: Duration) -> Response {
+        let (vote, previous) = (request.vote, request.prev_log_id);
+        let response = self.exchange(request, patience).await?;
+        if response == AppendEntriesResponse::Conflict
+            && previous <= self.majority.matched(vote.leader_id, self.way.target)
+        {
+            // openraft cannot lower a follower's progress within a term. A higher vote makes this leader step down, and the
+            // next one finds out how much every follower has.
+            tracing::warn!(
+                node = self.way.member.node_id,
+                "a follower has lost metadata that it acknowledged; starting a new term"
+            );
+            return Ok(AppendEntriesResponse::HigherVote(Vote::new(vote.leader_id.term + 1, vote.leader_id.node_id)));
+        }
+        Ok(response)
+    }
+
+    /// The member has acknowledged the log up to `log_id`.
+    pub(super) fn note_match(&self, vote: Vote, log_id: Option<LogId>) {
+        self.majority.note_match(vote.leader_id, self.way.target, log_id);
+    }
+
+    async fn exchange(&mut self, request: Request, patience: Duration) -> Response {
         let (vote, previous) = (request.vote, request.prev_log_id);
         let last = request.entries.last().map(|entry| entry.log_id).or(previous);
         let mut patience = patience * 4 / 5;
@@ -121,7 +144,11 @@ impl Lane {
     fn note(&mut self, sent: &Sent, response: &AppendEntriesResponse<RaftId>) {
         self.answered_at = Instant::now();
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-            self.majority.accepted(sent.vote.leader_id, self.way.target, sent.at);
+            let allowance = self.way.transport.flush_allowance(&self.way.member);
+            self.majority.accepted(sent.vote.leader_id, self.way.target, sent.at + allowance);
+        }
+        if *response == AppendEntriesResponse::Success {
+            self.note_match(sent.vote, sent.last);
         }
     }
 

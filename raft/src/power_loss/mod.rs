@@ -20,6 +20,7 @@ use self::model::{History, Kept};
 use crate::config::QuorumConfig;
 use crate::directory::{Directory, check_no_gap};
 use crate::error::RaftError;
+use crate::node_state::NodeState;
 use crate::state_machine::StateMachine;
 use crate::types::{Entry, LogId, Vote};
 use crate::wal::{WalStore, WriterThread};
@@ -91,8 +92,8 @@ impl Run {
     fn open(&mut self) -> Result<Open, RaftError> {
         let disk = Arc::new(self.disk.clone());
         let directory = Directory::open(&QuorumConfig { disk: disk.clone(), ..QuorumConfig::new("/data", 1) })?;
-        let known = self.cluster_id.get_or_insert_with(|| directory.meta.cluster_id.clone());
-        assert_eq!(*known, directory.meta.cluster_id, "the cluster has another id");
+        let known = self.cluster_id.get_or_insert_with(|| directory.state.meta.cluster_id.clone());
+        assert_eq!(*known, directory.state.meta.cluster_id, "the cluster has another id");
         let machine = StateMachine::open(disk.clone(), directory.dir.clone())?;
         let (wal, writer) = WalStore::recover(disk, directory.dir.clone(), FILE_BYTES_MAX)?;
         check_no_gap(directory.dir.clone(), &wal, &machine)?;
@@ -249,18 +250,18 @@ fn a_cluster_keeps_its_id_from_its_first_start_on() {
                 let written = storage::files::read_file(&disk, &config.dir.join("meta.properties")).unwrap();
                 assert!(written.is_some(), "it was formatted, and is not any more");
             }
-            if let Ok(Directory { meta, .. }) = Directory::open(&config) {
+            if let Ok(Directory { state: NodeState { meta, .. }, .. }) = Directory::open(&config) {
                 assert_eq!(known.get_or_insert_with(|| meta.clone()), &meta, "it has other ids");
                 assert!(configured.as_ref().is_none_or(|configured| *configured == meta.cluster_id));
             } else {
                 fail(&disk, &mut rng);
-                let Directory { meta, .. } = Directory::open(&config).unwrap();
+                let Directory { state: NodeState { meta, .. }, .. } = Directory::open(&config).unwrap();
                 assert_eq!(known.get_or_insert_with(|| meta.clone()), &meta, "it has other ids");
             }
             states += 1;
             fail(&disk, &mut rng);
             let version = crate::format_version::check(&disk, &config.dir).unwrap();
-            assert_eq!(version, Some(1), "it was opened, and no longer says in which format it is");
+            assert_eq!(version, Some(2), "it was opened, and no longer says in which format it is");
         }
         states
     });

@@ -1,9 +1,8 @@
 //! Reading the log back after a stop, clean or not.
 //!
-//! A crash may leave the end of the last file torn: half a record, zeros, or garbage. What was acknowledged had been
-//! flushed before, so reading ends at the first bad record there and the rest is cut off. The files before the last
-//! were flushed as a whole before it was created; a bad record in one of them is a broken disk, and nothing is
-//! started on top of it.
+//! A crash may leave the end of the last file torn: half a record, zeros, or garbage. Only records that were never flushed can
+//! be torn, so recovery truncates the log there. A bad record before the checkpoint or in an earlier file, and a log that ends
+//! before the checkpoint, are damage: recovery fails and changes nothing.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,17 +12,22 @@ use std::sync::Arc;
 use storage::files::{self, FileReader};
 use storage::{Disk, DiskFile};
 
+use super::checkpoint::{self, Checkpoint, WalPosition};
 use super::ledger::{Ledger, Position};
 use super::record::{self, FORMAT_VERSION, Record};
+use super::salvage;
 use super::writer::{self, ActiveFile};
 use crate::error::RaftError;
 use crate::frame::{self, FrameReader, ReadError};
-use crate::types::LogId;
+use crate::types::{LogId, Vote};
 
 /// What was read back.
 pub(super) struct Recovered {
     pub(super) ledger: Ledger,
     pub(super) active: ActiveFile,
+    pub(super) checkpoint_file: Arc<dyn DiskFile>,
+    /// The end of the log, unless the log is new and its header has not been flushed.
+    pub(super) durable: WalPosition,
     /// Bytes cut off the end.
     pub(super) cut_bytes: u64,
 }
@@ -31,8 +35,14 @@ pub(super) struct Recovered {
 /// Opens the log in `dir`, or begins one.
 pub(super) fn recover(disk: &dyn Disk, dir: &Path, file_bytes_max: u64) -> Result<Recovered, RaftError> {
     let mut paths = crate::listing::list(disk, dir, ".log")?;
-    let Some(last) = paths.pop() else { return begin(disk, dir, file_bytes_max) };
-    let mut replay = Replay { disk, ledger: Ledger::new(file_bytes_max), paths: BTreeMap::new() };
+    let checkpoint = Checkpoint::read(disk, dir)?;
+    let Some(last) = paths.pop() else {
+        if checkpoint.is_some_and(|checkpoint| checkpoint.durable > WalPosition::default()) {
+            return Err(corrupt(&dir.join(checkpoint::FILE_NAME), 0, "the log files that it describes are missing"));
+        }
+        return begin(disk, dir, file_bytes_max);
+    };
+    let mut replay = Replay { disk, checkpoint, ledger: Ledger::new(file_bytes_max), paths: BTreeMap::new() };
     for path in &paths {
         let end = replay.read_file(path)?;
         if let Some(reason) = end.bad {
@@ -41,7 +51,9 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path, file_bytes_max: u64) -> Resul
     }
     let (active, cut_bytes) = replay.read_last_file(&last, paths.is_empty())?;
     let ledger = replay.finish(dir, &last)?;
-    Ok(Recovered { ledger, active, cut_bytes })
+    let recovered = Checkpoint { durable: active.end(), committed: ledger.committed };
+    let checkpoint_file = recovered.open(disk, dir, checkpoint.is_none())?;
+    Ok(Recovered { ledger, active, checkpoint_file, durable: recovered.durable, cut_bytes })
 }
 
 fn begin(disk: &dyn Disk, dir: &Path, file_bytes_max: u64) -> Result<Recovered, RaftError> {
@@ -49,12 +61,23 @@ fn begin(disk: &dyn Disk, dir: &Path, file_bytes_max: u64) -> Result<Recovered, 
     let path = writer::path(dir, number);
     let mut ledger = Ledger::new(file_bytes_max);
     let head = ledger.head(number);
+    let checkpoint_file = Checkpoint::default().open(disk, dir, true)?;
     let file = files::create_file(disk, &path).map_err(RaftError::io("create", &path))?;
     // Not flushed here: the first record that matters flushes the head with it.
     file.write_at(&head, 0).map_err(RaftError::io("write", &path))?;
     let bytes = head.len() as u64;
     ledger.note_file(number, bytes);
-    Ok(Recovered { ledger, active: ActiveFile { file, bytes }, cut_bytes: 0 })
+    let active = ActiveFile { file, number, bytes };
+    Ok(Recovered { ledger, active, checkpoint_file, durable: WalPosition::default(), cut_bytes: 0 })
+}
+
+/// Creates a log that continues after a snapshot, durably. `dir` must have no log.
+pub(crate) fn create_after(disk: &dyn Disk, dir: &Path, vote: Vote, snapshot_end: LogId) -> Result<(), RaftError> {
+    let mut ledger = Ledger::default();
+    ledger.vote = Some(vote);
+    ledger.note_purge(snapshot_end);
+    let path = writer::path(dir, 0);
+    files::write_file(disk, &path, &ledger.head(0)).map_err(RaftError::io("write", &path))
 }
 
 fn corrupt(path: &Path, position: u64, reason: impl Into<String>) -> RaftError {
@@ -77,6 +100,7 @@ struct Place {
 
 struct Replay<'a> {
     disk: &'a dyn Disk,
+    checkpoint: Option<Checkpoint>,
     ledger: Ledger,
     paths: BTreeMap<u64, PathBuf>,
 }
@@ -174,6 +198,7 @@ impl Replay<'_> {
         let number = number_in_name(path).ok_or_else(|| corrupt(path, 0, "the name of the file has no number"))?;
         let file = self.open(path)?;
         let length = file.len().map_err(RaftError::io("read", path))?;
+        self.check_only_unflushed_is_missing(path, number, &end)?;
         let mut bytes = end.position;
         if length > bytes {
             file.truncate(bytes).map_err(RaftError::io("truncate", path))?;
@@ -190,9 +215,31 @@ impl Replay<'_> {
             self.ledger.note_file(number, bytes);
         }
         // Whatever was read is taken for durable from here on, and after a kill it is in the page cache at best.
-        file.sync().map_err(RaftError::io("flush", path))?;
+        // After a failed flush the kernel keeps the pages but marks them clean, so they are written again.
+        let flushed = self.checkpoint.map(|checkpoint| checkpoint.durable).filter(|durable| durable.file == number);
+        let unflushed = flushed.map_or(0, |durable| durable.offset)..bytes;
+        files::rewrite_and_sync(&*file, unflushed).map_err(RaftError::io("flush", path))?;
         self.ledger.set_active_bytes(bytes);
-        Ok((ActiveFile { file, bytes }, length - end.position))
+        Ok((ActiveFile { file, number, bytes }, length - end.position))
+    }
+
+    /// Fails if the last file, which was readable up to `end`, has lost records that were flushed.
+    fn check_only_unflushed_is_missing(&self, path: &Path, number: u64, end: &FileEnd) -> Result<(), RaftError> {
+        let is_damaged = match self.checkpoint {
+            Some(checkpoint) => WalPosition { file: number, offset: end.position } < checkpoint.durable,
+            // Data format 1 has no checkpoint.
+            None if end.bad.is_some() => {
+                let bytes = files::read_file(self.disk, path).map_err(RaftError::io("read", path))?.unwrap_or_default();
+                let next = self.ledger.end_index().or(self.ledger.purged.map(|purged| purged.index + 1));
+                salvage::commits_entry(bytes.get(end.position as usize..).unwrap_or_default(), next.unwrap_or(0))
+            }
+            None => false,
+        };
+        if !is_damaged {
+            return Ok(());
+        }
+        let reason = format!("{}, and the log was flushed beyond this point", end.bad.unwrap_or("the file ends"));
+        Err(corrupt(path, end.position, reason))
     }
 
     /// Checks that what was read is whole, and finds the last entry.
@@ -215,6 +262,11 @@ impl Replay<'_> {
             tracing::warn!(committed = ?ledger.committed, last = ?ledger.last, "the metadata log lost its unflushed end");
             ledger.committed = ledger.last;
         }
+        let last = ledger.last;
+        let is_in_log =
+            |committed: &LogId| last.is_some_and(|last| *committed <= last && committed.index <= last.index);
+        let checkpointed = self.checkpoint.and_then(|checkpoint| checkpoint.committed).filter(is_in_log);
+        ledger.committed = ledger.committed.max(checkpointed);
         Ok(self.ledger)
     }
 }

@@ -12,12 +12,13 @@ use openraft::{LogState, OptionalSend, RaftLogReader};
 use storage::{Disk, DiskFile};
 use tokio::sync::oneshot;
 
+use super::checkpoint::Checkpoint;
 use super::ledger::{FILE_BYTES_MAX, Found, Ledger, Plan, Position};
-use super::writer::{self, Done, Job, Writer, WriterThread};
+use super::writer::{self, Done, Files, FlushState, Job, Writer, WriterThread};
 use super::{record, recovery};
 use crate::error::RaftError;
-use crate::frame;
 use crate::types::{Entry, Failure, LogId, TypeConfig, Vote, read_failed, write_failed};
+use crate::{frame, runtime};
 
 /// One read hands out no more than this, in bytes as they are on disk, unless a single entry is larger.
 const READ_BYTES_MAX: usize = 8 << 20;
@@ -54,7 +55,9 @@ impl WalStore {
             );
         }
         let written_end = recovered.ledger.next_index().unwrap_or(0);
-        let (writer, thread) = Writer::new(Arc::clone(&disk), dir.clone(), recovered.active, written_end);
+        let checkpoint = Checkpoint { durable: recovered.durable, committed: recovered.ledger.committed };
+        let files = Files { active: recovered.active, checkpoint_file: recovered.checkpoint_file, checkpoint };
+        let (writer, thread) = Writer::new(Arc::clone(&disk), dir.clone(), files, written_end);
         let ledger = Arc::new(Mutex::new(recovered.ledger));
         Ok((WalStore { disk, dir: dir.into(), ledger, writer }, thread))
     }
@@ -67,6 +70,30 @@ impl WalStore {
     /// The index that the next entry gets.
     pub(crate) fn end(&self) -> u64 {
         self.ledger().next_index().unwrap_or(0)
+    }
+
+    pub(crate) fn last_log_id(&self) -> Option<LogId> {
+        self.ledger().last
+    }
+
+    pub(crate) fn committed(&self) -> Option<LogId> {
+        self.ledger().committed
+    }
+
+    pub(crate) fn vote(&self) -> Vote {
+        self.ledger().vote.unwrap_or_default()
+    }
+
+    pub(crate) fn flush_state(&self) -> FlushState {
+        self.writer.state()
+    }
+
+    /// Keeps the vote but forgets that its candidate won. Call it before openraft starts, which would otherwise resume
+    /// leadership in the stored term, or refuse to vote until the stored leader's lease expires.
+    pub(crate) fn forget_leader(&self) {
+        if let Some(vote) = &mut self.ledger().vote {
+            vote.committed = false;
+        }
     }
 
     /// Writes what is only in memory. After it, the store is not written to again.
@@ -92,7 +119,7 @@ impl WalStore {
             return load(&*self.disk, &self.dir, found).map_err(read_failed);
         }
         let (disk, dir) = (Arc::clone(&self.disk), Arc::clone(&self.dir));
-        tokio::task::spawn_blocking(move || load(&*disk, &dir, found)).await.map_err(read_failed)?.map_err(read_failed)
+        runtime::blocking(move || load(&*disk, &dir, found)).await.map_err(read_failed)?.map_err(read_failed)
     }
 }
 
@@ -176,6 +203,7 @@ impl RaftLogStorage<TypeConfig> for WalStore {
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), Failure> {
         self.ledger().save_committed(committed);
+        self.writer.commit(committed);
         Ok(())
     }
 

@@ -12,7 +12,8 @@ use state::cluster::Command;
 use storage::OsDisk;
 use tempfile::TempDir;
 
-use super::WalStore;
+use super::checkpoint::FILE_NAME as CHECKPOINT;
+use super::{SalvagedLog, WalStore};
 use crate::error::RaftError;
 use crate::listing::list;
 use crate::state_machine::StateMachine;
@@ -152,9 +153,10 @@ async fn a_torn_end_is_cut_at_the_last_whole_record() {
     let dir = tempfile::tempdir().unwrap();
     let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
     // How long the file is after each step, and what must be there then.
-    let mut ends = Vec::new();
+    let (mut ends, mut checkpoints) = (Vec::new(), Vec::new());
     let mut note = |vote: Option<Vote>, last: Option<u64>| {
         ends.push((fs::metadata(last_file(dir.path())).unwrap().len(), vote, last));
+        checkpoints.push(fs::read(dir.path().join(CHECKPOINT)).unwrap());
     };
     note(None, None);
     wal.save_vote(&Vote::new(1, 1)).await.unwrap();
@@ -175,7 +177,10 @@ async fn a_torn_end_is_cut_at_the_last_whole_record() {
             let contents = [&whole[..cut], tail].concat();
             // What looks like garbage may be the very bytes that were cut off.
             let intact = contents.iter().zip(&whole).take_while(|(a, b)| a == b).count();
-            let (_, vote, last) = *ends.iter().rev().find(|(end, ..)| *end as usize <= intact).unwrap_or(&ends[0]);
+            let step = ends.iter().rposition(|(end, ..)| *end as usize <= intact).unwrap_or(0);
+            let (_, vote, last) = ends[step];
+            // The write that is torn was never flushed, so the checkpoint is the one from before it.
+            fs::write(torn.path().join(CHECKPOINT), &checkpoints[step]).unwrap();
             fs::write(last_file(torn.path()), contents).unwrap();
             let mut wal = WalStore::open(Arc::new(OsDisk), torn.path().to_owned()).unwrap();
             assert_eq!(wal.read_vote().await.unwrap(), vote, "cut at {cut}");
@@ -189,6 +194,55 @@ async fn a_torn_end_is_cut_at_the_last_whole_record() {
             assert_eq!(entries(&mut wal).await.len() as u64, next + 2, "cut at {cut}, then written to");
             assert_eq!(wal.get_log_state().await.unwrap().last_log_id, Some(id(1, next + 1)));
         }
+    }
+}
+
+/// A log of five committed entries, closed cleanly.
+async fn committed_log() -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
+    for index in 0..5 {
+        append(&mut wal, index..index + 1, 0).await;
+        wal.save_committed(Some(id(1, index))).await.unwrap();
+    }
+    wal.flush().await.unwrap();
+    dir
+}
+
+fn assert_refused_unchanged(dir: &Path, content: &[u8], case: &str) {
+    fs::write(last_file(dir), content).unwrap();
+    let error = WalStore::open(Arc::new(OsDisk), dir.to_owned()).err();
+    assert!(matches!(error, Some(RaftError::Corrupt { .. })), "{case}: {error:?}");
+    assert_eq!(fs::read(last_file(dir)).unwrap(), content, "{case}");
+}
+
+#[tokio::test]
+async fn damage_to_flushed_records_is_never_taken_for_a_torn_write() {
+    let dir = committed_log().await;
+    let whole = fs::read(last_file(dir.path())).unwrap();
+    for position in 0..whole.len() {
+        let mut flipped = whole.clone();
+        flipped[position] ^= 1 << (position % 8);
+        assert_refused_unchanged(dir.path(), &flipped, &format!("bit flip at {position}"));
+        assert_refused_unchanged(dir.path(), &whole[..position], &format!("truncated to {position}"));
+    }
+    fs::remove_file(last_file(dir.path())).unwrap();
+    assert!(matches!(WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).err(), Some(RaftError::Corrupt { .. })));
+}
+
+#[tokio::test]
+async fn a_later_commit_record_proves_damage_when_there_is_no_checkpoint() {
+    let dir = committed_log().await;
+    fs::remove_file(dir.path().join(CHECKPOINT)).unwrap();
+    let whole = fs::read(last_file(dir.path())).unwrap();
+    for index in 0..5 {
+        let marker = format!("\"{index}-\"");
+        let mut flipped = whole.clone();
+        flipped[whole.windows(marker.len()).position(|bytes| bytes == marker.as_bytes()).unwrap()] ^= 1;
+        assert_refused_unchanged(dir.path(), &flipped, &format!("entry {index}"));
+        let salvaged = SalvagedLog::read(&OsDisk, dir.path()).unwrap();
+        let others: Vec<Entry> = (0..5).filter(|other| *other != index).map(|other| entry(other, 0)).collect();
+        assert_eq!(salvaged.entries.into_values().collect::<Vec<_>>(), others);
     }
 }
 
@@ -274,6 +328,8 @@ async fn behaves_like_a_list() {
                     kept = next;
                 }
                 _ => {
+                    // The old writer must not update the checkpoint while the directory is copied or reopened.
+                    wal.flush().await.unwrap();
                     if random.bool() {
                         dir = copy(dir.path());
                     }

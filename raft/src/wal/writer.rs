@@ -6,15 +6,18 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use openraft::storage::LogFlushed;
 use storage::{Disk, DiskFile, files};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
+use super::checkpoint::{Checkpoint, WalPosition};
 use super::ledger::Plan;
-use crate::types::TypeConfig;
+use crate::types::{LogId, TypeConfig};
 
 /// Writes that may wait. openraft awaits most of them one by one, so it is rarely more than two.
 const QUEUED_JOBS_MAX: usize = 64;
@@ -23,6 +26,30 @@ const QUEUED_JOBS_MAX: usize = 64;
 pub(super) enum Done {
     Flushed(LogFlushed<TypeConfig>),
     Reply(oneshot::Sender<io::Result<()>>),
+}
+
+/// What the writer is asked to do.
+enum Task {
+    Write(Job),
+    /// Record in the checkpoint that this entry is committed. Needs no flush.
+    Commit(Option<LogId>),
+}
+
+/// What the writer has made durable, and how fast.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct FlushState {
+    pub(crate) durable: WalPosition,
+    /// The durations of the last flushes, newest first.
+    recent: [Duration; 3],
+}
+
+impl FlushState {
+    /// The median of the last flushes, so that a single stall does not count.
+    pub(crate) fn flush_time(&self) -> Duration {
+        let mut recent = self.recent;
+        recent.sort_unstable();
+        recent[1]
+    }
 }
 
 /// Something to write.
@@ -36,35 +63,58 @@ pub(super) struct Job {
 /// The file at the end of the log, and how many bytes of it are valid.
 pub(super) struct ActiveFile {
     pub(super) file: Arc<dyn DiskFile>,
+    pub(super) number: u64,
     pub(super) bytes: u64,
+}
+
+impl ActiveFile {
+    pub(super) fn end(&self) -> WalPosition {
+        WalPosition { file: self.number, offset: self.bytes }
+    }
+}
+
+/// The open files of a log.
+pub(super) struct Files {
+    pub(super) active: ActiveFile,
+    pub(super) checkpoint_file: Arc<dyn DiskFile>,
+    pub(super) checkpoint: Checkpoint,
 }
 
 /// The way to the thread.
 #[derive(Clone)]
 pub(super) struct Writer {
-    jobs: mpsc::Sender<Job>,
+    tasks: mpsc::Sender<Task>,
+    state: Arc<Mutex<FlushState>>,
     /// Entries before this index can be read from their files.
     pub(super) written_end: Arc<AtomicU64>,
 }
 
 impl Writer {
     /// The way to whoever runs the second value; it ends when the last `Writer` is gone and everything is written.
-    pub(super) fn new(
-        disk: Arc<dyn Disk>,
-        dir: PathBuf,
-        active: ActiveFile,
-        written_end: u64,
-    ) -> (Writer, WriterThread) {
-        let (jobs, queue) = mpsc::channel(QUEUED_JOBS_MAX);
+    pub(super) fn new(disk: Arc<dyn Disk>, dir: PathBuf, files: Files, written_end: u64) -> (Writer, WriterThread) {
+        let Files { active, checkpoint_file, checkpoint } = files;
+        let (tasks, queue) = mpsc::channel(QUEUED_JOBS_MAX);
         let written_end = Arc::new(AtomicU64::new(written_end));
-        let shared = Arc::clone(&written_end);
-        let thread = WriterThread { disk, dir, active, queue, written_end: shared, failure: None };
-        (Writer { jobs, written_end }, thread)
+        let state = Arc::new(Mutex::new(FlushState { durable: checkpoint.durable, ..FlushState::default() }));
+        let writer = Writer { tasks, state: Arc::clone(&state), written_end: Arc::clone(&written_end) };
+        (
+            writer,
+            WriterThread { disk, dir, active, checkpoint_file, checkpoint, queue, state, written_end, failure: None },
+        )
     }
 
     /// Hands over a job. It is dropped, and with it whoever waits for it, only if the thread has ended.
     pub(super) async fn send(&self, job: Job) -> io::Result<()> {
-        self.jobs.send(job).await.map_err(|_| io::Error::other("the metadata log is closed"))
+        self.tasks.send(Task::Write(job)).await.map_err(|_| io::Error::other("the metadata log is closed"))
+    }
+
+    /// Records the committed entry in the checkpoint, without waiting. If the queue is full, the next commit does it.
+    pub(super) fn commit(&self, committed: Option<LogId>) {
+        let _ = self.tasks.try_send(Task::Commit(committed));
+    }
+
+    pub(super) fn state(&self) -> FlushState {
+        *self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -78,12 +128,28 @@ pub(crate) struct WriterThread {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     active: ActiveFile,
-    queue: mpsc::Receiver<Job>,
+    checkpoint_file: Arc<dyn DiskFile>,
+    checkpoint: Checkpoint,
+    queue: mpsc::Receiver<Task>,
+    state: Arc<Mutex<FlushState>>,
     written_end: Arc<AtomicU64>,
     failure: Option<(io::ErrorKind, String)>,
 }
 
 impl WriterThread {
+    #[cfg(simulation)]
+    pub(super) fn spawn(mut self) -> io::Result<()> {
+        tokio::spawn(async move {
+            while let Some(first) = self.queue.recv().await {
+                let begun = Instant::now();
+                let jobs = crate::runtime::blocking(|| self.write_tasks(first)).await.unwrap_or_default();
+                self.finish_group(jobs, begun.elapsed());
+            }
+        });
+        Ok(())
+    }
+
+    #[cfg(not(simulation))]
     pub(super) fn spawn(mut self) -> io::Result<()> {
         let thread = std::thread::Builder::new().name("metadata-log".to_owned());
         thread.spawn(move || {
@@ -106,16 +172,44 @@ impl WriterThread {
         }
     }
 
-    fn write_group(&mut self, first: Job) {
-        let mut jobs = vec![first];
-        while let Ok(job) = self.queue.try_recv() {
-            jobs.push(job);
+    #[cfg(any(test, not(simulation)))]
+    fn write_group(&mut self, first: Task) {
+        let begun = Instant::now();
+        let jobs = self.write_tasks(first);
+        self.finish_group(jobs, begun.elapsed());
+    }
+
+    /// Writes and flushes everything that is queued, and returns the jobs to acknowledge.
+    fn write_tasks(&mut self, first: Task) -> Vec<Job> {
+        let mut jobs = Vec::new();
+        for task in std::iter::successors(Some(first), |_| self.queue.try_recv().ok()) {
+            match task {
+                Task::Write(job) => jobs.push(job),
+                Task::Commit(committed) => self.checkpoint.committed = committed,
+            }
         }
         if self.failure.is_none()
-            && let Err(error) = self.write_all(&jobs)
+            && let Err(error) = self.write_with_checkpoint(&jobs)
         {
             tracing::error!(%error, dir = %self.dir.display(), "the metadata log cannot be written, so the broker stops; check the disk (dmesg) and its free space, then start it again");
             self.failure = Some((error.kind(), error.to_string()));
+        }
+        jobs
+    }
+
+    fn write_with_checkpoint(&mut self, jobs: &[Job]) -> io::Result<()> {
+        if !jobs.is_empty() {
+            self.write_all(jobs)?;
+            self.checkpoint.durable = self.active.end();
+        }
+        self.checkpoint.write(&*self.checkpoint_file)
+    }
+
+    fn finish_group(&mut self, jobs: Vec<Job>, flush_time: Duration) {
+        if !jobs.is_empty() {
+            let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+            state.durable = self.checkpoint.durable;
+            state.recent = [flush_time, state.recent[0], state.recent[1]];
         }
         for job in jobs {
             self.finish(job);
@@ -130,8 +224,8 @@ impl WriterThread {
                 group.clear();
                 // The old file must be whole on disk before there is a new one: only the last may be torn.
                 self.active.file.sync()?;
-                self.active =
-                    ActiveFile { file: files::create_file(&*self.disk, &path(&self.dir, *number))?, bytes: 0 };
+                let file = files::create_file(&*self.disk, &path(&self.dir, *number))?;
+                self.active = ActiveFile { file, number: *number, bytes: 0 };
                 group.extend_from_slice(head);
             }
             if jobs.len() == 1 && group.is_empty() {

@@ -1,0 +1,148 @@
+//! `ottla cluster recover`: shows what restarting a cluster from one data directory may lose, and does it.
+
+use std::fmt::Write as _;
+use std::path::PathBuf;
+
+use clap::Args;
+use raft::{RecoveredPartition, RecoveryPlan, Takeover};
+use serde::Serialize;
+
+use crate::arguments::OutputArgs;
+use crate::failure::{Failure, Outcome};
+use crate::output::{commas, print_as};
+use crate::table::Table;
+
+#[derive(Debug, Args)]
+pub(crate) struct RecoverArgs {
+    /// The data directory (log.dirs) of a node that is stopped
+    #[arg(value_name = "DATA_DIR")]
+    dir: PathBuf,
+    /// Change the directory. Without this flag the command only shows what it would do
+    #[arg(long)]
+    execute: bool,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+#[derive(Serialize)]
+struct Report {
+    executed: bool,
+    cluster_id: String,
+    node_id: i32,
+    fenced_nodes: Vec<i32>,
+    last_metadata_entry: u64,
+    unreadable_metadata_entries: u64,
+    partitions: Vec<Partition>,
+    stray_partitions: Vec<String>,
+    old_metadata: Option<PathBuf>,
+}
+
+#[derive(Serialize)]
+struct Partition {
+    topic: String,
+    partition: i32,
+    start_offset: i64,
+    end_offset: i64,
+    /// Empty if nothing is known to be missing.
+    risks: Vec<String>,
+}
+
+pub(crate) fn run(args: &RecoverArgs) -> Outcome {
+    let step = if args.execute { raft::recover } else { raft::plan_recovery };
+    let plan = step(&raft::OsDisk, &args.dir).map_err(|error| Failure::Input(error.to_string()))?;
+    print_as(args.output, &Report::of(plan, args.execute), Report::text)
+}
+
+impl Partition {
+    fn of(plan: RecoveredPartition) -> Partition {
+        let mut risks = Vec::new();
+        match plan.takeover {
+            Takeover::InSync => {}
+            Takeover::OutOfSync => {
+                risks.push("this replica was out of sync: acknowledged records may be lost".to_owned())
+            }
+            Takeover::Elsewhere => risks.push(format!("offline until brokers {} rejoin", commas(&plan.replicas))),
+        }
+        if plan.known_end_offset > plan.end_offset {
+            risks.push(format!(
+                "offsets {} to {} are not in this directory",
+                plan.end_offset,
+                plan.known_end_offset - 1
+            ));
+        }
+        if plan.set_aside_bytes > 0 {
+            risks.push(format!("{} damaged or incomplete bytes move to a -salvaged directory", plan.set_aside_bytes));
+        }
+        let RecoveredPartition { topic, partition, start_offset, end_offset, .. } = plan;
+        Partition { topic, partition, start_offset, end_offset, risks }
+    }
+}
+
+impl Report {
+    fn of(plan: RecoveryPlan, executed: bool) -> Report {
+        Report {
+            executed,
+            cluster_id: plan.cluster_id,
+            node_id: plan.node_id,
+            fenced_nodes: plan.fenced,
+            last_metadata_entry: plan.last_entry,
+            unreadable_metadata_entries: plan.unreadable_entries,
+            partitions: plan.partitions.into_iter().map(Partition::of).collect(),
+            stray_partitions: plan.strays,
+            old_metadata: plan.old_metadata,
+        }
+    }
+
+    fn text(&self) -> String {
+        let Report { node_id, cluster_id, last_metadata_entry, .. } = self;
+        let mut text =
+            format!("Node {node_id} of cluster {cluster_id}, with metadata up to entry {last_metadata_entry}.\n\n");
+        let mut table = Table::new(&["TOPIC", "PARTITION", "START-OFFSET", "END-OFFSET", "RISK"]);
+        for row in self.partitions.iter().filter(|row| row.end_offset > 0 || !row.risks.is_empty()) {
+            let (start, end) = (row.start_offset.to_string(), row.end_offset.to_string());
+            table.row([row.topic.clone(), row.partition.to_string(), start, end, row.risks.join("; ")]);
+        }
+        let _ = writeln!(text, "{table}\nWhat may be lost:");
+        text.extend(self.losses().iter().map(|loss| format!("  - {loss}\n")));
+        let fenced = match self.fenced_nodes.as_slice() {
+            [] => String::new(),
+            nodes => format!(", and nodes {} are fenced", commas(nodes)),
+        };
+        let _ = match &self.old_metadata {
+            None => writeln!(
+                text,
+                "\nNothing was changed. With --execute, node {node_id} becomes the only voter{fenced}. Stop the other nodes first."
+            ),
+            Some(path) => writeln!(
+                text,
+                "\nNode {node_id} is now the only voter{fenced}. The old metadata log is in {}.\nStart this node. Start other \
+                 nodes with empty data directories; until they are in sync, each partition has one replica.",
+                path.display()
+            ),
+        };
+        text
+    }
+
+    fn losses(&self) -> Vec<String> {
+        let mut losses = vec![
+            "records and metadata changes that were acknowledged after this directory was last written".to_owned(),
+        ];
+        let at_risk = self.partitions.iter().filter(|partition| !partition.risks.is_empty()).count();
+        if at_risk > 0 {
+            losses.push(format!("records of the partitions with a risk above ({at_risk})"));
+        }
+        if self.unreadable_metadata_entries > 0 {
+            losses.push(format!(
+                "unreadable metadata entries ({}): check topics, settings, users and ACLs afterwards",
+                self.unreadable_metadata_entries
+            ));
+        }
+        if !self.stray_partitions.is_empty() {
+            losses.push(format!(
+                "partitions of topics that the metadata lacks, which are set aside: {}",
+                self.stray_partitions.join(", ")
+            ));
+        }
+        losses
+    }
+}

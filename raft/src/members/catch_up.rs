@@ -1,0 +1,144 @@
+//! The steps between starting openraft and serving: the node applies everything that is committed, verifies its image, and
+//! gets its vote back.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use state::cluster::{BrokerRun, Command};
+use tokio::time::{sleep, timeout};
+
+use super::inquiry::Waiting;
+use super::lock;
+use super::monitor::{self, Comparison, DISPUTES_MAX};
+use super::node::Node;
+use crate::error::RaftError;
+use crate::member::Core;
+use crate::types::{Address, Membership, generation, node_id};
+
+const RETRY_PAUSE: Duration = Duration::from_millis(25);
+/// Short, so that a silent node does not delay every startup.
+const COMPARISON_TIMEOUT: Duration = Duration::from_millis(200);
+const LOG_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a listed node waits to become a voter when it replaces none. That needs the same list on every node, which a
+/// rolling restart provides only after this node is ready.
+const FIRST_VOTE_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Node {
+    /// Returns when the image has everything that was committed before the call, and the quorum no longer counts on an earlier
+    /// generation of this node.
+    pub(crate) async fn catch_up(&self, core: &Core) -> Result<(), RaftError> {
+        let reason = Mutex::new(None);
+        let steps = async {
+            self.await_committed(core, &reason).await?;
+            self.verify_image(core).await?;
+            *lock(&reason) = Some("this node has not become a voter again yet".to_owned());
+            self.await_vote(core).await;
+            self.fence_brokers_of_original(core).await
+        };
+        tokio::select! {
+            caught_up = steps => caught_up,
+            error = self.log_progress(&reason) => Err(error),
+            reason = self.failed() => Err(RaftError::Mismatch { path: self.dir.clone(), reason }),
+        }
+    }
+
+    async fn await_committed(&self, core: &Core, reason: &Mutex<Option<String>>) -> Result<(), RaftError> {
+        loop {
+            match self.committed().await {
+                Ok(index) => {
+                    *lock(reason) = Some(format!("this node does not have entry {index} of the log yet"));
+                    let mut images = core.published.subscribe();
+                    let caught_up = images.wait_for(|image| image.applied_index() >= index);
+                    if timeout(LOG_POLL_INTERVAL, caught_up).await.is_ok() {
+                        return Ok(());
+                    }
+                }
+                Err(why) => *lock(reason) = Some(why),
+            }
+            core.raft.metrics().borrow().running_state.clone().map_err(RaftError::not_started)?;
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// A diverged image must be found before the broker acts on it. A cluster that changes too fast for a comparison is
+    /// compared later, by the monitor.
+    async fn verify_image(&self, core: &Core) -> Result<(), RaftError> {
+        let mut comparison = Comparison::Unknown;
+        for _ in 0..DISPUTES_MAX {
+            let round = self.inquire_within(COMPARISON_TIMEOUT).await;
+            comparison = monitor::compare_images(self, core, &round).await;
+            let has_comparable_peer = round.answered.iter().any(|(_, known)| known.status.is_some());
+            if matches!(comparison, Comparison::Equal | Comparison::Outvoted) || !has_comparable_peer {
+                break;
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+        match comparison {
+            Comparison::Equal | Comparison::Unknown => Ok(()),
+            Comparison::Disputed | Comparison::Outvoted => {
+                Err(RaftError::Mismatch { path: self.dir.clone(), reason: monitor::diverged() })
+            }
+        }
+    }
+
+    /// Until then, the loss of one more node would leave the quorum without a majority.
+    async fn await_vote(&self, core: &Core) {
+        let mut metrics = core.raft.metrics();
+        let is_predecessor = |id| node_id(id) == self.me.node_id && generation(id) < generation(core.id);
+        let is_committed =
+            |metrics: &openraft::RaftMetrics<_, _>| *metrics.membership_config.log_id() <= metrics.last_applied;
+        let _ = metrics
+            .wait_for(|metrics| !metrics.membership_config.voter_ids().any(is_predecessor) && is_committed(metrics))
+            .await;
+        let membership = core.membership();
+        let is_member =
+            |address: Address| membership.nodes().any(|(_, member)| member.address.as_ref() == Some(&address));
+        let is_listed = self.connections.is_listed(&self.me.address);
+        if is_listed && self.connections.list().iter().map(Address::from).all(is_member) {
+            let is_voter = metrics.wait_for(|metrics| {
+                let configs = metrics.membership_config.membership().get_joint_config();
+                configs.iter().all(|voters| voters.contains(&core.id)) && is_committed(metrics)
+            });
+            let _ = timeout(FIRST_VOTE_TIMEOUT, is_voter).await;
+        }
+    }
+
+    /// A copy of a cluster that runs at other addresses inherits the original's broker registrations. Fenced brokers lead
+    /// nothing, so neither this broker nor its clients connect to the original.
+    async fn fence_brokers_of_original(&self, core: &Core) -> Result<(), RaftError> {
+        let stored = self.stored_membership();
+        if !self.is_relocated(&stored) {
+            return Ok(());
+        }
+        let image = core.published.image();
+        for (_, member) in
+            stored.nodes().filter(|(_, member)| self.connections.heard(&member.directory_id) != member.address)
+        {
+            if let Some(broker) = image.broker(member.node_id).filter(|broker| !broker.fenced) {
+                let run = BrokerRun { broker_id: broker.broker_id, broker_epoch: broker.epoch };
+                self.propose(Command::FenceBroker(run)).await.map_err(RaftError::not_started)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether neither this node's address nor any listed one appears in its log.
+    fn is_relocated(&self, stored: &Membership) -> bool {
+        let mut addresses = stored.nodes().filter_map(|(_, member)| member.address.as_ref());
+        !addresses.any(|address| *address == self.me.address || self.connections.is_listed(address))
+    }
+
+    /// Logs what the node is waiting for. Returns only if a peer rejects this node for good.
+    async fn log_progress(&self, reason: &Mutex<Option<String>>) -> RaftError {
+        let mut waiting = Waiting::new(self);
+        loop {
+            sleep(LOG_POLL_INTERVAL).await;
+            let round = self.inquire().await;
+            if let Err(error) = round.check_not_rejected() {
+                return error;
+            }
+            waiting.reason.clone_from(&*lock(reason));
+            waiting.report(&round);
+        }
+    }
+}

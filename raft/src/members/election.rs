@@ -1,0 +1,212 @@
+//! When this node campaigns, and when it refuses to vote.
+//!
+//! openraft's election timer is disabled, because its timeouts are fixed and a vote must be flushed within them. A campaign here
+//! has two phases. The candidate first collects the votes of a majority for the next term, waiting as long as the voters' disks
+//! need. Only then does it start openraft's election, in which the voters repeat a vote that is already durable. A node that
+//! cannot win therefore never raises its term, and never disturbs a working leader.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use openraft::ServerState;
+use openraft::raft::{VoteRequest, VoteResponse};
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+
+use super::connections::Target;
+use super::lock;
+use super::message::{Reply, Request};
+use super::node::Node;
+use crate::config::QuorumConfig;
+use crate::member::Core;
+use crate::runtime::jitter;
+use crate::types::{LogId, Membership, RaftId, Vote, is_quorum};
+
+/// The upper bound of the random delay before the first campaign. It doubles with every failed campaign.
+const FIRST_BACKOFF: Duration = Duration::from_millis(100);
+/// The election timeout doubles this many times.
+const TIMEOUT_DOUBLINGS_MAX: u32 = 3;
+/// How long an election that openraft was asked to start directly takes on a fast disk.
+const DIRECT_ELECTION_TIME: Duration = Duration::from_millis(50);
+
+pub(super) struct Elections {
+    /// A follower refuses to vote for this long after a message from its leader.
+    lease: Duration,
+    /// A follower campaigns after this long without a message from its leader.
+    fetch_timeout: Duration,
+    /// A candidate waits this long for votes.
+    election_timeout: Duration,
+    backoff_max: Duration,
+    state: Mutex<State>,
+    /// Signalled when `State::campaign_at` moves to an earlier time.
+    rescheduled: Notify,
+}
+
+struct State {
+    campaign_at: Instant,
+    lease_until: Instant,
+    /// This node's request while it collects votes.
+    candidacy: Option<VoteRequest<RaftId>>,
+    /// No node with a shorter log may be elected. It comes from the peers' reports at startup, because this node's own log may
+    /// be stale.
+    required_log: Option<LogId>,
+}
+
+impl Elections {
+    pub(super) fn new(config: &QuorumConfig) -> Elections {
+        let now = Instant::now();
+        Elections {
+            lease: Duration::from_millis(config.election_timeout_max_ms),
+            fetch_timeout: Duration::from_millis(config.election_timeout_max_ms + config.election_timeout_min_ms),
+            election_timeout: Duration::from_millis(config.vote_timeout_ms),
+            backoff_max: Duration::from_millis(config.election_backoff_max_ms),
+            state: Mutex::new(State { campaign_at: now, lease_until: now, candidacy: None, required_log: None }),
+            rescheduled: Notify::new(),
+        }
+    }
+
+    pub(super) fn require_log(&self, log_id: Option<LogId>) {
+        lock(&self.state).required_log = log_id;
+    }
+
+    /// A leader's message was accepted.
+    pub(super) fn heard_leader(&self, flush_allowance: Duration) {
+        let (mut state, from) = (lock(&self.state), Instant::now() + flush_allowance);
+        (state.lease_until, state.campaign_at) = (from + self.lease, from + self.fetch_timeout);
+    }
+
+    /// This node voted for another, which needs time to win.
+    pub(super) fn granted_vote(&self, flush_allowance: Duration) {
+        lock(&self.state).campaign_at = Instant::now() + self.election_timeout + flush_allowance * 2;
+    }
+
+    /// The reason not to pass a vote request on to openraft, if there is one.
+    pub(super) fn objection(&self, request: &VoteRequest<RaftId>) -> Option<&'static str> {
+        let state = lock(&self.state);
+        // Of two simultaneous candidates with equal logs, the one with the higher id wins.
+        let is_outranked =
+            |own: &VoteRequest<RaftId>| own.vote > request.vote && own.last_log_id >= request.last_log_id;
+        if Instant::now() < state.lease_until {
+            Some("the voter has a leader")
+        } else if request.last_log_id < state.required_log {
+            Some("another voter has a longer log")
+        } else {
+            state.candidacy.as_ref().is_some_and(is_outranked).then_some("the voter is a candidate")
+        }
+    }
+
+    fn may_lead(&self, core: &Core) -> bool {
+        core.wal.last_log_id() >= lock(&self.state).required_log
+    }
+
+    fn campaign_at(&self) -> Instant {
+        lock(&self.state).campaign_at
+    }
+
+    /// openraft has been asked to start an election directly. A campaign follows if that election fails.
+    pub(super) fn started_directly(&self, flush_allowance: Duration) {
+        let (mut state, now) = (lock(&self.state), Instant::now());
+        (state.lease_until, state.campaign_at) = (now, now + DIRECT_ELECTION_TIME + flush_allowance);
+        self.rescheduled.notify_one();
+    }
+}
+
+/// The leader's process has ended. Every voter notices and starts an election at once, which is the only way to end openraft's
+/// leader lease early. The voter with the highest id wins if its log is as long as the others'.
+pub(super) async fn leader_is_gone(node: &Node, core: &Core) {
+    if node.elections.may_lead(core) && core.raft.trigger().elect().await.is_ok() {
+        node.elections.started_directly(node.flush_allowance());
+    }
+}
+
+/// Campaigns whenever this node is a voter without a leader. Returns when openraft has stopped.
+pub(super) async fn run(node: &Arc<Node>, core: &Core) {
+    let (elections, mut metrics, mut failures) = (&node.elections, core.raft.metrics(), 0);
+    loop {
+        let eligible = metrics.wait_for(|metrics| {
+            metrics.state != ServerState::Leader && metrics.membership_config.voter_ids().any(|id| id == core.id)
+        });
+        let Ok(membership) = eligible.await.map(|metrics| Arc::clone(&metrics.membership_config)) else { return };
+        if Instant::now() < elections.campaign_at() {
+            tokio::select! {
+                () = sleep_until(elections.campaign_at()) => {}
+                () = elections.rescheduled.notified() => {}
+            }
+            if core.wal.vote().committed {
+                failures = 0;
+            }
+            continue;
+        }
+        if failures > 0 || membership.voter_ids().count() > 1 {
+            let backoff = (FIRST_BACKOFF * (1 << failures.min(10))).min(elections.backoff_max);
+            sleep(jitter(backoff + node.flush_allowance())).await;
+        }
+        // Waits until openraft is responsive, so that a node with a hung disk does not collect votes.
+        let Ok(state) = core.raft.with_raft_state(|state| state.server_state).await else { return };
+        if state == ServerState::Leader || Instant::now() < elections.campaign_at() {
+            continue;
+        }
+        let wait = elections.election_timeout * (1 << failures.min(TIMEOUT_DOUBLINGS_MAX)) + node.flush_allowance();
+        let has_won = elections.may_lead(core) && campaign(node, core, &membership, wait).await;
+        failures = if has_won { 0 } else { failures + 1 };
+    }
+}
+
+/// Returns whether this node was elected.
+async fn campaign(node: &Node, core: &Core, membership: &Membership, wait: Duration) -> bool {
+    let vote = Vote::new(core.wal.vote().leader_id.term + 1, core.id);
+    let request = VoteRequest::new(vote, core.wal.last_log_id());
+    lock(&node.elections.state).candidacy = Some(request.clone());
+    let has_majority = collect_votes(node, core, membership, &request, wait).await;
+    let is_started = has_majority && core.wal.vote() < vote && core.raft.trigger().elect().await.is_ok();
+    lock(&node.elections.state).candidacy = None;
+    // The second call returns when this node's own vote is durable.
+    if !is_started || core.raft.with_raft_state(|_| ()).await.is_err() {
+        return false;
+    }
+    let mut metrics = core.raft.metrics();
+    let decided = metrics.wait_for(|metrics| metrics.vote > vote && metrics.current_leader.is_some());
+    matches!(timeout(wait, decided).await, Ok(Ok(metrics)) if metrics.current_leader == Some(core.id))
+}
+
+/// Returns whether a majority has durably voted for `request`.
+async fn collect_votes(
+    node: &Node,
+    core: &Core,
+    membership: &Membership,
+    request: &VoteRequest<RaftId>,
+    wait: Duration,
+) -> bool {
+    let mut calls = JoinSet::new();
+    for (id, member) in membership.nodes().filter(|(id, _)| **id != core.id) {
+        if membership.voter_ids().any(|voter| voter == *id) {
+            let (id, call) =
+                (*id, node.connections.call(Target::Member(member.clone()), Request::Vote(request.clone()), wait));
+            calls.spawn(async move { (id, call.await) });
+        }
+    }
+    let (mut granted, mut deadline) = (BTreeSet::from([core.id]), Instant::now() + wait);
+    while !is_quorum(membership.membership().get_joint_config(), |id| granted.contains(&id)) {
+        let Ok(Some(Ok((id, answer)))) = timeout_at(deadline, calls.join_next()).await else { return false };
+        match answer.map(|answer| answer.reply) {
+            Ok(Reply::Vote(response)) if response.vote_granted => granted.extend([id]),
+            Ok(Reply::Vote(response)) if is_outdated(request, &response) => {
+                // The lowest vote of that term: it cannot depose a leader of the same term.
+                let adopted = VoteRequest::new(Vote::new(response.vote.leader_id.term, 0), request.last_log_id);
+                let _ = core.raft.vote(adopted).await;
+                return false;
+            }
+            // The missing voter may be the silent leader. A retry is cheap, and this voter's lease may have expired by then.
+            Ok(_) => deadline = deadline.min(Instant::now() + FIRST_BACKOFF + node.flush_allowance()),
+            Err(_) => {}
+        }
+    }
+    true
+}
+
+/// Whether a voter refused only because it has seen a later term.
+fn is_outdated(request: &VoteRequest<RaftId>, response: &VoteResponse<RaftId>) -> bool {
+    response.vote > request.vote && response.last_log_id <= request.last_log_id
+}

@@ -1,0 +1,269 @@
+//! Opens the data directory of a cluster node and gets it admitted to the quorum.
+//!
+//! A node that has never had a log founds or joins a cluster (`founding.rs`). Any other node polls its peers until
+//! `admission.rs` reaches a decision. Its log is not changed before that.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::StorageHelper;
+use openraft::storage::RaftLogStorage;
+use storage::LogDir;
+use tokio::time::{Instant, sleep};
+
+use super::admission::{self, Decision, Evidence, Report};
+use super::founding::Settled;
+use super::inquiry::Waiting;
+use super::message::{Condition, LogSummary};
+use super::node::Node;
+use super::witness::Witness;
+use crate::config::QuorumConfig;
+use crate::directory::{self, Directory, Log, Opened, with_config};
+use crate::error::RaftError;
+use crate::meta_properties::MetaProperties;
+use crate::node_state::NodeState;
+use crate::runtime::blocking;
+use crate::set_aside::set_aside;
+use crate::types::{Member, Membership, RaftId, Vote, generation, node_id};
+use crate::wal::{Checkpoint, WalPosition};
+
+/// Between two polls of the peers.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a majority without a controller waits for the remaining nodes. When a whole cluster is started, the last node may be
+/// the only one that can contradict a restored directory.
+const GRACE: Duration = Duration::from_secs(3);
+
+/// A node that may start openraft.
+pub(crate) struct Admitted {
+    pub(crate) opened: Opened,
+    /// The voters, if this node is to found the cluster.
+    pub(crate) founds: Option<BTreeMap<RaftId, Member>>,
+    /// Whether it founds the cluster or continues with its own log.
+    pub(crate) is_original: bool,
+}
+
+/// A data directory as it was found.
+struct Stored {
+    directory: Directory,
+    /// `None` if it is damaged.
+    log: Option<Log>,
+    summary: LogSummary,
+}
+
+impl Node {
+    /// Returns when this node may start openraft. `is_formatted` says whether the directory has `meta.properties`.
+    pub(crate) async fn start_up(&self, config: &Arc<QuorumConfig>, is_formatted: bool) -> Result<Admitted, RaftError> {
+        let stored = if is_formatted { Some(self.open_stored(config).await?) } else { None };
+        let summary = stored.as_ref().map(|stored| stored.summary.clone()).unwrap_or_default();
+        if summary.committed.is_none() && summary.last_log_id.is_none() {
+            // Nothing ties it to the time before or after a recovery.
+            self.me.set_recovery(None);
+        }
+        let was_member = summary.was_member();
+        self.set_summary(summary);
+        let settled = if was_member { Settled::HadLog } else { self.settle().await? };
+        match (settled, stored) {
+            (Settled::HadLog, Some(mut stored)) => {
+                if !was_member {
+                    stored.summary.condition = Condition::Lost;
+                }
+                self.readmit(config, stored).await
+            }
+            (settled, stored) => {
+                // The identity on disk has changed since.
+                drop(stored);
+                let opened = with_config(config, Opened::open).await?;
+                let founds = if let Settled::Founds(voters) = settled { Some(voters) } else { None };
+                Ok(Admitted { opened, is_original: founds.is_some(), founds })
+            }
+        }
+    }
+
+    async fn open_stored(&self, config: &Arc<QuorumConfig>) -> Result<Stored, RaftError> {
+        let (mut stored, positions) = with_config(config, |config| {
+            let stored = Stored::open(config)?;
+            let positions = Witness::read_file(&*config.disk, &stored.directory.dir)?;
+            Ok((stored, positions))
+        })
+        .await?;
+        self.connections.witness.load(positions);
+        if let Some(Log { wal, machine }) = &mut stored.log {
+            let membership = StorageHelper::new(wal, machine).get_membership().await.map_err(RaftError::not_started)?;
+            let membership = membership.effective();
+            stored.summary.membership =
+                Arc::new(Membership::new(*membership.log_id(), membership.membership().clone()));
+        }
+        Ok(stored)
+    }
+
+    /// Polls the peers until they let this node in, or until it must stop.
+    async fn readmit(&self, config: &Arc<QuorumConfig>, mut stored: Stored) -> Result<Admitted, RaftError> {
+        let (mut waiting, mut grace_start) = (Waiting::new(self), None);
+        let next_member_id = stored.directory.state.meta.next_member_id()?;
+        loop {
+            self.set_summary(stored.summary.clone());
+            let round = self.inquire_members().await;
+            round.check_not_rejected()?;
+            let peers: Vec<Report> = round
+                .answered
+                .iter()
+                .map(|(peer, known)| Report { member: peer.member(), known: known.clone() })
+                .collect();
+            let own = Report { member: self.me.member(), known: self.known().unwrap_or_default() };
+            if self.check_contradiction(&mut stored, &own, &peers).await? {
+                continue;
+            }
+            let is_grace_over = grace_start.is_some_and(|start: Instant| start.elapsed() >= GRACE);
+            let evidence =
+                Evidence { own: &own, peers: &peers, is_list_complete: round.is_list_complete, is_grace_over };
+            match admission::decide(&evidence) {
+                Decision::Resume { has_controller } => {
+                    // Raft guarantees this only if no voter has been rolled back unnoticed.
+                    self.elections.require_log(peers.iter().filter_map(Report::committed).max());
+                    return self.resume(stored, has_controller);
+                }
+                Decision::Rejoin(controller) => {
+                    self.me.set_member_id(next_member_id);
+                    match self.ask_to_join(&controller).await {
+                        Ok(id) => {
+                            self.me.set_recovery(Some(round.recovery()));
+                            return self.rejoin(config, stored, id).await;
+                        }
+                        Err(reason) => waiting.reason = Some(reason),
+                    }
+                    self.me.set_member_id(stored.directory.state.meta.member_id());
+                }
+                Decision::Rebuild { id, member, term, longest_log } => {
+                    self.elections.require_log(Some(longest_log));
+                    self.me.set_member_id(member.directory_id.parse().map_err(RaftError::not_started)?);
+                    return self.rebuild(config, stored, Vote::new(term, id)).await;
+                }
+                Decision::AwaitAbsent => grace_start = grace_start.or(Some(Instant::now())),
+                Decision::Wait(reason) => (waiting.reason, grace_start) = (Some(reason), None),
+                Decision::Stop(reason) => return Err(RaftError::Mismatch { path: self.dir.clone(), reason }),
+            }
+            waiting.report(&round);
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Records durably that a peer has contradicted the directory, and returns whether that is new.
+    async fn check_contradiction(
+        &self,
+        stored: &mut Stored,
+        own: &Report,
+        peers: &[Report],
+    ) -> Result<bool, RaftError> {
+        let state = &mut stored.directory.state;
+        let proof = admission::contradiction(own, state.meta.raft_id(), stored.summary.durable, peers);
+        let Some(proof) = proof.filter(|_| !(state.is_stale && state.is_restored)) else { return Ok(false) };
+        tracing::warn!("the data directory is an older copy: {proof}. This node does not vote until it has caught up");
+        *state = NodeState::restored(state.meta.clone());
+        if stored.summary.condition == Condition::Intact {
+            stored.summary.condition = Condition::Stale;
+        }
+        let (state, disk, dir) = (state.clone(), Arc::clone(&self.disk), self.dir.clone());
+        blocking(move || state.write(&*disk, &dir)).await.map_err(RaftError::not_started)??;
+        Ok(true)
+    }
+
+    fn resume(&self, stored: Stored, has_controller: bool) -> Result<Admitted, RaftError> {
+        let Stored { directory, log, .. } = stored;
+        let log = log.ok_or_else(|| RaftError::not_started("the metadata log is damaged"))?;
+        if !has_controller || node_id(log.wal.vote().leader_id.node_id) == self.me.node_id {
+            log.wal.forget_leader();
+        }
+        if has_controller {
+            // The previous process may have promised the controller not to vote for a while.
+            self.elections.heard_leader(Duration::ZERO);
+        }
+        Ok(Admitted { opened: Opened::of(directory, log), founds: None, is_original: true })
+    }
+
+    async fn rejoin(&self, config: &Arc<QuorumConfig>, mut stored: Stored, id: RaftId) -> Result<Admitted, RaftError> {
+        tracing::info!(generation = generation(id), "rejoining the metadata quorum as a learner");
+        stored.log = None;
+        let opened = self.reopen_as(config, stored, id).await?;
+        Ok(Admitted { opened, founds: None, is_original: false })
+    }
+
+    async fn rebuild(&self, config: &Arc<QuorumConfig>, stored: Stored, vote: Vote) -> Result<Admitted, RaftError> {
+        tracing::warn!(
+            "no majority of the voters is up to date; all of them are running, so the longest metadata log is elected"
+        );
+        let mut opened = self.reopen_as(config, stored, vote.leader_id.node_id).await?;
+        // Supersedes every vote that this node may have forgotten.
+        opened.wal.save_vote(&vote).await.map_err(RaftError::not_started)?;
+        Ok(Admitted { opened, founds: None, is_original: false })
+    }
+
+    /// Writes this node's current identity to the directory. A log that is not open is set aside, and an empty one begins.
+    async fn reopen_as(&self, config: &Arc<QuorumConfig>, stored: Stored, id: RaftId) -> Result<Opened, RaftError> {
+        let Stored { mut directory, log, .. } = stored;
+        let meta = MetaProperties {
+            generation: generation(id),
+            member_id: Some(self.me.member_id()),
+            recovery: self.me.recovery().unwrap_or_default(),
+            ..directory.state.meta.clone()
+        };
+        with_config(config, move |config| {
+            let disk = &*config.disk;
+            // First, so that a crash cannot leave a partial log that looks intact.
+            directory.state.is_stale = true;
+            directory.state.write(disk, &config.dir)?;
+            let log = match log {
+                Some(log) => log,
+                None => {
+                    let path = set_aside(disk, &directory.dir, None)?;
+                    tracing::warn!(path = %path.display(), "moved the old metadata log aside; it is fetched again from the controller");
+                    Log::open(config, &directory.dir)?
+                }
+            };
+            directory::claim(disk, &config.dir, &meta)?;
+            directory.state.meta = meta;
+            Ok(Opened::of(directory, log))
+        })
+        .await
+    }
+}
+
+impl Stored {
+    /// Blocks on the disk.
+    fn open(config: &QuorumConfig) -> Result<Stored, RaftError> {
+        let (disk, directory) = (&*config.disk, Directory::open(config)?);
+        let log = match Log::open(config, &directory.dir) {
+            Ok(log) => Some(log),
+            Err(RaftError::Corrupt { path, position, reason }) => {
+                tracing::error!(
+                    path = %path.display(), position, reason,
+                    "the metadata log is damaged; this node does not vote until it has fetched the log from its peers"
+                );
+                None
+            }
+            Err(error) => return Err(error),
+        };
+        let summary = match &log {
+            Some(log) if log.has_entries() => {
+                let condition = if directory.state.is_stale { Condition::Stale } else { Condition::Intact };
+                let last_log_id = log.wal.last_log_id().max(log.machine.last_applied());
+                let committed = log.wal.committed().max(log.machine.last_applied());
+                LogSummary { condition, last_log_id, committed, ..LogSummary::of(&log.wal) }
+            }
+            Some(log) => {
+                let has_partitions =
+                    LogDir::any_partition(disk, &config.dir).map_err(RaftError::not_started)?.is_some();
+                let condition =
+                    if directory.state.is_stale || has_partitions { Condition::Lost } else { Condition::Intact };
+                LogSummary { condition, ..LogSummary::of(&log.wal) }
+            }
+            None => match Checkpoint::read(disk, &directory.dir)? {
+                Some(Checkpoint { durable, committed }) if durable > WalPosition::default() => {
+                    LogSummary { condition: Condition::Stale, durable, committed, ..LogSummary::default() }
+                }
+                _ => LogSummary { condition: Condition::Lost, ..LogSummary::default() },
+            },
+        };
+        Ok(Stored { directory, log, summary })
+    }
+}

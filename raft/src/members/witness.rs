@@ -1,0 +1,104 @@
+//! What this node has seen of its peers' logs.
+//!
+//! Every message between running nodes carries the sender's durable log position. A node that later starts with a lower
+//! position has been rolled back, and any peer that remembers the higher one can prove it. The positions are saved in
+//! `peer-positions`; an older or missing file only weakens the evidence.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use storage::{Disk, files};
+
+use super::{lock, remember};
+use crate::error::RaftError;
+use crate::wal::{WalPosition, WalStore};
+use crate::{frame, runtime};
+
+pub(crate) const FILE_NAME: &str = "peer-positions";
+const KIND: u8 = 26;
+/// A node whose flushes take longer than half of this is treated as failed.
+const FLUSH_ALLOWANCE_MAX: Duration = Duration::from_secs(30);
+
+/// Log positions by member id.
+pub(super) type Positions = BTreeMap<String, WalPosition>;
+
+/// What a running node reports about its log with every message.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Progress {
+    durable: WalPosition,
+    flush_allowance_ms: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Witness {
+    /// This node's log, once it has been admitted to the quorum. Before that, a report would overwrite the peers' evidence.
+    wal: OnceLock<WalStore>,
+    positions: Mutex<Positions>,
+    flush_allowances: Mutex<BTreeMap<String, Duration>>,
+    /// The content of the file. Locked while the file is written.
+    saved: tokio::sync::Mutex<Positions>,
+}
+
+impl Witness {
+    /// Blocks on the disk.
+    pub(super) fn read_file(disk: &dyn Disk, dir: &Path) -> Result<Positions, RaftError> {
+        let path = dir.join(FILE_NAME);
+        let bytes = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
+        Ok(bytes.and_then(|bytes| frame::decode_json(&bytes, KIND)).unwrap_or_default())
+    }
+
+    /// Adds the positions of an earlier process, unless the peer has already reported a newer one.
+    pub(super) fn load(&self, mut stored: Positions) {
+        let mut positions = lock(&self.positions);
+        stored.append(&mut positions);
+        *positions = stored;
+    }
+
+    /// Writes the positions of the given members, if they changed.
+    pub(super) async fn save(&self, disk: &Arc<dyn Disk>, dir: &Path, is_member: impl Fn(&str) -> bool) {
+        let mut saved = self.saved.lock().await;
+        let mut positions = self.positions();
+        positions.retain(|member_id, _| is_member(member_id));
+        if positions == *saved {
+            return;
+        }
+        let (disk, path, content) = (Arc::clone(disk), dir.join(FILE_NAME), frame::encode_json(KIND, &positions));
+        match runtime::blocking(move || files::write_file(&*disk, &path, &content?)).await.flatten() {
+            Ok(()) => *saved = positions,
+            Err(error) => tracing::debug!(%error, "failed to save the peers' log positions; retrying"),
+        }
+    }
+
+    pub(super) fn start_reporting(&self, wal: WalStore) {
+        let _ = self.wal.set(wal);
+    }
+
+    pub(super) fn own_progress(&self) -> Option<Progress> {
+        let durable = self.wal.get()?.flush_state().durable;
+        Some(Progress { durable, flush_allowance_ms: self.own_flush_allowance().as_millis() as u64 })
+    }
+
+    /// How much this node extends its timeouts. openraft sends and answers nothing while it waits for a flush.
+    pub(super) fn own_flush_allowance(&self) -> Duration {
+        self.wal.get().map_or(Duration::ZERO, |wal| (wal.flush_state().flush_time() * 2).min(FLUSH_ALLOWANCE_MAX))
+    }
+
+    /// Records the latest report, not the highest: a node that was admitted with a shorter log starts counting from there.
+    pub(super) fn note(&self, member_id: &str, progress: Progress) {
+        remember(&mut lock(&self.positions), member_id, progress.durable);
+        let allowance = Duration::from_millis(progress.flush_allowance_ms).min(FLUSH_ALLOWANCE_MAX);
+        remember(&mut lock(&self.flush_allowances), member_id, allowance);
+    }
+
+    pub(super) fn positions(&self) -> Positions {
+        lock(&self.positions).clone()
+    }
+
+    /// How much a peer has promised to extend its timeouts.
+    pub(super) fn flush_allowance(&self, member_id: &str) -> Duration {
+        lock(&self.flush_allowances).get(member_id).copied().unwrap_or_default()
+    }
+}

@@ -1,0 +1,82 @@
+//! `ottla-metadata/node.state`: what the node knows about the condition of its own data directory.
+//!
+//! The file holds a checksummed copy of `meta.properties`, which has no checksum, and the identity that the file system gave
+//! to this very file. A directory that was copied file by file has another identity, so it is recognised as a copy even when no
+//! other node can contradict it.
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use storage::{Disk, files};
+
+use crate::config::METADATA_DIR;
+use crate::error::RaftError;
+use crate::meta_properties::MetaProperties;
+use crate::{format_version, frame};
+
+const FILE_NAME: &str = "node.state";
+const KIND: u8 = 25;
+
+/// The content of the file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct NodeState {
+    pub(crate) meta: MetaProperties,
+    /// The metadata log may lack votes or entries that this node acknowledged. Cleared when it has caught up with a leader.
+    pub(crate) is_stale: bool,
+    /// The partitions may lack records that this node acknowledged. Cleared when the controller has been informed.
+    pub(crate) is_restored: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    format: u32,
+    meta_properties: String,
+    is_stale: bool,
+    is_restored: bool,
+    file_identity: Option<String>,
+}
+
+impl NodeState {
+    pub(crate) fn intact(meta: MetaProperties) -> NodeState {
+        NodeState { meta, is_stale: false, is_restored: false }
+    }
+
+    /// The state of a directory that is, or may be, a restored copy.
+    pub(crate) fn restored(meta: MetaProperties) -> NodeState {
+        NodeState { meta, is_stale: true, is_restored: true }
+    }
+
+    /// Returns `None` if the file is missing, damaged or in another format.
+    pub(crate) fn read(disk: &dyn Disk, data_dir: &Path) -> Result<Option<NodeState>, RaftError> {
+        let path = path(data_dir);
+        let Some(bytes) = files::read_file(disk, &path).map_err(RaftError::io("read", &path))? else { return Ok(None) };
+        let stored =
+            frame::decode_json::<Stored>(&bytes, KIND).filter(|stored| stored.format == format_version::VERSION);
+        let Some(stored) = stored else { return Ok(None) };
+        let Some(meta) = MetaProperties::from_text(&stored.meta_properties) else { return Ok(None) };
+        if disk.open(&path, false).map_err(RaftError::io("open", &path))?.identity() != stored.file_identity {
+            return Ok(Some(NodeState::restored(meta)));
+        }
+        Ok(Some(NodeState { meta, is_stale: stored.is_stale, is_restored: stored.is_restored }))
+    }
+
+    /// Replaces the file durably.
+    pub(crate) fn write(&self, disk: &dyn Disk, data_dir: &Path) -> Result<(), RaftError> {
+        let path = path(data_dir);
+        let written = files::replace_file(disk, &path, |out| {
+            let stored = Stored {
+                format: format_version::VERSION,
+                meta_properties: self.meta.to_text(),
+                is_stale: self.is_stale,
+                is_restored: self.is_restored,
+                file_identity: out.get_ref().file().identity(),
+            };
+            std::io::Write::write_all(out, &frame::encode_json(KIND, &stored)?)
+        });
+        written.map_err(RaftError::io("write", &path))
+    }
+}
+
+fn path(data_dir: &Path) -> PathBuf {
+    data_dir.join(METADATA_DIR).join(FILE_NAME)
+}

@@ -1,0 +1,211 @@
+//! `ottla cluster recover`: restarts a cluster from one data directory, offline.
+//!
+//! The readable metadata becomes a new snapshot in which this node is the only voter. The directory gets a new
+//! [`Recovery`](crate::meta_properties::Recovery) id, which fences the other members. Nothing is deleted, and an interrupted
+//! recovery can be run again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use openraft::{CommittedLeaderId, EntryPayload};
+use state::cluster::{Image, Takeover};
+use storage::salvage::{self, PartitionPlan};
+use storage::{Disk, files};
+
+use crate::config::METADATA_DIR;
+use crate::directory::{self, Lock};
+use crate::error::RaftError;
+use crate::listing::list;
+use crate::meta_properties::{MetaProperties, Recovery, random_uuid};
+use crate::node_state::NodeState;
+use crate::set_aside::set_aside;
+use crate::types::{LogId, Member, Membership, SnapshotMeta, Vote, node_id};
+use crate::wal::{self, Checkpoint, SalvagedLog};
+use crate::{format_version, snapshot};
+
+/// What a recovery from one data directory keeps and may lose.
+#[derive(Clone, Debug)]
+pub struct RecoveryPlan {
+    /// The cluster's id, which stays.
+    pub cluster_id: String,
+    /// The node that becomes the only voter.
+    pub node_id: i32,
+    /// The other members, which are fenced.
+    pub fenced: Vec<i32>,
+    /// The index of the last metadata entry that is kept.
+    pub last_entry: u64,
+    /// How many metadata entries are known to have existed and cannot be read.
+    pub unreadable_entries: u64,
+    /// Every partition of the cluster.
+    pub partitions: Vec<RecoveredPartition>,
+    /// Partition directories whose topic the metadata does not have. The broker sets them aside.
+    pub strays: Vec<String>,
+    /// Where the old metadata log is, once the recovery has been executed.
+    pub old_metadata: Option<PathBuf>,
+}
+
+/// One partition in a [`RecoveryPlan`].
+#[derive(Clone, Debug)]
+pub struct RecoveredPartition {
+    /// The topic's name.
+    pub topic: String,
+    /// The partition's index.
+    pub partition: i32,
+    /// The brokers that hold it.
+    pub replicas: Vec<i32>,
+    /// Whether this node leads it.
+    pub takeover: Takeover,
+    /// The first offset that this directory keeps.
+    pub start_offset: i64,
+    /// The offset after the last record that this directory keeps.
+    pub end_offset: i64,
+    /// The offset that the log is known to have reached.
+    pub known_end_offset: i64,
+    /// Bytes that are damaged or out of sequence, and are moved out of the log.
+    pub set_aside_bytes: u64,
+}
+
+/// Reports what [`recover`] would do, and changes nothing.
+///
+/// # Errors
+/// If the directory is in use, is not a data directory, or has no readable metadata.
+pub fn plan_recovery(disk: &dyn Disk, data_dir: &Path) -> Result<RecoveryPlan, RaftError> {
+    let metadata = Metadata::read(disk, data_dir)?;
+    Ok(metadata.plan(salvage::plan(disk, data_dir)?))
+}
+
+/// Makes the directory the only voter of its cluster.
+///
+/// # Errors
+/// As [`plan_recovery`], and the disk's.
+pub fn recover(disk: &dyn Disk, data_dir: &Path) -> Result<RecoveryPlan, RaftError> {
+    let metadata = Metadata::read(disk, data_dir)?;
+    let plan = metadata.plan(salvage::apply(disk, data_dir)?);
+    Ok(RecoveryPlan { old_metadata: Some(metadata.rewrite(disk, data_dir)?), ..plan })
+}
+
+/// Everything that is readable in `ottla-metadata`.
+struct Metadata {
+    meta: MetaProperties,
+    image: Image,
+    membership: Membership,
+    last: LogId,
+    term: u64,
+    unreadable_entries: u64,
+    _lock: Lock,
+}
+
+impl Metadata {
+    fn read(disk: &dyn Disk, data_dir: &Path) -> Result<Metadata, RaftError> {
+        let dir = data_dir.join(METADATA_DIR);
+        let refusal = |reason: &str| RaftError::Mismatch { path: data_dir.to_owned(), reason: reason.to_owned() };
+        if disk.list(&dir).is_err() {
+            return Err(refusal(&format!("there is no {METADATA_DIR} in it: name the directory that log.dirs names")));
+        }
+        let lock = directory::lock(disk, &dir)?;
+        format_version::check(disk, data_dir)?;
+        let (file, copy) = (MetaProperties::read_any(disk, data_dir)?, NodeState::read(disk, data_dir)?);
+        // The metadata may have been copied from another node.
+        let copy =
+            copy.map(|state| state.meta).filter(|copy| file.as_ref().is_none_or(|file| file.node_id == copy.node_id));
+        let meta =
+            copy.or(file).ok_or_else(|| refusal("meta.properties is missing or damaged: restore it from a copy"))?;
+
+        let snapshots = list(disk, &dir, ".snapshot")?;
+        let newest = snapshots.iter().rev().find_map(|path| snapshot::read(disk, path).ok());
+        let (mut image, SnapshotMeta { last_log_id: mut last, last_membership: mut membership, .. }) =
+            newest.map(|loaded| (loaded.image, loaded.meta)).unwrap_or_default();
+        let mut log = SalvagedLog::read(disk, &dir)?;
+        let mut unreadable_entries = 0;
+        let next_index = |last: Option<LogId>| last.map_or(0, |last| last.index + 1);
+        // Entries that are not known to be committed are kept too: the lost voters may have committed them.
+        for (index, entry) in log.entries.split_off(&next_index(last)) {
+            unreadable_entries += index - next_index(last);
+            last = Some(entry.log_id);
+            match entry.payload {
+                EntryPayload::Blank => {}
+                EntryPayload::Normal(proposal) => proposal.0.iter().for_each(|command| drop(image.apply(command))),
+                EntryPayload::Membership(members) => membership = Membership::new(last, members),
+            }
+        }
+        let committed = Checkpoint::read(disk, &dir)?.and_then(|checkpoint| checkpoint.committed).max(log.committed);
+        unreadable_entries += next_index(committed).saturating_sub(next_index(last));
+        let last = last.ok_or_else(|| refusal("it has no readable metadata: recover from another node's directory"))?;
+        let term = log.term.max(last.leader_id.term);
+        Ok(Metadata { meta, image, membership, last, term, unreadable_entries, _lock: lock })
+    }
+
+    fn voters(&self) -> BTreeSet<i32> {
+        self.membership.voter_ids().map(node_id).collect()
+    }
+
+    fn plan(&self, logs: Vec<PartitionPlan>) -> RecoveryPlan {
+        let (own_id, voters) = (self.meta.node_id, self.voters());
+        let mut logs: BTreeMap<String, PartitionPlan> =
+            logs.into_iter().map(|log| (log.partition.to_string(), log)).collect();
+        let mut partitions = Vec::new();
+        for topic in self.image.topics() {
+            for (partition, state) in (0..).zip(&topic.partitions) {
+                let name = format!("{}-{partition}", topic.name);
+                // A log with another id belongs to an earlier or later topic of the same name.
+                let is_own = logs.get(&name).is_some_and(|log| log.topic_id == Some(topic.id) || log.end_offset == 0);
+                let log = if is_own { logs.remove(&name) } else { None };
+                partitions.push(RecoveredPartition {
+                    topic: topic.name.to_string(),
+                    partition,
+                    replicas: state.replicas.clone(),
+                    takeover: state.takeover(own_id, &voters),
+                    start_offset: log.as_ref().map_or(0, |log| log.first_offset),
+                    end_offset: log.as_ref().map_or(0, |log| log.end_offset),
+                    known_end_offset: log.as_ref().map_or(0, |log| log.claimed_offset.max(log.end_offset)),
+                    set_aside_bytes: log.iter().flat_map(|log| &log.set_aside).map(|file| file.bytes).sum(),
+                });
+            }
+        }
+        let members: BTreeSet<i32> = self.membership.nodes().map(|(_, member)| member.node_id).collect();
+        RecoveryPlan {
+            cluster_id: self.meta.cluster_id.clone(),
+            node_id: own_id,
+            fenced: members.into_iter().filter(|id| *id != own_id).collect(),
+            last_entry: self.last.index,
+            unreadable_entries: self.unreadable_entries,
+            partitions,
+            strays: logs.into_iter().filter(|(_, log)| log.end_offset > 0).map(|(name, _)| name).collect(),
+            old_metadata: None,
+        }
+    }
+
+    /// Returns where the old log is.
+    fn rewrite(mut self, disk: &dyn Disk, data_dir: &Path) -> Result<PathBuf, RaftError> {
+        let (dir, id, voters) = (data_dir.join(METADATA_DIR), self.meta.raft_id(), self.voters());
+        // First, so that the new history never appears under the old recovery id.
+        self.meta.recovery = Recovery { count: self.meta.recovery.count + 1, id: random_uuid()?.to_string() };
+        NodeState::restored(self.meta.clone()).write(disk, data_dir)?;
+        format_version::keep(disk, data_dir)?;
+        directory::claim(disk, data_dir, &self.meta)?;
+
+        self.image.recover(self.meta.node_id, &voters);
+        let address = self.membership.nodes().find(|(_, member)| member.node_id == self.meta.node_id);
+        let member = Member {
+            node_id: self.meta.node_id,
+            directory_id: self.meta.member_id().to_string(),
+            address: address.and_then(|(_, member)| member.address.clone()),
+        };
+        let last = LogId::new(CommittedLeaderId::new(self.term + 1, id), self.last.index + 1);
+        let members = openraft::Membership::new(vec![BTreeSet::from([id])], BTreeMap::from([(id, member)]));
+        let meta = SnapshotMeta {
+            last_log_id: Some(last),
+            last_membership: Membership::new(Some(last), members),
+            snapshot_id: snapshot::snapshot_id(Some(&last)),
+        };
+        // Written before the old log moves, so that one of the two is always in place.
+        let snapshot =
+            snapshot::write_only(disk, &dir, &meta, &self.image).map_err(RaftError::io("write a snapshot to", &dir))?;
+        let old = set_aside(disk, &dir, Some(&snapshot))?;
+        wal::create_after(disk, &dir, Vote::new(self.term + 1, id), last)?;
+        let positions = dir.join(crate::members::PEER_POSITIONS_FILE);
+        files::remove_if_there(disk, &positions).map_err(RaftError::io("remove", &positions))?;
+        NodeState::intact(self.meta).write(disk, data_dir)?;
+        Ok(old)
+    }
+}

@@ -1,0 +1,63 @@
+//! `wal.checkpoint`: how much of the log is known to be durable, and which entry is known to be committed.
+//!
+//! The log alone cannot tell a torn write from damage to flushed records, and it cannot show that its own end is missing. The
+//! writer therefore overwrites this file after every flush of the log. It does not flush the file itself: an older checkpoint
+//! is still a correct lower bound, and an unreadable one proves nothing.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use storage::{Disk, DiskFile, files};
+
+use crate::error::RaftError;
+use crate::frame;
+use crate::types::LogId;
+
+pub(super) const FILE_NAME: &str = "wal.checkpoint";
+/// Less than a sector, so that an overwrite is atomic and never changes the file's length.
+const FILE_BYTES: usize = 256;
+const KIND: u8 = 24;
+
+/// A place in the log's files. Every write increases it, so a data directory that was rolled back has a lower one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct WalPosition {
+    pub(crate) file: u64,
+    pub(crate) offset: u64,
+}
+
+/// The content of the file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Checkpoint {
+    /// Everything before this position was flushed.
+    pub(crate) durable: WalPosition,
+    pub(crate) committed: Option<LogId>,
+}
+
+impl Checkpoint {
+    /// Returns `None` if the file is missing or damaged.
+    pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Checkpoint>, RaftError> {
+        let path = dir.join(FILE_NAME);
+        let bytes = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
+        Ok(bytes.and_then(|bytes| frame::decode_json(&bytes, KIND)))
+    }
+
+    /// Opens the file for [`Checkpoint::write`]. A new file is flushed once, so that a power cut cannot fill it with the
+    /// blocks of a deleted file.
+    pub(super) fn open(&self, disk: &dyn Disk, dir: &Path, is_new: bool) -> Result<Arc<dyn DiskFile>, RaftError> {
+        let path = dir.join(FILE_NAME);
+        let file = disk.open(&path, true).map_err(RaftError::io("open", &path))?;
+        self.write(&*file).map_err(RaftError::io("write", &path))?;
+        if is_new {
+            file.sync().map_err(RaftError::io("flush", &path))?;
+        }
+        Ok(file)
+    }
+
+    pub(super) fn write(&self, file: &dyn DiskFile) -> io::Result<()> {
+        let mut bytes = frame::encode_json(KIND, self)?;
+        bytes.resize(FILE_BYTES, 0);
+        file.write_at(&bytes, 0)
+    }
+}

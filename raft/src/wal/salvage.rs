@@ -1,0 +1,83 @@
+//! Reads the records of a damaged log file, skipping the damaged ones.
+//!
+//! Each record's checksum covers the checksum stored in the record before it. After damage, reading resumes at the first
+//! pair of adjacent records that are chained in this way.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use storage::{Disk, files};
+
+use super::record::{self, Record};
+use crate::error::RaftError;
+use crate::frame::{self, HEADER_BYTES};
+use crate::types::{Entry, LogId};
+
+/// The readable part of a log.
+#[derive(Default)]
+pub(crate) struct SalvagedLog {
+    /// By index. Damage leaves gaps.
+    pub(crate) entries: BTreeMap<u64, Entry>,
+    /// The highest term of any vote.
+    pub(crate) term: u64,
+    pub(crate) committed: Option<LogId>,
+}
+
+impl SalvagedLog {
+    /// Reads all log files of `dir` without changing them.
+    pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<SalvagedLog, RaftError> {
+        let mut log = SalvagedLog::default();
+        for path in crate::listing::list(disk, dir, ".log")? {
+            let bytes = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?.unwrap_or_default();
+            chained_records(&bytes).for_each(|(kind, payload)| log.add(kind, payload));
+        }
+        Ok(log)
+    }
+
+    fn add(&mut self, kind: u8, payload: &[u8]) {
+        match record::decode(kind, payload) {
+            Ok(Record::Vote(vote)) => self.term = self.term.max(vote.leader_id.term),
+            Ok(Record::Committed(log_id)) => self.committed = self.committed.max(Some(log_id)),
+            Ok(Record::TruncateFrom(index)) => drop(self.entries.split_off(&index)),
+            Ok(Record::Entry(log_id)) => {
+                // The truncation that preceded a rewritten index may be among the damaged records.
+                self.entries.split_off(&log_id.index);
+                self.entries.extend(record::decode_entry(payload).ok().map(|entry| (log_id.index, entry)));
+            }
+            Ok(Record::FileHeader { .. } | Record::PurgeUpTo(_)) | Err(_) => {}
+        }
+    }
+}
+
+/// Whether `bytes`, which start at a bad record, say that the entry `index` or a later one was committed. An entry is flushed
+/// before it is committed, so the bad record is then damage and not a torn write.
+pub(super) fn commits_entry(bytes: &[u8], index: u64) -> bool {
+    chained_records(bytes).any(|(kind, payload)| {
+        matches!(record::decode(kind, payload), Ok(Record::Committed(log_id)) if log_id.index >= index)
+    })
+}
+
+/// Kind and payload of every record in `bytes` that is chained to the checksum stored in the record before it.
+fn chained_records(bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
+    let mut start = 0;
+    std::iter::from_fn(move || {
+        while start < bytes.len() {
+            let next = record_at(bytes, start).and_then(|previous| {
+                let next = record_at(bytes, start + previous.len())?;
+                Some((previous.len(), frame::decode(next, frame::checksum_of(previous)).ok()?))
+            });
+            start += next.map_or(1, |(size, _)| size);
+            if let Some((_, record)) = next {
+                return Some(record);
+            }
+        }
+        None
+    })
+}
+
+/// The bytes that the header at `start` claims for its record.
+fn record_at(bytes: &[u8], start: usize) -> Option<&[u8]> {
+    let rest = bytes.get(start..)?;
+    let (length, _) = frame::split_header(*rest.first_chunk()?);
+    rest.get(..HEADER_BYTES + length as usize).filter(|_| length > 0)
+}

@@ -1,0 +1,84 @@
+//! What `ottla cluster recover` does to the image when one node restarts a cluster from its own data directory.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::image::{Image, Topic};
+use super::metadata_version::MetadataVersion;
+use super::partition::{NO_LEADER, PartitionState};
+
+/// The directory may be an old copy, and clients and other replicas may have seen later epochs and ids than it has. Those must
+/// not be used again: clients ignore metadata with a lower leader epoch, and replicas compare their logs by epoch.
+const LEADER_EPOCH_GAP: i32 = 10_000;
+const BROKER_EPOCH_GAP: i64 = 1_000_000;
+const PRODUCER_ID_GAP: i64 = 1_000_000_000;
+
+/// What a recovery does with one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Takeover {
+    /// The recovered node leads it, and was in sync as far as its metadata knows.
+    InSync,
+    /// The recovered node leads it, although it was out of sync.
+    OutOfSync,
+    /// It waits for other brokers: the recovered node has no replica, or is behind a broker that is not among the lost voters.
+    Elsewhere,
+}
+
+impl PartitionState {
+    /// Whether no other broker can have committed records: the other replicas, if any, are still being added.
+    pub fn is_sole_replica(&self, broker_id: i32) -> bool {
+        let is_alone =
+            |id: &i32| *id == broker_id || self.adding.contains(id) && !self.complete_replicas().contains(id);
+        self.replicas.contains(&broker_id) && !self.adding.contains(&broker_id) && self.replicas.iter().all(is_alone)
+    }
+
+    /// What a recovery from `node_id` does with this partition, when the other `voters` are lost.
+    pub fn takeover(&self, node_id: i32, voters: &BTreeSet<i32>) -> Takeover {
+        let complete = self.complete_replicas();
+        if complete.contains(&node_id) {
+            Takeover::InSync
+        } else if self.replicas.contains(&node_id) && complete.iter().all(|id| voters.contains(id)) {
+            Takeover::OutOfSync
+        } else {
+            Takeover::Elsewhere
+        }
+    }
+
+    /// Makes one replica the only one, and the others the targets of a reassignment. The partition accepts writes at once, and
+    /// gets its replication factor back as the other brokers return.
+    fn take_over(&mut self, node_id: i32) {
+        let removing = std::mem::take(&mut self.removing);
+        self.replicas.retain(|id| *id == node_id || !removing.contains(id));
+        self.adding = self.replicas.iter().copied().filter(|id| *id != node_id).collect();
+        (self.isr, self.elr, self.last_known_elr) = (Vec::new(), vec![node_id], vec![node_id]);
+        (self.leader, self.is_recovering) = (NO_LEADER, false);
+        self.mark_unclean_election();
+    }
+}
+
+impl Image {
+    /// Fences every broker, and prepares `node_id` to lead the partitions that [`PartitionState::takeover`] gives to it.
+    pub fn recover(&mut self, node_id: i32, voters: &BTreeSet<i32>) {
+        // Every other member is fenced, and only this release or a later one can rejoin.
+        self.metadata_version = MetadataVersion::LATEST;
+        self.next_broker_epoch += BROKER_EPOCH_GAP;
+        self.next_producer_id = self.next_producer_id.saturating_add(PRODUCER_ID_GAP);
+        for broker in Arc::make_mut(&mut self.brokers).values_mut().map(Arc::make_mut) {
+            (broker.fenced, broker.in_controlled_shutdown) = (true, false);
+            // The addresses may be those of the original cluster.
+            broker.listeners.clear();
+        }
+        for topic in self.topics().cloned().collect::<Vec<_>>() {
+            let mut topic = Topic::clone(&topic);
+            for partition in &mut topic.partitions {
+                partition.leader_epoch = partition.leader_epoch.saturating_add(LEADER_EPOCH_GAP);
+                partition.partition_epoch = partition.partition_epoch.saturating_add(LEADER_EPOCH_GAP);
+                match partition.takeover(node_id, voters) {
+                    Takeover::InSync | Takeover::OutOfSync => partition.take_over(node_id),
+                    Takeover::Elsewhere => partition.isr.clone().into_iter().for_each(|id| partition.suspend(id)),
+                }
+            }
+            self.insert_topic(topic);
+        }
+    }
+}
