@@ -13,6 +13,7 @@ mod image;
 mod mutants;
 mod oracle;
 mod paths;
+mod simulate;
 mod test;
 mod tidy;
 mod upgrade;
@@ -32,6 +33,7 @@ usage: cargo xtask <command>
   crash [KILLS]                       the crash test for as long as that many kills take
   crash cluster [FAULTS]              the same of three brokers, which are paused and restarted, too
   upgrade                             a rolling upgrade from the previous release, under load
+  simulate [SEEDS | --seed SEED]      the metadata quorum on a simulated network, disk and clock
   gate                                what a request costs the broker, against the machine's own limit
   mutants [--times N] [NAME...]       planted bugs, each of which a test has to notice
   oracle <command>                    a real Apache Kafka, its tools and its message schemas
@@ -49,6 +51,7 @@ fn main() -> ExitCode {
         "image" => image::run(rest),
         "mutants" => mutants::run(rest),
         "oracle" => oracle::run(rest),
+        "simulate" => simulate::run(rest),
         "tidy" => tidy::run(),
         "test" => test::run(rest),
         "upgrade" => upgrade::run(rest),

@@ -180,6 +180,14 @@ const TABLE: &[Row] = &[
         when: When::Each,
     },
     Row {
+        name: "simulation",
+        command: &["cargo", "xtask", "simulate"],
+        needs: &[],
+        budget_s: 480,
+        lane: Lane::Shared,
+        when: When::Each,
+    },
+    Row {
         name: "image",
         command: &["cargo", "xtask", "image", "test"],
         needs: &["musl-gcc", "apt-get", "podman", "runc"],
@@ -306,7 +314,8 @@ fn answers_to(name: &str, word: &str) -> bool {
 
 fn from_row(row: &Row) -> Check {
     let schemas = paths::target().join("oracle/schemas").display().to_string();
-    let linted = if row.command.starts_with(&["cargo", "test"]) { &LINTED[..] } else { &[] };
+    let is_linted = row.command.starts_with(&["cargo", "test"]) || row.command.ends_with(&["simulate"]);
+    let linted = if is_linted { &LINTED[..] } else { &[] };
     let env = [("OTTLA_SCHEMAS", schemas.as_str())].into_iter().chain(linted.iter().copied());
     Check {
         name: row.name.to_owned(),

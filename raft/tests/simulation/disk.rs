@@ -1,0 +1,145 @@
+//! A node's volume: a simulated disk whose flushes take simulated time, and which can be copied, restored and damaged.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use simdisk::SimDisk;
+use storage::{Disk, DiskFile, files};
+
+pub(crate) const DATA_DIR: &str = "/data";
+
+/// Clones are the same volume.
+#[derive(Clone, Debug)]
+pub(crate) struct Volume {
+    pub(crate) disk: SimDisk,
+    /// The identity of all its files. A block-level snapshot keeps it, and a copy of the files does not.
+    pub(crate) identity: u64,
+    flush_ms: Arc<AtomicU64>,
+}
+
+/// The files of a volume at one moment.
+#[derive(Clone)]
+pub(crate) struct Backup {
+    pub(crate) identity: u64,
+    pub(crate) files: Vec<(PathBuf, Vec<u8>)>,
+}
+
+#[derive(Debug)]
+struct File(Arc<dyn DiskFile>, Volume);
+
+impl Volume {
+    pub(crate) fn new(identity: u64) -> Volume {
+        Volume { disk: SimDisk::default(), identity, flush_ms: Arc::new(AtomicU64::new(1)) }
+    }
+
+    pub(crate) fn restored(backup: &Backup) -> Volume {
+        let volume = Volume::new(backup.identity);
+        for (path, content) in &backup.files {
+            files::create_dir(&volume.disk, path.parent().unwrap()).unwrap();
+            files::write_file(&volume.disk, path, content).unwrap();
+        }
+        volume
+    }
+
+    pub(crate) fn backup(&self) -> Backup {
+        let (mut found, mut dirs) = (Vec::new(), vec![PathBuf::from(DATA_DIR)]);
+        while let Some(dir) = dirs.pop() {
+            for (name, is_dir) in self.list(&dir).unwrap_or_default() {
+                let path = dir.join(&name);
+                if is_dir && !name.starts_with("set-aside") {
+                    dirs.push(path);
+                } else if !is_dir {
+                    let content = files::read_file(&self.disk, &path).unwrap().unwrap();
+                    found.push((path, content));
+                }
+            }
+        }
+        Backup { identity: self.identity, files: found }
+    }
+
+    pub(crate) fn set_flush_ms(&self, flush_ms: u64) {
+        self.flush_ms.store(flush_ms, Ordering::Relaxed);
+    }
+
+    fn spend_flush_time(&self) {
+        raft::simulated::spend_disk_time(Duration::from_millis(self.flush_ms.load(Ordering::Relaxed)));
+    }
+}
+
+impl Disk for Volume {
+    fn create_dir(&self, path: &Path) -> io::Result<()> {
+        self.disk.create_dir(path)
+    }
+
+    fn list(&self, path: &Path) -> io::Result<Vec<(String, bool)>> {
+        self.disk.list(path)
+    }
+
+    fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(File(self.disk.open(path, create)?, self.clone())))
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.disk.rename(from, to)
+    }
+
+    fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.disk.remove_file(path)
+    }
+
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        self.disk.remove_dir(path)
+    }
+
+    fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        self.spend_flush_time();
+        self.disk.sync_dir(path)
+    }
+
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
+        self.disk.lock(path)
+    }
+}
+
+impl DiskFile for File {
+    fn len(&self) -> io::Result<u64> {
+        self.0.len()
+    }
+
+    fn modified_ms(&self) -> io::Result<i64> {
+        self.0.modified_ms()
+    }
+
+    fn identity(&self) -> Option<String> {
+        Some(self.1.identity.to_string())
+    }
+
+    fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        self.0.write_at(bytes, position)
+    }
+
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.0.read_at(buffer, position)
+    }
+
+    fn map(&self, position: u64, length: usize) -> io::Result<Bytes> {
+        self.0.map(position, length)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.1.spend_flush_time();
+        self.0.sync()
+    }
+
+    fn reserve(&self, position: u64, length: u64) -> io::Result<()> {
+        self.0.reserve(position, length)
+    }
+
+    fn truncate(&self, length: u64) -> io::Result<()> {
+        self.0.truncate(length)
+    }
+}

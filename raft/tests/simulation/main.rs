@@ -1,0 +1,48 @@
+//! The quorum as it ships (openraft, the write-ahead log, admission, elections and membership) on a simulated network, disk and
+//! clock. Each seed is one cluster and a sequence of faults; after every fault the cluster must heal without an operator.
+//!
+//! `cargo xtask simulate` builds it with the required flags, and `cargo xtask simulate --seed N` replays one seed exactly.
+
+#![cfg(simulation)]
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod disk;
+mod faults;
+mod node;
+mod world;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use simdisk::number;
+use world::World;
+
+const SEEDS: u64 = 40;
+const FAULTS_PER_SEED: usize = 6;
+
+/// Returns everything that happened, with its simulated time.
+fn run(seed: u64) -> Vec<String> {
+    let mut world = World::new(seed);
+    world.heal();
+    for _ in 0..FAULTS_PER_SEED {
+        faults::inject(&mut world);
+        world.heal();
+    }
+    world.into_trace()
+}
+
+#[test]
+fn committed_metadata_survives_every_fault() {
+    let seeds = number("OTTLA_SEED").map_or(0..number("OTTLA_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
+    let failed: Vec<String> = seeds
+        .filter(|seed| catch_unwind(AssertUnwindSafe(|| run(*seed))).is_err())
+        .map(|seed| format!("cargo xtask simulate --seed {seed}"))
+        .collect();
+    assert!(failed.is_empty(), "replay with:\n{}", failed.join("\n"));
+}
+
+#[test]
+fn a_seed_replays_exactly() {
+    if number("OTTLA_SEED").is_none() {
+        assert_eq!(run(1), run(1));
+    }
+}

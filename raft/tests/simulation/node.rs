@@ -1,0 +1,110 @@
+//! One simulated machine: it runs a quorum member, and a client that proposes changes through that member.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft::{MemberAddress, Members, Quorum, QuorumConfig};
+use state::cluster::{Command, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::disk::{DATA_DIR, Volume};
+
+const PORT: u16 = 9093;
+const PROPOSAL_INTERVAL: Duration = Duration::from_millis(400);
+
+/// What the test and a machine share.
+pub(crate) struct Machine {
+    pub(crate) node_id: i32,
+    pub(crate) host: String,
+    /// The hosts of its configured list.
+    pub(crate) list: Vec<String>,
+    pub(crate) volume: Volume,
+    pub(crate) process: Process,
+    /// Asks the process to shut down cleanly.
+    pub(crate) is_stopping: bool,
+    pub(crate) wait_reason: watch::Sender<Option<String>>,
+}
+
+pub(crate) enum Process {
+    Off,
+    Starting,
+    Ready(Quorum),
+    Exited(String),
+}
+
+/// The changes that clients have made.
+#[derive(Default)]
+pub(crate) struct Load {
+    pub(crate) is_idle: bool,
+    pub(crate) acknowledged: BTreeSet<String>,
+    proposed: u64,
+}
+
+/// The keys that an image has.
+pub(crate) fn keys(image: &Image) -> BTreeSet<String> {
+    image.configs(&ConfigResource::DefaultBroker).iter().flat_map(|configs| configs.keys().cloned()).collect()
+}
+
+/// The program of a machine. Without a process, the machine refuses connections.
+pub(crate) async fn run(machine: Rc<RefCell<Machine>>, load: Rc<RefCell<Load>>) -> turmoil::Result {
+    if matches!(machine.borrow().process, Process::Starting) {
+        let config = config(&machine.borrow());
+        let exit = match Quorum::start(config).await {
+            Ok(quorum) => serve(&quorum, &machine, &load).await,
+            Err(error) => Process::Exited(error.to_string()),
+        };
+        machine.borrow_mut().process = exit;
+    }
+    pending().await
+}
+
+async fn serve(quorum: &Quorum, machine: &RefCell<Machine>, load: &RefCell<Load>) -> Process {
+    machine.borrow_mut().process = Process::Ready(quorum.clone());
+    let stop_requested = async {
+        while !machine.borrow().is_stopping {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::select! {
+        reason = quorum.failed() => return Process::Exited(reason),
+        () = propose_forever(quorum, load) => {}
+        () = stop_requested => {}
+    }
+    quorum.shutdown().await;
+    Process::Off
+}
+
+async fn propose_forever(quorum: &Quorum, load: &RefCell<Load>) {
+    loop {
+        sleep(PROPOSAL_INTERVAL).await;
+        if load.borrow().is_idle {
+            continue;
+        }
+        load.borrow_mut().proposed += 1;
+        let key = load.borrow().proposed.to_string();
+        let change = ConfigChange::Update(BTreeMap::from([(key.clone(), ConfigOperation::Set(String::new()))]));
+        let command = Command::AlterConfigs(vec![ConfigAlteration { resource: ConfigResource::DefaultBroker, change }]);
+        if quorum.propose(command).await.is_ok() {
+            load.borrow_mut().acknowledged.insert(key);
+        }
+    }
+}
+
+fn config(machine: &Machine) -> QuorumConfig {
+    let nodes =
+        machine.list.iter().map(|host| MemberAddress { node_id: None, host: host.clone(), port: PORT }).collect();
+    let members =
+        Members { sockets: Vec::new(), advertised: (machine.host.clone(), PORT), nodes, secret: None, tls: None };
+    QuorumConfig {
+        disk: Arc::new(machine.volume.clone()),
+        members: Some(members),
+        wait_reason: machine.wait_reason.clone(),
+        snapshot_interval_entries: 40,
+        ..QuorumConfig::new(DATA_DIR, machine.node_id)
+    }
+}

@@ -1,0 +1,29 @@
+//! `cargo xtask simulate`: the metadata quorum on a simulated network, disk and clock (`raft/tests/simulation`).
+
+use std::process::Command;
+
+use crate::paths;
+
+/// `simulation` selects the simulated runtime. `tokio_unstable` lets turmoil seed tokio's scheduler, so a seed replays exactly.
+const RUSTFLAGS: &str = "--cfg simulation --cfg tokio_unstable";
+
+pub(crate) fn run(args: &[String]) -> Result<(), String> {
+    let variable = match args {
+        [] => None,
+        [flag, seed] if flag == "--seed" && seed.parse::<u64>().is_ok() => Some(("OTTLA_SEED", seed)),
+        [seeds] if seeds.parse::<u64>().is_ok() => Some(("OTTLA_SEEDS", seeds)),
+        _ => return Err("usage: cargo xtask simulate [SEEDS | --seed SEED]".into()),
+    };
+    let mut cargo = Command::new("cargo");
+    cargo.envs(variable);
+    cargo.args(["test", "--locked", "--package", "raft", "--test", "simulation", "--", "--nocapture"]);
+    // Other flags would rebuild everything in the usual directory.
+    cargo.env("RUSTFLAGS", RUSTFLAGS).env("CARGO_TARGET_DIR", paths::target().join("simulation"));
+    match cargo.current_dir(paths::root()).status() {
+        Ok(status) if status.success() => Ok(()),
+        Ok(status) => {
+            Err(format!("the simulation ended with {status}; it prints the command that replays a failed seed"))
+        }
+        Err(error) => Err(format!("cargo: {error}")),
+    }
+}
