@@ -33,6 +33,7 @@ mod reader;
 mod repair;
 mod restored;
 mod roles;
+mod runbook;
 mod schemas;
 mod scrubbed;
 mod sick;

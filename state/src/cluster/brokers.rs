@@ -104,7 +104,7 @@ impl Image {
             // Only a standalone broker registers unfenced. It has no peers to compare its logs with.
             _ if !is_fenced => partition.depose(broker_id),
             Kept::Nothing => partition.record_loss(broker_id, Loss::Everything),
-            _ if partition.replicas == [broker_id] => partition.suspend(broker_id),
+            _ if partition.is_sole_replica(broker_id) => partition.suspend(broker_id),
             Kept::Beginnings => partition.record_loss(broker_id, Loss::Partial),
             Kept::Everything => partition.demote_to_candidate(broker_id),
         });

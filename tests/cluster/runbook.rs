@@ -1,0 +1,307 @@
+//! The procedures of docs/runbook.md that concern the metadata quorum, carried out with the commands that the page gives.
+
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+
+use rustix::process::Signal;
+
+use crate::broker_process::OTTLA;
+use crate::supervisor::{Node, Supervisor};
+
+const METADATA: &str = "ottla-metadata";
+
+fn run(args: &[&str], input: &str) -> Output {
+    let mut command = Command::new(OTTLA);
+    command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+    child.wait_with_output().unwrap()
+}
+
+fn ottla(args: &[&str], input: &str) -> String {
+    let output = run(args, input);
+    assert!(output.status.success(), "ottla {args:?}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn recover(node: &Node, flags: &[&str]) -> String {
+    ottla(&[&["cluster", "recover", node.data_dir.to_str().unwrap()], flags].concat(), "")
+}
+
+fn records(range: std::ops::Range<u32>) -> String {
+    range.map(|number| format!("{number}\n")).collect()
+}
+
+fn produce(node: &Node, topic: &str, lines: &str) {
+    ottla(&["produce", topic, "--acks", "all", "-b", &node.client_address()], lines);
+}
+
+/// Creates a topic with one partition and the records 0 to 99.
+fn fill(node: &Node, topic: &str) {
+    ottla(&["topic", "create", topic, "--partitions", "1", "-b", &node.client_address()], "");
+    produce(node, topic, &records(0..100));
+}
+
+fn consume(node: &Node, topic: &str) -> String {
+    let newest_first = ottla(&["consume", topic, "--newest", "1000", "-b", &node.client_address()], "");
+    newest_first.lines().rev().map(|line| format!("{line}\n")).collect()
+}
+
+fn copy(from: &Path, to: &Path) {
+    let _ = fs::remove_dir_all(to);
+    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+}
+
+/// Copies the directory of a running node at one moment, as a volume snapshot does.
+fn back_up(cluster: &mut Supervisor, id: i32) -> PathBuf {
+    let backup = cluster.root().join(format!("backup-{id}"));
+    cluster.node(id).signal(Signal::STOP);
+    copy(&cluster.node(id).data_dir, &backup);
+    cluster.node(id).signal(Signal::CONT);
+    backup
+}
+
+async fn healthy(count: i32) -> Supervisor {
+    let mut cluster = Supervisor::new(count, Path::new(OTTLA), &[]);
+    cluster.start_all();
+    cluster.until_healthy().await;
+    fill(cluster.node(1), "first");
+    cluster
+}
+
+async fn until_ready(cluster: &mut Supervisor, id: i32) {
+    cluster.until("the node is ready", async |cluster| cluster.nodes[&id].http_get("/readyz")).await;
+}
+
+async fn until_waiting(cluster: &mut Supervisor, id: i32, reason: &str) {
+    let says_why = async |cluster: &Supervisor| match cluster.nodes[&id].http_get("/readyz") {
+        Ok(_) => panic!("node {id} is ready"),
+        Err(text) if text.contains(reason) => Ok(()),
+        Err(text) => Err(text),
+    };
+    cluster.until("the node says why it waits", says_why).await;
+}
+
+fn assert_exits_with(node: &mut Node, reason: &str) {
+    node.start();
+    assert_eq!(node.wait().code(), Some(1));
+    assert!(node.log().lines().any(|line| line.contains("ERROR") && line.contains(reason)), "{}", node.log());
+}
+
+async fn assert_complete(cluster: &mut Supervisor, topics: &[&str]) {
+    cluster.until_healthy().await;
+    for (node, topic) in cluster.nodes.values().flat_map(|node| topics.iter().map(move |topic| (node, topic))) {
+        assert_eq!(consume(node, topic), records(0..100), "{topic} through node {}", node.id);
+    }
+}
+
+/// Flips one bit of the metadata entry that created a topic.
+fn damage_metadata(node: &Node, topic: &str) -> (PathBuf, Vec<u8>) {
+    let path = node.data_dir.join(METADATA).join("wal-00000000000000000000.log");
+    let mut content = fs::read(&path).unwrap();
+    let position = content.windows(topic.len()).position(|bytes| bytes == topic.as_bytes()).unwrap();
+    content[position] ^= 1;
+    fs::write(&path, &content).unwrap();
+    (path, content)
+}
+
+#[tokio::test]
+async fn a_restored_controller_rejoins_and_gets_what_it_missed() {
+    let mut cluster = healthy(3).await;
+    let id = cluster.controller().await;
+    let backup = back_up(&mut cluster, id);
+    cluster.until_healthy().await;
+    fill(cluster.node(id), "second");
+    cluster.node(id).stop();
+    fill(cluster.node(id % 3 + 1), "third");
+    copy(&backup, &cluster.node(id).data_dir);
+    cluster.node(id).start();
+    until_ready(&mut cluster, id).await;
+    assert!(cluster.node(id).log().contains("rejoining the metadata quorum as a learner"));
+    // It is ready only as a voter, so the cluster survives the loss of another node at once.
+    cluster.node(id % 3 + 1).kill();
+    ottla(&["topic", "create", "fourth", "--replication-factor", "2", "-b", &cluster.node(id).client_address()], "");
+    cluster.node(id % 3 + 1).start();
+    assert_complete(&mut cluster, &["first", "second", "third"]).await;
+}
+
+#[tokio::test]
+async fn an_older_copy_and_a_lagging_node_wait_for_the_node_that_has_everything() {
+    let mut cluster = healthy(3).await;
+    cluster.node(3).stop();
+    let backup = back_up(&mut cluster, 1);
+    fill(cluster.node(2), "second");
+    cluster.node(1).kill();
+    cluster.node(2).kill();
+    copy(&backup, &cluster.node(1).data_dir);
+    cluster.node(1).start();
+    cluster.node(3).start();
+    until_waiting(&mut cluster, 1, "does not vote until every voter is running").await;
+    cluster.node(2).start();
+    assert_complete(&mut cluster, &["first", "second"]).await;
+}
+
+#[tokio::test]
+async fn copies_taken_node_by_node_start_with_the_newest_data() {
+    let (mut cluster, mut backups) = (healthy(3).await, Vec::new());
+    for (id, topic) in [(2, "second"), (3, "third"), (1, "fourth")] {
+        fill(cluster.node(id), topic);
+        backups.push((id, back_up(&mut cluster, id)));
+        cluster.until_healthy().await;
+    }
+    cluster.stop_all();
+    backups.iter().for_each(|(id, backup)| copy(backup, &cluster.node(*id).data_dir));
+    cluster.start_all();
+    assert_complete(&mut cluster, &["first", "second", "third", "fourth"]).await;
+}
+
+#[tokio::test]
+async fn a_damaged_or_missing_metadata_log_is_fetched_again() {
+    let mut cluster = healthy(3).await;
+    cluster.node(2).stop();
+    let (_, damaged) = damage_metadata(cluster.node(2), "first");
+    cluster.node(2).start();
+    assert_complete(&mut cluster, &["first"]).await;
+    let kept = cluster.node(2).data_dir.join(METADATA).join("set-aside-1/wal-00000000000000000000.log");
+    assert_eq!(fs::read(kept).unwrap(), damaged);
+
+    cluster.node(3).stop();
+    fs::remove_dir_all(cluster.node(3).data_dir.join(METADATA)).unwrap();
+    cluster.node(3).start();
+    assert_complete(&mut cluster, &["first"]).await;
+}
+
+#[tokio::test]
+async fn a_single_node_refuses_a_damaged_metadata_log_until_it_is_recovered() {
+    let mut cluster = healthy(1).await;
+    ["second", "third"].into_iter().for_each(|topic| fill(cluster.node(1), topic));
+    cluster.node(1).stop();
+    let (path, damaged) = damage_metadata(cluster.node(1), "second");
+    assert_exits_with(cluster.node(1), "ottla cluster recover");
+    let plan = recover(cluster.node(1), &[]);
+    assert!(plan.contains("unreadable metadata entries (1)") && plan.contains("second-0"), "{plan}");
+    assert_eq!(fs::read(path).unwrap(), damaged);
+    recover(cluster.node(1), &["--execute"]);
+    cluster.node(1).start();
+    assert_complete(&mut cluster, &["first", "third"]).await;
+}
+
+#[tokio::test]
+async fn the_survivor_of_three_nodes_is_recovered_and_the_cluster_grows_back() {
+    let mut cluster = healthy(3).await;
+    let refusal = run(&["cluster", "recover", cluster.node(1).data_dir.to_str().unwrap(), "--execute"], "");
+    assert!(String::from_utf8_lossy(&refusal.stderr).contains("in use"), "{refusal:?}");
+    cluster.kill_all();
+    fs::remove_dir_all(&cluster.node(2).data_dir).unwrap();
+    cluster.node(1).start();
+    until_waiting(&mut cluster, 1, "ottla cluster recover").await;
+    cluster.node(1).stop();
+
+    let plan: serde_json::Value = serde_json::from_str(&recover(cluster.node(1), &["-o", "json"])).unwrap();
+    assert_eq!(
+        (&plan["fenced_nodes"], &plan["partitions"][0]["end_offset"]),
+        (&serde_json::json!([2, 3]), &100.into())
+    );
+    recover(cluster.node(1), &["--execute"]);
+    cluster.node(1).start();
+    until_ready(&mut cluster, 1).await;
+    assert_eq!(consume(cluster.node(1), "first"), records(0..100));
+    produce(cluster.node(1), "first", &records(100..110));
+
+    assert_exits_with(cluster.node(3), "this node is fenced");
+    fs::rename(cluster.node(3).data_dir.join(METADATA), cluster.root().join("fenced-metadata")).unwrap();
+    cluster.node(2).start();
+    cluster.node(3).start();
+    cluster.until_healthy().await;
+    cluster.node(1).kill();
+    assert_eq!(consume(cluster.node(2), "first"), records(0..110));
+}
+
+#[tokio::test]
+async fn a_restore_drill_never_touches_the_original_cluster() {
+    let mut original = healthy(3).await;
+    let id = original.controller().await;
+    let backups: Vec<PathBuf> = (1..=3).map(|id| back_up(&mut original, id)).collect();
+    original.until_healthy().await;
+    let connections_to =
+        |cluster: &Supervisor, host: &str| cluster.nodes.values().any(|node| node.log().contains(host));
+
+    // With the original's list, the copy is refused.
+    let mut drill = Supervisor::new(3, Path::new(OTTLA), &[]);
+    (1..=3).for_each(|id| copy(&backups[id as usize - 1], &drill.node(id).data_dir));
+    let list: Vec<String> = original.nodes.values().map(Node::controller_address).collect();
+    let own_settings = std::mem::replace(
+        &mut drill.node(id).settings,
+        vec![format!("controller.quorum.bootstrap.servers={}", list.join(","))],
+    );
+    assert_exits_with(drill.node(id), "has a copy of its data directory");
+    drill.node(id).settings = own_settings;
+
+    // With a list of its own, one copy waits, and three are a cluster of their own.
+    drill.node(id).start();
+    until_waiting(&mut drill, id, "ottla cluster recover").await;
+    (1..=3).filter(|other| *other != id).for_each(|other| drill.node(other).start());
+    assert_complete(&mut drill, &["first"]).await;
+    ottla(&["topic", "delete", "first", "-b", &drill.node(1).client_address()], "");
+    drill.stop_all();
+
+    // One copy serves after a recovery, without any list.
+    copy(&backups[0], &drill.node(1).data_dir);
+    recover(drill.node(1), &["--execute"]);
+    drill.node(1).settings.clear();
+    drill.node(1).start();
+    until_ready(&mut drill, 1).await;
+    assert_eq!(consume(drill.node(1), "first"), records(0..100));
+    produce(drill.node(1), "first", &records(100..110));
+    ottla(&["topic", "delete", "first", "-b", &drill.node(1).client_address()], "");
+
+    let other = id % 3 + 1;
+    assert!(!connections_to(&original, &drill.node(other).controller_address()));
+    assert_complete(&mut original, &["first"]).await;
+    assert_eq!(original.restarts, 0);
+}
+
+#[tokio::test]
+async fn a_copy_of_a_running_node_whose_checkpoints_are_ahead_is_recovered() {
+    let mut cluster = healthy(1).await;
+    let early = cluster.root().join("early");
+    copy(&cluster.node(1).data_dir.join("first-0"), &early);
+    produce(cluster.node(1), "first", &records(100..200));
+    cluster.node(1).stop();
+    copy(&early, &cluster.node(1).data_dir.join("first-0"));
+    let plan = recover(cluster.node(1), &["--execute"]);
+    assert!(plan.contains("offsets 100 to 199 are not in this directory"), "{plan}");
+    cluster.node(1).start();
+    assert_complete(&mut cluster, &["first"]).await;
+    produce(cluster.node(1), "first", &records(100..101));
+}
+
+#[tokio::test]
+async fn the_only_controller_is_restored_from_a_brokers_metadata() {
+    let mut cluster = Supervisor::new(2, Path::new(OTTLA), &[]);
+    let controller = cluster.node(1).controller_address();
+    cluster.node(1).settings = vec![
+        format!("controller.quorum.voters=1@{controller}"),
+        "process.roles=controller".to_owned(),
+        format!("listeners=CONTROLLER://{controller}"),
+    ];
+    cluster.node(2).settings =
+        vec![format!("controller.quorum.voters=1@{controller}"), "process.roles=broker".to_owned()];
+    cluster.start_all();
+    until_ready(&mut cluster, 2).await;
+    let backup = back_up(&mut cluster, 1);
+    fill(cluster.node(2), "first");
+    cluster.node(1).kill();
+    copy(&backup, &cluster.node(1).data_dir);
+    cluster.node(1).start();
+    until_waiting(&mut cluster, 1, "node 2 had committed metadata").await;
+
+    cluster.stop_all();
+    let brokers = cluster.node(2).data_dir.join(METADATA);
+    copy(&brokers, &cluster.node(1).data_dir.join(METADATA));
+    cluster.start_all();
+    until_ready(&mut cluster, 2).await;
+    assert_eq!(consume(cluster.node(2), "first"), records(0..100));
+}
