@@ -42,6 +42,8 @@ pub struct QuorumConfig {
     pub request_timeout_ms: u64,
     /// The delay before a request to the controller is retried, in milliseconds.
     pub retry_backoff_ms: u64,
+    /// A leader whose flush takes longer than this is replaced, in milliseconds.
+    pub disk_stall_timeout_ms: u64,
     /// How long a command may take before its outcome is reported as unknown, in milliseconds.
     pub propose_timeout_ms: u64,
     /// A snapshot is taken after so many entries, and so many are kept behind it.
@@ -101,6 +103,7 @@ impl QuorumConfig {
             election_backoff_max_ms: 1_000,
             request_timeout_ms: 2_000,
             retry_backoff_ms: 20,
+            disk_stall_timeout_ms: 5_000,
             propose_timeout_ms: 30_000,
             snapshot_interval_entries: 10_000,
             members: None,

@@ -55,11 +55,6 @@ pub(crate) type Exchange = Pin<Box<dyn Future<Output = io::Result<PeerReply>> + 
 /// Carries requests to other members. A reply of another kind than its request is an error of the transport.
 pub(crate) trait Transport: Send + Sync + 'static {
     fn exchange(&self, target: RaftId, member: Member, request: PeerRequest) -> Exchange;
-
-    /// How much longer than the lease a member waits before it votes for another leader.
-    fn flush_allowance(&self, _member: &Member) -> Duration {
-        Duration::ZERO
-    }
 }
 
 /// The transport of a node that is alone.
@@ -161,6 +156,18 @@ fn unreachable<E: std::error::Error>(error: io::Error) -> PeerError<E> {
     RPCError::Unreachable(Unreachable::new(&error))
 }
 
+/// A vote that is higher than every real vote of `term`, and makes a leader of that term step down.
+fn deposing_vote(term: u64) -> Vote {
+    Vote::new(term, RaftId::MAX)
+}
+
+/// A follower's vote, as it is reported to a leader. The follower may have voted for the same node in a later term, during a
+/// campaign that overlapped the election. openraft would adopt that vote without stepping down, and never campaign again.
+fn as_deposing(leader: Vote, follower: Vote) -> Vote {
+    let is_own_later_vote = follower > leader && follower.leader_id.node_id == leader.leader_id.node_id;
+    if is_own_later_vote { deposing_vote(follower.leader_id.term) } else { follower }
+}
+
 fn mixed_up() -> NetworkError {
     NetworkError::new(&io::Error::other("the reply is not one to this request"))
 }
@@ -221,7 +228,7 @@ impl RaftNetwork<TypeConfig> for Peer {
                 if response.vote == vote {
                     self.lane.note_match(vote, last_log_id);
                 }
-                Ok(response)
+                Ok(SnapshotResponse::new(as_deposing(vote, response.vote)))
             }
             Ok(PeerReply::Snapshot(Err(fatal))) => Err(RemoteError::new(self.way.target, fatal).into()),
             Ok(_) => Err(mixed_up().into()),

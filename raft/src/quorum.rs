@@ -97,7 +97,6 @@ impl Quorum {
         let started = async {
             if let Some(voters) = founds {
                 core.raft.initialize(voters).await.map_err(RaftError::not_started)?;
-                node.founded();
             }
             node.catch_up(core).await?;
             // Always written, so that the file has a new identity: an older copy that overwrites it in place is then detected.

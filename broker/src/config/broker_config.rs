@@ -338,6 +338,7 @@ impl BrokerConfig {
             min_insync_replicas,
             unclean_leader_election: self.topic_values.get("unclean.leader.election.enable")
                 == Some(&Value::Boolean(true)),
+            disk_stall_timeout_ms: values.unsigned("ottla.disk.stall.timeout.ms"),
             vote_timeout_ms: values.unsigned("controller.quorum.election.timeout.ms").max(100),
             election_backoff_max_ms: values.unsigned("controller.quorum.election.backoff.max.ms"),
             request_timeout_ms: values.unsigned("controller.quorum.request.timeout.ms").max(200),

@@ -63,7 +63,7 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
         Int,
         "900",
         "How long a voter waits for a silent controller before it starts an election, in milliseconds; at least 450 is used. \
-         Twice the recent flush time of the metadata log is added. Use the same value on every node.",
+         A controller that waits for a slow flush is not silent. Use the same value on every node.",
     )
     .at_least(0),
     Key::broker(

@@ -57,6 +57,8 @@ pub(super) struct Connections {
     handshakes: Mutex<BTreeMap<String, Hello>>,
     pub(super) request_timeout: Duration,
     pub(super) witness: Witness,
+    /// Held for reading by each of openraft's vote requests.
+    pub(super) open_votes: Arc<tokio::sync::RwLock<()>>,
     pub(super) warnings: Warnings,
 }
 
@@ -104,6 +106,7 @@ impl Connections {
             handshakes: Mutex::default(),
             request_timeout: Duration::from_millis(config.request_timeout_ms),
             witness: Witness::default(),
+            open_votes: Arc::default(),
             warnings: Warnings::default(),
         }
     }
@@ -233,7 +236,7 @@ impl Connections {
         }
     }
 
-    /// Sends a request or a reply, with this node's progress if the peer understands that.
+    /// Sends a request or a reply, with this node's log position if the peer understands that.
     pub(super) async fn send(
         &self,
         wire: &mut Wire,
@@ -242,19 +245,19 @@ impl Connections {
         message: &impl Serialize,
     ) -> io::Result<()> {
         match peer.uses_envelopes() {
-            true => wire.send_json(kind, &Envelope { progress: self.witness.own_progress(), message }).await,
+            true => wire.send_json(kind, &Envelope { position: self.witness.own_position(), message }).await,
             false => wire.send_json(kind, message).await,
         }
     }
 
-    /// Decodes what [`Connections::send`] sent, and records the peer's progress.
+    /// Decodes what [`Connections::send`] sent, and records the peer's log position.
     pub(super) fn decode<T: DeserializeOwned>(&self, peer: &Hello, kind: u8, message: Message) -> io::Result<T> {
         if !peer.uses_envelopes() {
             return message.json(kind);
         }
-        let Envelope { progress, message } = message.json(kind)?;
-        if let Some(progress) = progress {
-            self.witness.note(&peer.directory_id, progress);
+        let Envelope { position, message } = message.json(kind)?;
+        if let Some(position) = position {
+            self.witness.note(&peer.directory_id, position);
         }
         Ok(message)
     }

@@ -28,8 +28,6 @@ use crate::types::{LogId, Membership, RaftId, Vote, is_quorum};
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 /// The election timeout doubles this many times.
 const TIMEOUT_DOUBLINGS_MAX: u32 = 3;
-/// How long an election that openraft was asked to start directly takes on a fast disk.
-const DIRECT_ELECTION_TIME: Duration = Duration::from_millis(50);
 
 pub(super) struct Elections {
     /// A follower refuses to vote for this long after a message from its leader.
@@ -72,9 +70,9 @@ impl Elections {
     }
 
     /// A leader's message was accepted.
-    pub(super) fn heard_leader(&self, flush_allowance: Duration) {
-        let (mut state, from) = (lock(&self.state), Instant::now() + flush_allowance);
-        (state.lease_until, state.campaign_at) = (from + self.lease, from + self.fetch_timeout);
+    pub(super) fn heard_leader(&self) {
+        let (mut state, now) = (lock(&self.state), Instant::now());
+        (state.lease_until, state.campaign_at) = (now + self.lease, now + self.fetch_timeout);
     }
 
     /// This node voted for another, which needs time to win.
@@ -106,9 +104,9 @@ impl Elections {
     }
 
     /// openraft has been asked to start an election directly. A campaign follows if that election fails.
-    pub(super) fn started_directly(&self, flush_allowance: Duration) {
+    pub(super) fn started_directly(&self) {
         let (mut state, now) = (lock(&self.state), Instant::now());
-        (state.lease_until, state.campaign_at) = (now, now + DIRECT_ELECTION_TIME + flush_allowance);
+        (state.lease_until, state.campaign_at) = (now, now);
         self.rescheduled.notify_one();
     }
 }
@@ -117,7 +115,7 @@ impl Elections {
 /// leader lease early. The voter with the highest id wins if its log is as long as the others'.
 pub(super) async fn leader_is_gone(node: &Node, core: &Core) {
     if node.elections.may_lead(core) && core.raft.trigger().elect().await.is_ok() {
-        node.elections.started_directly(node.flush_allowance());
+        node.elections.started_directly();
     }
 }
 
@@ -139,11 +137,16 @@ pub(super) async fn run(node: &Arc<Node>, core: &Core) {
             }
             continue;
         }
+        // Waits until openraft is responsive, so that a node with a hung disk does not collect votes.
+        if core.raft.with_raft_state(|_| ()).await.is_err() {
+            return;
+        }
         if failures > 0 || membership.voter_ids().count() > 1 {
             let backoff = (FIRST_BACKOFF * (1 << failures.min(10))).min(elections.backoff_max);
-            sleep(jitter(backoff + node.flush_allowance())).await;
+            sleep(FIRST_BACKOFF / 10 + jitter(backoff + node.flush_allowance())).await;
         }
-        // Waits until openraft is responsive, so that a node with a hung disk does not collect votes.
+        // A campaign would undo an election that is about to succeed.
+        drop(node.connections.open_votes.write().await);
         let Ok(state) = core.raft.with_raft_state(|state| state.server_state).await else { return };
         if state == ServerState::Leader || Instant::now() < elections.campaign_at() {
             continue;

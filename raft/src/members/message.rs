@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use state::cluster::Command;
 use state::liveness::{Heartbeat, Standing};
 
-use super::witness::{Positions, Progress};
+use super::witness::Positions;
 use crate::error::ProposeError;
 use crate::proposals::Done;
 use crate::types::{Address, LogId, Member, Membership, RaftId, SnapshotMeta, TypeConfig, Vote};
@@ -18,7 +18,8 @@ use crate::wal::{WalPosition, WalStore};
 /// A request or reply as nodes send it from protocol 2 on.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Envelope<T> {
-    pub(super) progress: Option<Progress>,
+    /// The durable end of the sender's log, once it has been admitted to the quorum.
+    pub(super) position: Option<WalPosition>,
     pub(super) message: T,
 }
 
@@ -47,6 +48,8 @@ pub(super) enum Request {
     Committed,
     Propose(Command),
     Heartbeat(Heartbeat),
+    /// The leader is alive. From protocol 2 on; the reply is `Agreed`.
+    Keepalive(Vote),
     /// The progress of all members.
     Describe,
     /// The hash of its image after this entry. Only for nodes that report a [`Status`].

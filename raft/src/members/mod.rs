@@ -3,7 +3,8 @@
 //! - Transport: `connections.rs` and `listener.rs` carry the messages of `message.rs` after the handshake of `greeting.rs`.
 //! - Startup: `startup.rs` opens the directory. A node without a log founds or joins a cluster (`founding.rs`). Any other node
 //!   is checked against what its peers have seen of it (`witness.rs`, `admission.rs`). `catch_up.rs` ends the startup.
-//! - Consensus: `election.rs` decides when to campaign, `raft_requests.rs` guards openraft against peers that have lost data,
+//! - Consensus: `election.rs` decides when to campaign, `keepalive.rs` bridges slow flushes,
+//!   `raft_requests.rs` guards openraft against peers that have lost data,
 //!   `farewell.rs` detects a process that has ended, and `monitor.rs` compares images.
 //! - The leader: it keeps the voters equal to the configured list (`voters.rs`) and is the active controller (`office.rs`).
 //!   Commands and heartbeats reach it from any node (`leader.rs`).
@@ -17,6 +18,7 @@ mod farewell;
 mod founding;
 mod greeting;
 mod inquiry;
+mod keepalive;
 mod leader;
 mod listener;
 mod majority;

@@ -20,7 +20,7 @@ use super::monitor::{self, ImageHashes};
 use super::office::Office;
 use super::transport::Tcp;
 use super::wire::Wire;
-use super::{founding, listener, lock, office, raft_requests, voters};
+use super::{founding, keepalive, listener, lock, office, raft_requests, voters};
 use crate::config::{METADATA_DIR, Members, QuorumConfig};
 use crate::error::RaftError;
 use crate::member::Core;
@@ -54,6 +54,7 @@ pub(crate) struct Node {
     /// Limits the Raft requests that wait for openraft.
     pub(super) raft_requests: Semaphore,
     pub(super) retry_backoff: Duration,
+    pub(super) disk_stall_timeout: Duration,
     pub(super) wait_reason: watch::Sender<Option<String>>,
     /// Why this node must stop, once it must.
     failure: watch::Sender<Option<String>>,
@@ -107,6 +108,7 @@ impl Node {
             image_hashes: ImageHashes::default(),
             raft_requests: Semaphore::new(raft_requests::IN_PROGRESS_MAX),
             retry_backoff: Duration::from_millis(config.retry_backoff_ms),
+            disk_stall_timeout: Duration::from_millis(config.disk_stall_timeout_ms),
             wait_reason: config.wait_reason.clone(),
             failure: watch::Sender::new(None),
             stored: Mutex::default(),
@@ -135,6 +137,7 @@ impl Node {
         tokio::spawn(async move {
             tokio::select! {
                 () = election::run(&node, &core) => {}
+                () = keepalive::run(&node, &core) => {}
                 () = monitor::run(&node, &core) => {}
                 () = monitor::keep_positions_saved(&node, &core) => {}
                 _ = node.failed() => {}
@@ -167,13 +170,9 @@ impl Node {
         }
     }
 
+    /// How much longer than usual an election takes: the candidate and its voters each flush a vote.
     pub(super) fn flush_allowance(&self) -> Duration {
-        self.connections.witness.own_flush_allowance()
-    }
-
-    /// This node has founded the cluster, which starts an election.
-    pub(crate) fn founded(&self) {
-        self.elections.started_directly(self.flush_allowance());
+        self.core().map_or(Duration::ZERO, |core| core.wal.flush_state().flush_time().min(self.disk_stall_timeout) * 2)
     }
 
     pub(super) fn core(&self) -> Option<&Core> {
@@ -280,6 +279,7 @@ impl Node {
             Request::Inquire => self.known().map(Box::new).map_or_else(starting, Reply::Known),
             Request::Agree { cluster_id } => founding::agree(self, cluster_id).await,
             Request::Join(member) => voters::admit(self, core, member).await,
+            Request::Keepalive(leader) => keepalive::answer(self, core, leader),
             Request::Describe => self.describe_here(core),
             Request::Committed => self.committed_here(core).await,
             Request::Propose(command) => self.propose_here(core, command).await,

@@ -34,7 +34,7 @@ pub(super) async fn answer(node: &Node, core: &Core, request: PeerRequest) -> Re
     match &reply {
         PeerReply::Vote(Ok(response)) if response.vote_granted => node.elections.granted_vote(node.flush_allowance()),
         PeerReply::AppendEntries(Ok(AppendEntriesResponse::HigherVote(_))) => {}
-        PeerReply::AppendEntries(Ok(_)) => node.elections.heard_leader(node.flush_allowance()),
+        PeerReply::AppendEntries(Ok(_)) => node.elections.heard_leader(),
         _ => {}
     }
     reply.into()

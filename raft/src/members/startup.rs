@@ -176,7 +176,7 @@ impl Node {
         }
         if has_controller {
             // The previous process may have promised the controller not to vote for a while.
-            self.elections.heard_leader(Duration::ZERO);
+            self.elections.heard_leader();
         }
         Ok(Admitted { opened: Opened::of(directory, log), founds: None, is_original: true })
     }

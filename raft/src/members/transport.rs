@@ -24,8 +24,10 @@ impl Transport for Tcp {
                 (Request::Snapshot { vote, meta }, Some(file.path), SNAPSHOT_PATIENCE)
             }
         };
+        let open_vote = matches!(request, Request::Vote(_)).then(|| Arc::clone(&self.0.open_votes).try_read_owned());
         let answer = self.0.call_with(Target::Member(member), request, file, patience);
         Box::pin(async move {
+            let _open_vote = open_vote;
             match answer.await?.reply {
                 Reply::AppendEntries(response) => Ok(PeerReply::AppendEntries(Ok(response))),
                 Reply::Vote(response) => Ok(PeerReply::Vote(Ok(response))),
@@ -34,10 +36,6 @@ impl Transport for Tcp {
                 _ => Err(io::Error::other("the reply is not one to this request")),
             }
         })
-    }
-
-    fn flush_allowance(&self, member: &Member) -> Duration {
-        self.0.witness.flush_allowance(&member.directory_id)
     }
 }
 

@@ -7,9 +7,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use storage::{Disk, files};
 
 use super::{lock, remember};
@@ -19,25 +17,15 @@ use crate::{frame, runtime};
 
 pub(crate) const FILE_NAME: &str = "peer-positions";
 const KIND: u8 = 26;
-/// A node whose flushes take longer than half of this is treated as failed.
-const FLUSH_ALLOWANCE_MAX: Duration = Duration::from_secs(30);
 
 /// Log positions by member id.
 pub(super) type Positions = BTreeMap<String, WalPosition>;
-
-/// What a running node reports about its log with every message.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct Progress {
-    durable: WalPosition,
-    flush_allowance_ms: u64,
-}
 
 #[derive(Default)]
 pub(super) struct Witness {
     /// This node's log, once it has been admitted to the quorum. Before that, a report would overwrite the peers' evidence.
     wal: OnceLock<WalStore>,
     positions: Mutex<Positions>,
-    flush_allowances: Mutex<BTreeMap<String, Duration>>,
     /// The content of the file. Locked while the file is written.
     saved: tokio::sync::Mutex<Positions>,
 }
@@ -76,29 +64,16 @@ impl Witness {
         let _ = self.wal.set(wal);
     }
 
-    pub(super) fn own_progress(&self) -> Option<Progress> {
-        let durable = self.wal.get()?.flush_state().durable;
-        Some(Progress { durable, flush_allowance_ms: self.own_flush_allowance().as_millis() as u64 })
-    }
-
-    /// How much this node extends its timeouts. openraft sends and answers nothing while it waits for a flush.
-    pub(super) fn own_flush_allowance(&self) -> Duration {
-        self.wal.get().map_or(Duration::ZERO, |wal| (wal.flush_state().flush_time() * 2).min(FLUSH_ALLOWANCE_MAX))
+    pub(super) fn own_position(&self) -> Option<WalPosition> {
+        Some(self.wal.get()?.flush_state().durable)
     }
 
     /// Records the latest report, not the highest: a node that was admitted with a shorter log starts counting from there.
-    pub(super) fn note(&self, member_id: &str, progress: Progress) {
-        remember(&mut lock(&self.positions), member_id, progress.durable);
-        let allowance = Duration::from_millis(progress.flush_allowance_ms).min(FLUSH_ALLOWANCE_MAX);
-        remember(&mut lock(&self.flush_allowances), member_id, allowance);
+    pub(super) fn note(&self, member_id: &str, position: WalPosition) {
+        remember(&mut lock(&self.positions), member_id, position);
     }
 
     pub(super) fn positions(&self) -> Positions {
         lock(&self.positions).clone()
-    }
-
-    /// How much a peer has promised to extend its timeouts.
-    pub(super) fn flush_allowance(&self, member_id: &str) -> Duration {
-        lock(&self.flush_allowances).get(member_id).copied().unwrap_or_default()
     }
 }

@@ -12,7 +12,7 @@ use openraft::error::{RPCError, RaftError, Timeout};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::time::Instant;
 
-use super::{Exchange, PeerError, PeerReply, PeerRequest, Way, mixed_up, unreachable};
+use super::{Exchange, PeerError, PeerReply, PeerRequest, Way, as_deposing, deposing_vote, mixed_up, unreachable};
 use crate::members::Majority;
 use crate::types::{LogId, RaftId, TypeConfig, Vote};
 
@@ -59,9 +59,12 @@ impl Lane {
                 node = self.way.member.node_id,
                 "a follower has lost metadata that it acknowledged; starting a new term"
             );
-            return Ok(AppendEntriesResponse::HigherVote(Vote::new(vote.leader_id.term + 1, vote.leader_id.node_id)));
+            return Ok(AppendEntriesResponse::HigherVote(deposing_vote(vote.leader_id.term)));
         }
-        Ok(response)
+        Ok(match response {
+            AppendEntriesResponse::HigherVote(higher) => AppendEntriesResponse::HigherVote(as_deposing(vote, higher)),
+            response => response,
+        })
     }
 
     /// The member has acknowledged the log up to `log_id`.
@@ -144,8 +147,7 @@ impl Lane {
     fn note(&mut self, sent: &Sent, response: &AppendEntriesResponse<RaftId>) {
         self.answered_at = Instant::now();
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-            let allowance = self.way.transport.flush_allowance(&self.way.member);
-            self.majority.accepted(sent.vote.leader_id, self.way.target, sent.at + allowance);
+            self.majority.accepted(sent.vote.leader_id, self.way.target, sent.at);
         }
         if *response == AppendEntriesResponse::Success {
             self.note_match(sent.vote, sent.last);

@@ -39,6 +39,8 @@ enum Task {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FlushState {
     pub(crate) durable: WalPosition,
+    /// When the write that is in progress began.
+    pub(crate) flushing_since: Option<Instant>,
     /// The durations of the last flushes, newest first.
     recent: [Duration; 3],
 }
@@ -141,9 +143,8 @@ impl WriterThread {
     pub(super) fn spawn(mut self) -> io::Result<()> {
         tokio::spawn(async move {
             while let Some(first) = self.queue.recv().await {
-                let begun = Instant::now();
                 let jobs = crate::runtime::blocking(|| self.write_tasks(first)).await.unwrap_or_default();
-                self.finish_group(jobs, begun.elapsed());
+                self.finish_group(jobs);
             }
         });
         Ok(())
@@ -174,13 +175,13 @@ impl WriterThread {
 
     #[cfg(any(test, not(simulation)))]
     fn write_group(&mut self, first: Task) {
-        let begun = Instant::now();
         let jobs = self.write_tasks(first);
-        self.finish_group(jobs, begun.elapsed());
+        self.finish_group(jobs);
     }
 
     /// Writes and flushes everything that is queued, and returns the jobs to acknowledge.
     fn write_tasks(&mut self, first: Task) -> Vec<Job> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).flushing_since = Some(Instant::now());
         let mut jobs = Vec::new();
         for task in std::iter::successors(Some(first), |_| self.queue.try_recv().ok()) {
             match task {
@@ -205,12 +206,13 @@ impl WriterThread {
         self.checkpoint.write(&*self.checkpoint_file)
     }
 
-    fn finish_group(&mut self, jobs: Vec<Job>, flush_time: Duration) {
-        if !jobs.is_empty() {
-            let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+    fn finish_group(&mut self, jobs: Vec<Job>) {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(since) = state.flushing_since.take().filter(|_| !jobs.is_empty()) {
             state.durable = self.checkpoint.durable;
-            state.recent = [flush_time, state.recent[0], state.recent[1]];
+            state.recent = [since.elapsed(), state.recent[0], state.recent[1]];
         }
+        drop(state);
         for job in jobs {
             self.finish(job);
         }

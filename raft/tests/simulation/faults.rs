@@ -93,7 +93,11 @@ fn slow_disks(world: &mut World) {
     let (flush_ms, controller) = (world.random.choice([350, 700, 1_500]).unwrap(), world.controller());
     world.note(&format!("flushes take {flush_ms} ms"));
     world.members.iter().for_each(|node| world.machine(*node).volume.set_flush_ms(flush_ms));
-    pause(world);
+    let term = world.quorum(controller).unwrap().status().term;
+    world.expect_progress(10_000 + 40 * flush_ms);
+    if world.quorum(controller).unwrap().status().term != term {
+        world.fail("slow flushes have deposed the controller");
+    }
     world.take_down(controller);
     world.expect_progress(10_000 + 40 * flush_ms);
 }
@@ -101,7 +105,7 @@ fn slow_disks(world: &mut World) {
 fn hung_disk(world: &mut World) {
     let node = pick(world);
     world.machine(node).volume.set_flush_ms(20_000);
-    world.expect_progress(10_000);
+    world.expect_progress(12_000);
 }
 
 fn roll_back_one(world: &mut World) {

@@ -1,0 +1,74 @@
+//! Keeps a leader in office while slow flushes block openraft.
+//!
+//! openraft neither sends nor answers heartbeats while it waits for a flush, so a flush that is slower than the election timeout
+//! would depose the leader at every write. When heartbeats are overdue, the leader sends keepalives, which both sides handle
+//! outside openraft. A node stops doing so when its flush exceeds the stall timeout, so a hung leader is still replaced.
+
+use std::time::Duration;
+
+use openraft::ServerState;
+use state::cluster::MetadataVersion;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use super::connections::Target;
+use super::message::{Reply, Request};
+use super::node::Node;
+use crate::member::Core;
+use crate::types::Vote;
+
+/// Sends keepalives whenever this node leads. Returns when openraft has stopped.
+pub(super) async fn run(node: &Node, core: &Core) {
+    let (interval, mut metrics) = (node.lease / 3, core.raft.metrics());
+    while metrics.wait_for(|metrics| metrics.state == ServerState::Leader).await.is_ok() {
+        sleep(interval / 2).await;
+        send(node, core, interval).await;
+    }
+}
+
+async fn send(node: &Node, core: &Core, interval: Duration) {
+    let (vote, membership, silences) = (core.wal.vote(), core.membership(), node.majority.silences());
+    let is_overdue = |id: &_| *id != core.id && silences.get(id).is_none_or(|silence| *silence > interval);
+    let overdue =
+        membership.voter_ids().filter(is_overdue).filter_map(|id| Some((id, membership.membership().get_node(&id)?)));
+    let overdue: Vec<_> =
+        overdue.filter(|(_, member)| node.connections.metadata_version(member) >= MetadataVersion::V2).collect();
+    if overdue.is_empty()
+        || !vote.committed
+        || vote.leader_id.node_id != core.id
+        || !is_working(node, core, interval).await
+    {
+        return;
+    }
+    let sent_at = Instant::now();
+    let call =
+        |member: &_| node.connections.call(Target::Member(Clone::clone(member)), Request::Keepalive(vote), interval);
+    let calls: Vec<_> = overdue.into_iter().map(|(id, member)| (id, call(member))).collect();
+    for (id, call) in calls {
+        if let Ok(Ok(answer)) = timeout_at(sent_at + interval, call).await
+            && matches!(answer.reply, Reply::Agreed)
+        {
+            node.majority.accepted(vote.leader_id, id, sent_at);
+        }
+    }
+}
+
+/// Whether openraft responds, or waits for a flush that is not overdue.
+async fn is_working(node: &Node, core: &Core, limit: Duration) -> bool {
+    match core.wal.flush_state().flushing_since {
+        Some(_) => !is_stalled(node, core),
+        None => timeout(limit / 2, core.raft.with_raft_state(|_| ())).await.is_ok(),
+    }
+}
+
+fn is_stalled(node: &Node, core: &Core) -> bool {
+    core.wal.flush_state().flushing_since.is_some_and(|since| since.elapsed() > node.disk_stall_timeout)
+}
+
+/// Renews the lease of `leader` if this node has voted for it, and for no later candidate.
+pub(super) fn answer(node: &Node, core: &Core, leader: Vote) -> Reply {
+    if core.wal.vote().leader_id != leader.leader_id || is_stalled(node, core) || node.has_failed() {
+        return Reply::Refused(format!("node {} does not follow that leader", node.me.node_id));
+    }
+    node.elections.heard_leader();
+    Reply::Agreed
+}
