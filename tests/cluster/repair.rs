@@ -155,6 +155,27 @@ async fn an_undetectable_rollback_is_undone_by_a_replica_that_returns_late() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_flipped_leader_epoch_wins_no_election() {
+    let mut nodes = with_partition(&[1, 2, 3]).await;
+    let records = produce(&nodes, 2).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    nodes.up.values().for_each(|node| node.pause());
+    for (id, dir) in nodes.data_dirs() {
+        nodes.kill(id);
+        let checkpoint = dir.join("replication-offset-checkpoint");
+        assert!(fs::remove_file(&checkpoint).is_ok() || !checkpoint.exists());
+    }
+    let segment = segments(&nodes, 1).remove(0);
+    let mut bytes = fs::read(&segment).unwrap();
+    // The first batch's leader epoch, which no checksum covers.
+    bytes[15] ^= 64;
+    fs::write(segment, bytes).unwrap();
+    nodes.restart_all();
+    nodes.up[&1].await_line(&["replica repaired"]);
+    assert_healed(nodes, records).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_brokers_serve_everything_after_a_power_cut() {
     let mut nodes = with_partition(&[3, 1, 2]).await;
     let records = produce(&nodes, RECORDS).await;

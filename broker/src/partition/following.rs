@@ -170,11 +170,16 @@ impl Partition {
         }
     }
 
-    /// The log for an election, once the partition has stopped writing in `leader_epoch`.
-    pub(crate) fn summary_in(&self, leader_epoch: i32) -> Option<LogSummary> {
+    /// The log for an election, once the partition has stopped writing in `leader_epoch`. Records from `implausible_from` on
+    /// are left out.
+    pub(crate) fn summary_in(&self, leader_epoch: i32, implausible_from: Option<i64>) -> Option<LogSummary> {
         let role = lock(&self.role);
         let is_settled = matches!(&*role, Role::Follower { follower, .. } if follower.leader_epoch() == leader_epoch);
-        let log = self.log_range(self.log.last_epoch());
+        let mut log = self.log_range(self.log.last_epoch());
+        if let Some(offset) = implausible_from {
+            log.end = offset.clamp(log.start, log.end);
+            log.last_epoch = self.log.epoch_for_offset(log.end - 1).filter(|_| log.end > log.start).unwrap_or(-1);
+        }
         is_settled.then(|| log.summary(self.high_watermark(), |epoch| self.end_of_epoch(epoch)))
     }
 

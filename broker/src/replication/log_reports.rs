@@ -11,9 +11,9 @@ use state::cluster::{
 use tokio::time::Instant;
 use tracing::error;
 
-use super::repair::{id_of, send};
+use super::repair::{id_of, on_disk, send};
 use crate::cluster::Cluster;
-use crate::partition::{Offline, PartitionKey, flush_all};
+use crate::partition::{Offline, PartitionKey, Partitions, flush_all};
 
 /// A replica that may have lost unflushed records waits this many session timeouts for the others; any other waits one.
 const POWER_LOSS_SESSIONS: u32 = 5;
@@ -24,6 +24,37 @@ pub(super) struct LogReporter {
     active_since: Option<Instant>,
     /// The last logged reason for each partition that stays without a leader.
     logged: BTreeMap<PartitionKey, Undecided>,
+}
+
+/// What is wrong with this broker's replicas.
+struct Findings {
+    offline: BTreeMap<PartitionKey, Offline>,
+    /// The offsets from which the ends of open logs are implausible.
+    implausible: BTreeMap<PartitionKey, i64>,
+}
+
+/// Checks the last batch of each log that takes part in an election, and has those repaired that are wrong.
+async fn find_implausible(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<PartitionKey, i64> {
+    let node_id = cluster.node_id();
+    if leaderless(&image, node_id).next().is_none() {
+        return BTreeMap::new();
+    }
+    let check_all = move |partitions: &Partitions| {
+        let mut found = BTreeMap::new();
+        for (topic, index, state) in leaderless(&image, node_id) {
+            let Some(partition) = partitions.open_by_id(topic.id, index) else { continue };
+            // The scrubber reports a log that cannot be read.
+            let Ok(Some(offset)) = partition.log().implausible_from(state.leader_epoch) else { continue };
+            // If a leader was elected meanwhile, the log has changed during the check.
+            if partition.leader_epoch() == state.leader_epoch {
+                let reason = format!("a batch at offset {offset} or later has a wrong offset or leader epoch");
+                partitions.report_corruption(topic.id, index, &reason);
+                found.insert((topic.id, index), offset);
+            }
+        }
+        found
+    };
+    on_disk(cluster, check_all).await.unwrap_or_default()
 }
 
 /// The partitions without a leader of which `node_id` has a replica.
@@ -55,12 +86,13 @@ impl LogReporter {
             .filter_map(|(topic, index, _)| cluster.partitions().open_by_id(topic.id, index));
         flush_all(&open.filter(|partition| !partition.is_kept() && !partition.is_offline()).collect::<Vec<_>>()).await;
 
-        let offline = cluster.partitions().offline_replicas();
+        let implausible = find_implausible(cluster, Arc::clone(&image)).await;
+        let findings = Findings { offline: cluster.partitions().offline_replicas(), implausible };
         let (mut reports, mut logged, mut is_any) = (Vec::new(), BTreeMap::new(), false);
         for (topic, index, state) in leaderless(&image, node_id) {
             let key = (topic.id, index);
             is_any = true;
-            let Some(report) = self.report_of(cluster, key, state, offline.get(&key).copied()) else { continue };
+            let Some(report) = self.report_of(cluster, key, state, &findings) else { continue };
             if state.log_election.report_of(node_id) != Some(&report) {
                 let finding = Finding::Log { leader_epoch: state.leader_epoch, report };
                 reports.push(ReplicaReport { partition: id_of(key), finding });
@@ -82,20 +114,22 @@ impl LogReporter {
         cluster: &Cluster,
         key: PartitionKey,
         state: &PartitionState,
-        offline: Option<Offline>,
+        findings: &Findings,
     ) -> Option<LogReport> {
-        let (log, is_damaged) = match (offline, cluster.partitions().open_by_id(key.0, key.1)) {
-            (Some(Offline::Unreadable { end_offset, .. }), _) => {
-                (LogSummary { end: end_offset, ..LogSummary::default() }, true)
-            }
-            (Some(Offline::Unreported), _) if state.replicas.len() > 1 => return None,
-            (Some(Offline::Unreported), _) => (LogSummary::default(), true),
-            (None, Some(partition)) => {
-                (partition.summary_in(state.leader_epoch)?, partition.is_offline() || !partition.is_kept())
-            }
-            // A sole replica without files is opened only when it leads.
-            (None, None) => (state.replicas.len() == 1).then(|| (LogSummary::default(), false))?,
-        };
+        let (log, is_damaged) =
+            match (findings.offline.get(&key).copied(), cluster.partitions().open_by_id(key.0, key.1)) {
+                (Some(Offline::Unreadable { end_offset, .. }), _) => {
+                    (LogSummary { end: end_offset, ..LogSummary::default() }, true)
+                }
+                (Some(Offline::Unreported), _) if state.replicas.len() > 1 => return None,
+                (Some(Offline::Unreported), _) => (LogSummary::default(), true),
+                (None, Some(partition)) => {
+                    let log = partition.summary_in(state.leader_epoch, findings.implausible.get(&key).copied())?;
+                    (log, partition.is_offline() || !partition.is_kept())
+                }
+                // A sole replica without files is opened only when it leads.
+                (None, None) => (state.replicas.len() == 1).then(|| (LogSummary::default(), false))?,
+            };
         let broker_id = cluster.node_id();
         let lost_power = state.log_election.loss_of(broker_id) == Some(Loss::Unflushed);
         let wait = Duration::from_millis(cluster.config().session_timeout_ms)

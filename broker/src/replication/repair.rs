@@ -66,7 +66,7 @@ pub(super) async fn send(cluster: &Arc<Cluster>, reports: &[ReplicaReport]) -> V
     accepted
 }
 
-async fn on_disk<T: Send + 'static>(
+pub(super) async fn on_disk<T: Send + 'static>(
     cluster: &Cluster,
     work: impl FnOnce(&Partitions) -> T + Send + 'static,
 ) -> Option<T> {

@@ -153,9 +153,11 @@ impl PartitionFollower {
 
     /// The leader lacks the records from `offset` on.
     fn truncate(&mut self, offset: i64, log: LogRange) -> FollowerStep {
+        // An epoch above the leader's is a damaged one, and does not show that the log follows the last unclean election.
+        let follows = |epoch: i32| (epoch..=self.leader_epoch).contains(&log.last_epoch);
         let protected_end = match self.guard {
             TruncationGuard::Off => 0,
-            TruncationGuard::Committed { unclean_epoch: Some(epoch) } if log.last_epoch < epoch => 0,
+            TruncationGuard::Committed { unclean_epoch: Some(epoch) } if !follows(epoch) => 0,
             TruncationGuard::Committed { .. } => self.high_watermark(log),
             TruncationGuard::All => log.end,
         };

@@ -17,6 +17,7 @@ use crate::files::read_file;
 use crate::intact_batches::{segment_bases, visit_intact};
 use crate::log::{PartitionLog, lock, remove_file};
 use crate::manifest::{self, Manifest};
+use crate::scan::scan;
 use crate::segment::file_name;
 use crate::{partition_metadata, recovery};
 
@@ -201,6 +202,38 @@ impl PartitionLog {
             let _writer = lock(&self.writer);
             if self.check_open().is_ok() { self.compare_files() } else { Ok(()) }
         })
+    }
+
+    /// The offset from which the end of the log is implausible, if it is. No checksum covers the offset and the leader epoch of
+    /// a batch, so one flipped bit there can make a log look more complete than an intact one. No record of the log can be from
+    /// an epoch above `leader_epoch`.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn implausible_from(&self, leader_epoch: i32) -> Result<Option<i64>, StorageError> {
+        let (disk, segments) = (&*self.shared.disk, self.segments());
+        let Some(segment) = segments.iter().rfind(|segment| segment.size() > 0) else { return Ok(None) };
+        let file = segment.file(disk)?;
+        // Returns the end of the previous batch, and the base offset and epoch of the last one.
+        let read_last = |from_offset: i64| {
+            let (mut previous_end, mut last) = (segment.base_offset(), None);
+            let range = segment.position_before(disk, from_offset)?..segment.size();
+            let ended = scan(&*file, segment.path(), range, false, |batch, _| {
+                last = Some((previous_end, batch.base_offset(), batch.partition_leader_epoch()));
+                previous_end = batch.next_offset();
+                Ok(())
+            })?;
+            Ok::<_, StorageError>(last.filter(|_| ended.invalid.is_none()))
+        };
+        let Some((_, base_offset, _)) = read_last(self.log_end_offset() - 1)? else { return Ok(None) };
+        // The index may have led directly to the last batch.
+        let Some((previous_end, _, epoch)) = read_last(base_offset - 1)? else { return Ok(None) };
+        if base_offset > previous_end && !self.config().compact && self.cleaned_offset() == 0 {
+            return Ok(Some(previous_end));
+        }
+        let last_epoch = self.last_epoch();
+        let is_wrong = last_epoch > epoch.min(leader_epoch) && last_epoch >= 0;
+        Ok(self.end_offset_for_epoch(last_epoch - 1).filter(|_| is_wrong).map(|(_, start)| start))
     }
 
     fn compare_files(&self) -> Result<(), StorageError> {

@@ -160,6 +160,25 @@ fn damage_to_any_auxiliary_file_loses_no_record() {
 }
 
 #[test]
+fn a_flipped_offset_or_epoch_makes_the_end_of_a_recovered_log_implausible() {
+    // The positions of the base offset's and the leader epoch's lowest bytes in a batch.
+    for (batch, field) in [(0, 7), (3, 7), (7, 7), (0, 15), (3, 15), (7, 15)] {
+        let (disk, path) = (RigDisk::default(), tempdir());
+        let (dir, log) = open_one(&disk, path.path(), LogConfig { index_interval_bytes: 0, ..config() });
+        for _ in 0..8 {
+            append(&log, plain(2, 0, b"v")).unwrap();
+        }
+        log.flush().unwrap();
+        assert_eq!(log.implausible_from(5).unwrap(), None);
+        drop((dir, log));
+        let segment = files(path.path(), ".log").remove(0);
+        flip(&segment, batch * first_batch_bytes(&segment) as usize + field, 6);
+        let (_dir, log) = open_one(&disk, path.path(), config());
+        assert_eq!(log.implausible_from(5).unwrap(), Some(2 * batch as i64), "batch {batch}, byte {field}");
+    }
+}
+
+#[test]
 fn a_damaged_copy_provides_the_batches_around_its_damage() {
     let (disk, path) = (RigDisk::default(), tempdir());
     filled(&disk, path.path());
