@@ -163,9 +163,12 @@ impl Partitions {
         };
         // A leader has every committed record, or an operator has accepted that it has not.
         let leader = topic.partition(key.1).map_or(NO_LEADER, |state| state.leader);
-        let has_source = leader != NO_LEADER && leader != self.node_id;
+        let is_corrupt = lock(&self.repairs.corrupt).contains(&key);
+        // After a restart of the whole cluster, the image names dead leaders until their sessions have expired.
+        let is_leader_alive = is_corrupt || self.clock().monotonic_ms() >= 2 * self.config().session_timeout_ms;
+        let has_source = leader != NO_LEADER && leader != self.node_id && is_leader_alive;
         let is_damaged = matches!(stage, Offline::Unreadable { is_damaged: true, .. });
-        if has_source && (is_damaged || lock(&self.repairs.corrupt).contains(&key)) {
+        if has_source && (is_damaged || is_corrupt) {
             self.replace_log(topic, key.1)?;
         } else if is_damaged && !self.log_dir().is_loss_accepted(&name_of(topic, key.1)) {
             return Ok(false);
