@@ -5,10 +5,11 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use protocol::messages::MetadataRequest;
 use rustix::process::Signal;
 
 use crate::broker_process::OTTLA;
-use crate::supervisor::{Node, Supervisor};
+use crate::supervisor::{Node, Supervisor, request};
 
 const METADATA: &str = "ottla-metadata";
 
@@ -75,6 +76,20 @@ async fn until_ready(cluster: &mut Supervisor, id: i32) {
     cluster.until("the node is ready", async |cluster| cluster.nodes[&id].http_get("/readyz")).await;
 }
 
+/// Waits until the other two nodes no longer send clients to the node that is down.
+async fn until_other_controller(cluster: &mut Supervisor, down: i32) {
+    let is_replaced = async |cluster: &Supervisor| {
+        for node in cluster.nodes.values().filter(|node| node.id != down) {
+            let metadata = request(&node.client_address(), &MetadataRequest::default()).await?;
+            if metadata.controller_id == down || metadata.brokers.iter().any(|broker| broker.node_id == down) {
+                return Err(format!("node {} still names node {down}", node.id));
+            }
+        }
+        Ok(())
+    };
+    cluster.until("the node is fenced", is_replaced).await;
+}
+
 async fn until_waiting(cluster: &mut Supervisor, id: i32, reason: &str) {
     let says_why = async |cluster: &Supervisor| match cluster.nodes[&id].http_get("/readyz") {
         Ok(_) => panic!("node {id} is ready"),
@@ -115,6 +130,7 @@ async fn a_restored_controller_rejoins_and_gets_what_it_missed() {
     cluster.until_healthy().await;
     fill(cluster.node(id), "second");
     cluster.node(id).stop();
+    until_other_controller(&mut cluster, id).await;
     fill(cluster.node(id % 3 + 1), "third");
     copy(&backup, &cluster.node(id).data_dir);
     cluster.node(id).start();
@@ -122,6 +138,7 @@ async fn a_restored_controller_rejoins_and_gets_what_it_missed() {
     assert!(cluster.node(id).log().contains("rejoining the metadata quorum as a learner"));
     // It is ready only as a voter, so the cluster survives the loss of another node at once.
     cluster.node(id % 3 + 1).kill();
+    until_other_controller(&mut cluster, id % 3 + 1).await;
     ottla(&["topic", "create", "fourth", "--replication-factor", "2", "-b", &cluster.node(id).client_address()], "");
     cluster.node(id % 3 + 1).start();
     assert_complete(&mut cluster, &["first", "second", "third"]).await;
@@ -131,6 +148,7 @@ async fn a_restored_controller_rejoins_and_gets_what_it_missed() {
 async fn an_older_copy_and_a_lagging_node_wait_for_the_node_that_has_everything() {
     let mut cluster = healthy(3).await;
     cluster.node(3).stop();
+    until_other_controller(&mut cluster, 3).await;
     let backup = back_up(&mut cluster, 1);
     fill(cluster.node(2), "second");
     cluster.node(1).kill();
@@ -216,6 +234,7 @@ async fn the_survivor_of_three_nodes_is_recovered_and_the_cluster_grows_back() {
     cluster.node(3).start();
     cluster.until_healthy().await;
     cluster.node(1).kill();
+    until_other_controller(&mut cluster, 1).await;
     assert_eq!(consume(cluster.node(2), "first"), records(0..110));
 }
 

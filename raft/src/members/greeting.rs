@@ -5,14 +5,14 @@
 //! nothing on another connection. Without TLS, what follows is not encrypted.
 
 use std::io::{self, ErrorKind};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use protocol::Uuid;
 use security::{KeyedHash, Secret};
 use serde::{Deserialize, Serialize};
 use state::cluster::MetadataVersion;
+use tokio::sync::watch;
 
-use super::lock;
 use super::message::{CallError, Unwelcome};
 use super::stream::MemberTls;
 use super::wire::{HELLO, Message, PROOF, UNWELCOME, Wire};
@@ -87,7 +87,7 @@ pub(super) struct Identity {
     pub(super) directory_id: Uuid,
     /// Random for each process.
     pub(super) instance: Uuid,
-    pub(super) role: Mutex<Role>,
+    pub(super) role: watch::Sender<Role>,
     pub(super) address: Address,
     /// Once it is known, it never changes.
     pub(super) cluster_id: OnceLock<String>,
@@ -112,15 +112,15 @@ impl Identity {
     }
 
     pub(super) fn role(&self) -> Role {
-        lock(&self.role).clone()
+        self.role.borrow().clone()
     }
 
     pub(super) fn member_id(&self) -> Uuid {
-        lock(&self.role).member_id
+        self.role.borrow().member_id
     }
 
     pub(super) fn set_member_id(&self, member_id: Uuid) {
-        lock(&self.role).member_id = member_id;
+        self.role.send_modify(|role| role.member_id = member_id);
     }
 
     pub(super) fn recovery(&self) -> Option<Recovery> {
@@ -128,7 +128,7 @@ impl Identity {
     }
 
     pub(super) fn set_recovery(&self, recovery: Option<Recovery>) {
-        lock(&self.role).recovery = recovery;
+        self.role.send_modify(|role| role.recovery = recovery);
     }
 
     /// Whether this process has called itself, under another name.
@@ -320,7 +320,7 @@ mod tests {
             node_id,
             directory_id: Uuid::ZERO,
             instance: Uuid([node_id as u8; 16]),
-            role: Mutex::new(Role { member_id: Uuid::ZERO, recovery: None }),
+            role: watch::Sender::new(Role { member_id: Uuid::ZERO, recovery: None }),
             address: Address { host: "localhost".to_owned(), port: 1 },
             cluster_id: OnceLock::new(),
             secret: Some(Secret::new("between us")),

@@ -95,23 +95,23 @@ async fn greet(node: &Node, stream: TcpStream, ip: IpAddr, origin: Origin) -> Re
 async fn serve(node: &Arc<Node>, peer: Hello, role: Role, mut wire: Wire, mut stop: watch::Receiver<bool>) {
     let served = async {
         while let Some(message) = wire.receive(MAX_RECORD_BYTES).await? {
-            if node.me.role() != role {
-                // The request is for the member that this node was during the handshake.
-                break;
-            }
             let request: Request = node.connections.decode(&peer, REQUEST, message)?;
             let reply = node.answer(request, &mut wire).await?;
             node.connections.send(&mut wire, &peer, REPLY, &reply).await?;
         }
         Ok::<_, std::io::Error>(())
     };
+    let mut roles = node.me.role.subscribe();
     tokio::select! {
+        // First: the peer's requests are for the member that this node was during the handshake.
+        biased;
+        _ = roles.wait_for(|current| *current != role) => return,
+        _ = stop.changed() => return,
         served = served => {
             if let Err(error) = served {
                 tracing::debug!(node = peer.node_id, %error, "a connection with another node broke");
             }
         }
-        _ = stop.changed() => return,
     }
     farewell::parted(node, &peer).await;
 }

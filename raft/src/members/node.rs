@@ -83,7 +83,7 @@ impl Node {
             node_id: config.node_id,
             directory_id,
             instance: random_uuid()?,
-            role: Mutex::new(Role { member_id, recovery: found.map(|found| found.recovery.clone()) }),
+            role: watch::Sender::new(Role { member_id, recovery: found.map(|found| found.recovery.clone()) }),
             address: Address { host, port },
             cluster_id: cluster_id.map_or_else(OnceLock::new, OnceLock::from),
             secret: members.secret,

@@ -2,6 +2,7 @@
 //! clock. Each seed is one cluster and a sequence of faults; after every fault the cluster must heal without an operator.
 //!
 //! `cargo xtask simulate` builds it with the required flags, and `cargo xtask simulate --seed N` replays one seed exactly.
+//! `OTTLA_LOG=info` adds the logs of all nodes, openraft's included.
 
 #![cfg(simulation)]
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
@@ -16,7 +17,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use simdisk::number;
 use world::World;
 
-const SEEDS: u64 = 40;
+const SEEDS: u64 = 16;
 const FAULTS_PER_SEED: usize = 6;
 
 /// Returns everything that happened, with its simulated time.
@@ -32,6 +33,9 @@ fn run(seed: u64) -> Vec<String> {
 
 #[test]
 fn committed_metadata_survives_every_fault() {
+    if let Some(level) = std::env::var("OTTLA_LOG").ok().and_then(|level| level.parse::<tracing::Level>().ok()) {
+        tracing_subscriber::fmt().without_time().with_max_level(level).init();
+    }
     let seeds = number("OTTLA_SEED").map_or(0..number("OTTLA_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
     let failed: Vec<String> = seeds
         .filter(|seed| catch_unwind(AssertUnwindSafe(|| run(*seed))).is_err())

@@ -237,6 +237,14 @@ const TABLE: &[Row] = &[
         when: When::Long("ten times the kills that each run has"),
     },
     Row {
+        name: "simulation-long",
+        command: &["cargo", "xtask", "simulate", "200"],
+        needs: &[],
+        budget_s: 1500,
+        lane: Lane::Alone,
+        when: When::Long("twelve times the seeds of each run"),
+    },
+    Row {
         name: "storm",
         command: &["cargo", "xtask", "crash", "cluster", "150"],
         needs: &["strace"],
