@@ -318,9 +318,27 @@ async fn the_only_controller_is_restored_from_a_brokers_metadata() {
     until_waiting(&mut cluster, 1, "node 2 had committed metadata").await;
 
     cluster.stop_all();
-    let brokers = cluster.node(2).data_dir.join(METADATA);
-    copy(&brokers, &cluster.node(1).data_dir.join(METADATA));
-    cluster.start_all();
-    until_ready(&mut cluster, 2).await;
-    assert_eq!(consume(cluster.node(2), "first"), records(0..100));
+    for is_disk_lost in [false, true] {
+        if is_disk_lost {
+            format_again(cluster.node(1));
+        }
+        let brokers = cluster.node(2).data_dir.join(METADATA);
+        copy(&brokers, &cluster.node(1).data_dir.join(METADATA));
+        cluster.start_all();
+        until_ready(&mut cluster, 2).await;
+        assert_eq!(consume(cluster.node(2), "first"), records(0..100));
+        cluster.stop_all();
+    }
+}
+
+/// Replaces a node's directory with a newly formatted one of the same cluster.
+fn format_again(node: &Node) {
+    let properties = fs::read_to_string(node.data_dir.join("meta.properties")).unwrap();
+    let cluster_id = properties.lines().find_map(|line| line.strip_prefix("cluster.id=")).unwrap();
+    fs::remove_dir_all(&node.data_dir).unwrap();
+    let config = node.data_dir.with_extension("properties");
+    let own =
+        format!("node.id={}\nlog.dirs={}\ncontroller.listener.names=CONTROLLER", node.id, node.data_dir.display());
+    fs::write(&config, format!("{own}\n{}\n", node.settings.join("\n"))).unwrap();
+    ottla(&["kafka-storage", "format", "-t", cluster_id, "-c", config.to_str().unwrap()], "");
 }
