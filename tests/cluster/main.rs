@@ -9,6 +9,7 @@ mod broker_process;
 mod console;
 mod coordinators;
 mod cut_off;
+mod disk_faults;
 mod faults;
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../crash/faulty.rs"]

@@ -25,10 +25,15 @@ impl Fault {
     /// From here on, for `path` or for every file, as strace's `inject=` says it: `fdatasync:error=EIO`. Nothing where
     /// strace is missing or may not trace, which only a machine that decides about changes must not lack.
     pub(crate) fn begin(broker: &BrokerProcess, injection: &str, path: Option<&Path>) -> Option<Fault> {
+        Fault::attach(broker.id(), injection, path)
+    }
+
+    /// The same for the process with this id.
+    pub(crate) fn attach(pid: u32, injection: &str, path: Option<&Path>) -> Option<Fault> {
         let (calls, _) = injection.split_once(':').expect("calls, and what becomes of them");
         let mut command = Command::new("strace");
         command.args(["-f", "-o", "/dev/null", "-e", &format!("trace={calls}")]);
-        command.args(["-e", &format!("inject={injection}"), "-p", &broker.id().to_string()]);
+        command.args(["-e", &format!("inject={injection}"), "-p", &pid.to_string()]);
         if let Some(path) = path {
             command.arg("-P").arg(path);
         }
@@ -45,6 +50,12 @@ impl Fault {
             eprintln!("skipped: strace cannot be used: {error}");
         });
         attached.ok()
+    }
+
+    /// Ends it after the broker was sent SIGKILL, which strace would otherwise delay for as long as it delays a call.
+    #[allow(dead_code, reason = "tests of several brokers use it")]
+    pub(crate) fn end_after_kill(mut self) {
+        let _ = self.strace.kill();
     }
 
     /// The disk is well again.

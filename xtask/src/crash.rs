@@ -1,5 +1,5 @@
 //! The long runs of the tests that kill brokers: `cargo xtask crash 10000`, and of several as one cluster
-//! `cargo xtask crash cluster 300`.
+//! `cargo xtask crash cluster 300`. `cargo xtask crash disks 200` gives a cluster disk and operator faults.
 
 use std::process::Command;
 
@@ -8,17 +8,19 @@ use crate::paths;
 /// A test binary, a test in it, and how many faults it has when no number is given.
 const ALONE: (&str, &str, &str) = ("crash", "killed_again_and_again", "10000");
 const CLUSTER: (&str, &str, &str) = ("cluster", "nothing_is_lost_in_a_storm", "300");
+const DISKS: (&str, &str, &str) = ("cluster", "disk_faults", "200");
 
 /// Kills brokers so often, of the profile that is nearly as fast as release. `OTTLA_SEED` picks where to begin.
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let ((binary, test, faults), rest) = match args {
         [word, rest @ ..] if word == "cluster" => (CLUSTER, rest),
+        [word, rest @ ..] if word == "disks" => (DISKS, rest),
         rest => (ALONE, rest),
     };
     let faults = match rest {
         [] => faults,
         [faults] if faults.parse::<u64>().is_ok_and(|faults| faults > 0) => faults,
-        _ => return Err("usage: cargo xtask crash [cluster] [FAULTS]".into()),
+        _ => return Err("usage: cargo xtask crash [cluster|disks] [FAULTS]".into()),
     };
     let mut cargo = Command::new("cargo");
     cargo.args(["test", "--locked", "--profile", "fast", "--package", "ottla", "--test", binary]);

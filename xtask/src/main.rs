@@ -32,6 +32,7 @@ usage: cargo xtask <command>
   image twice                         and builds it in two places, which has to give the same bytes
   crash [KILLS]                       the crash test for as long as that many kills take
   crash cluster [FAULTS]              the same of three brokers, which are paused and restarted, too
+  crash disks [FAULTS]                three brokers whose files are damaged, rolled back and cloned
   upgrade                             a rolling upgrade from the previous release, under load
   simulate [SEEDS | --seed SEED]      the metadata quorum on a simulated network, disk and clock
   gate                                what a request costs the broker, against the machine's own limit

@@ -58,11 +58,14 @@ impl Workload {
             create_topic(&cluster, topic, PARTITIONS, 3).await;
         }
         let address = nodes.node(1).client_address();
-        let commit = async |_: &Supervisor| match changes::commit_offset(&address, "first").await? {
-            ErrorCode::NONE => Ok(()),
-            error => Err(error.to_string()),
-        };
-        nodes.until("an offset is committed", commit).await;
+        // These names hash to different partitions, so each partition of the offsets topic has a segment.
+        for group in ["a", "b", "c"] {
+            let commit = async |_: &Supervisor| match changes::commit_offset(&address, group).await? {
+                ErrorCode::NONE => Ok(()),
+                error => Err(error.to_string()),
+            };
+            nodes.until("an offset is committed", commit).await;
+        }
         let ledger = Arc::<Mutex<Ledger>>::default();
         let mut workload = Workload {
             busy: Load::start_paced(&cluster, BUSY_TOPIC, PARTITIONS, BATCH_INTERVAL).await,

@@ -253,6 +253,14 @@ const TABLE: &[Row] = &[
         when: When::Long("ten times the faults that a cluster has in each run"),
     },
     Row {
+        name: "disk-faults",
+        command: &["cargo", "xtask", "crash", "disks", "150"],
+        needs: &["strace"],
+        budget_s: 1800,
+        lane: Lane::Alone,
+        when: When::Long("fifteen times the disk and operator faults that each run has"),
+    },
+    Row {
         name: "upgrade",
         command: &["cargo", "xtask", "upgrade"],
         needs: &["git"],

@@ -1,0 +1,213 @@
+//! Carries out one fault. Afterwards all nodes are started and their disks work, and the cluster is left to heal.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use fastrand::Rng;
+use rustix::process::Signal;
+
+use super::plan::{Copied, Damage, Ending, Fault, File, Outage, Step, Victim};
+use super::{clone, files};
+use crate::faulty::Fault as Strace;
+use crate::supervisor::Supervisor;
+use crate::workload::Workload;
+
+/// Longer than any test: an fsync that is delayed by this hangs.
+const FOREVER_MS: u64 = 600_000;
+
+pub(super) struct Scene<'a> {
+    pub(super) nodes: &'a mut Supervisor,
+    pub(super) workload: &'a mut Workload,
+    pub(super) rng: Rng,
+}
+
+impl Scene<'_> {
+    pub(super) async fn run(&mut self, step: &Step) {
+        self.workload.await_progress(self.nodes).await;
+        let id = match step.victim {
+            Victim::Controller => self.nodes.controller().await,
+            Victim::Node(id) => id,
+        };
+        let data_dir = self.nodes.node(id).data_dir.clone();
+        let backup = match step.fault {
+            Fault::RollBack { copied, .. } | Fault::Clone { copied, .. } => self.back_up(id, copied).await,
+            _ => PathBuf::new(),
+        };
+        if step.is_idle {
+            self.workload.pause().await;
+        }
+        self.run_up_to(1500).await;
+        match &step.fault {
+            Fault::RollBack { part, restore, outage, .. } => {
+                let roll_back = |_: &mut Self| files::restore(&part.path(&backup), &part.path(&data_dir), *restore);
+                self.during(*outage, id, roll_back).await;
+            }
+            Fault::Damage { file, damage, outage } => {
+                let version = files::format_version(&data_dir);
+                self.during(*outage, id, |scene| scene.damage(id, file, *damage)).await;
+                self.undo_newer_format(id, version).await;
+            }
+            Fault::DamageLive { file, damage, ending } => {
+                let version = files::format_version(&data_dir);
+                self.damage(id, file, *damage);
+                self.run_up_to(2000).await;
+                self.during(Outage::Victim(*ending), id, |_| {}).await;
+                self.undo_newer_format(id, version).await;
+            }
+            Fault::BitRot { partition } => self.damage(id, &File::Segment(partition.clone()), Damage::FlipBit),
+            Fault::Wipe { part, outage } => self.during(*outage, id, |_| files::remove(&part.path(&data_dir))).await,
+            Fault::SlowDisk { delay_ms } => {
+                let _slow = self.delay_fsync(id, *delay_ms);
+                self.run_up_to(4000).await;
+                self.workload.await_progress(self.nodes).await;
+            }
+            Fault::SlowDisks { delay_ms } => self.fail_over_on_slow_disks(id, *delay_ms).await,
+            Fault::HungDisk { is_killed } => self.hang_disk(id, *is_killed).await,
+            Fault::PowerCut { of_all } => self.cut_power(id, *of_all).await,
+            Fault::Clone { list, .. } => clone::run_beside(self.nodes, id, &backup, *list).await,
+            Fault::RestartAll { ending } => self.during(Outage::All(*ending), id, |_| {}).await,
+            Fault::Idle { duration_ms } => {
+                self.workload.pause().await;
+                self.nodes.run_for(Duration::from_millis(*duration_ms)).await;
+                self.work_without(id).await;
+                self.nodes.node(id).start();
+            }
+        }
+    }
+
+    async fn run_up_to(&mut self, max_ms: u64) {
+        self.nodes.run_for(Duration::from_millis(self.rng.u64(0..=max_ms))).await;
+    }
+
+    /// Copies a node's directory, and returns once the cluster has acknowledged writes that the copy lacks.
+    async fn back_up(&mut self, id: i32, copied: Copied) -> PathBuf {
+        let backup = self.nodes.root().join("backup");
+        files::remove(&backup);
+        let node = self.nodes.node(id);
+        match copied {
+            Copied::Stopped => node.stop(),
+            Copied::Paused => node.signal(Signal::STOP),
+            Copied::Running => {}
+        }
+        files::copy(&node.data_dir, &backup);
+        node.annotate_log("the directory is copied");
+        match copied {
+            Copied::Stopped => node.start(),
+            Copied::Paused => node.signal(Signal::CONT),
+            Copied::Running => {}
+        }
+        self.nodes.until_healthy().await;
+        self.workload.await_progress(self.nodes).await;
+        backup
+    }
+
+    /// Takes nodes down, runs `change`, and starts them again.
+    async fn during(&mut self, outage: Outage, victim: i32, change: impl FnOnce(&mut Self)) {
+        let (mut ids, ending) = match outage {
+            Outage::Victim(ending) => (vec![victim], ending),
+            Outage::All(ending) => (vec![1, 2, 3], ending),
+        };
+        self.rng.shuffle(&mut ids);
+        for id in &ids {
+            // The exit status does not matter: a node with damaged files may fail to shut down cleanly.
+            self.nodes.node(*id).signal(if matches!(ending, Ending::Stop) { Signal::TERM } else { Signal::KILL });
+            self.nodes.node(*id).wait();
+            self.maybe_run_up_to(1000).await;
+        }
+        change(self);
+        let ended = ids.clone();
+        self.rng.shuffle(&mut ids);
+        eprintln!("    the victim is node {victim}; ended {ended:?}, starting {ids:?}");
+        for id in ids {
+            self.nodes.node(id).start();
+            self.maybe_run_up_to(2500).await;
+        }
+    }
+
+    /// Races need events in quick succession as well as far apart.
+    async fn maybe_run_up_to(&mut self, max_ms: u64) {
+        if self.rng.bool() {
+            self.run_up_to(max_ms).await;
+        }
+    }
+
+    fn damage(&mut self, id: i32, file: &File, damage: Damage) {
+        let node = self.nodes.node(id);
+        let description = files::damage(&node.data_dir, file, damage, &mut self.rng);
+        eprintln!("    node {id}: {description}");
+        node.annotate_log(&description);
+    }
+
+    /// The one refusal that needs an operator: a format file that names a newer version looks like a downgrade.
+    async fn undo_newer_format(&mut self, id: i32, original: Option<u32>) {
+        let (Some(original), Some(found)) = (original, files::format_version(&self.nodes.node(id).data_dir)) else {
+            return;
+        };
+        if found > original {
+            let refusal = format!("is in format {found}");
+            let has_refused = async |nodes: &Supervisor| {
+                nodes.nodes[&id].log().contains(&refusal).then_some(()).ok_or("its log has no refusal".to_owned())
+            };
+            self.nodes.until("the node refuses a newer format", has_refused).await;
+            files::set_format_version(&self.nodes.node(id).data_dir, original);
+        }
+    }
+
+    /// Delays every fsync of a node until the result is dropped.
+    fn delay_fsync(&mut self, id: i32, delay_ms: u64) -> Option<Strace> {
+        let node = self.nodes.node(id);
+        node.annotate_log(&format!("every fsync takes {delay_ms} ms"));
+        Strace::attach(node.pid(), &format!("fsync,fdatasync:delay_enter={delay_ms}ms"), None)
+    }
+
+    /// Kills a node, and waits until the other two acknowledge writes.
+    async fn work_without(&mut self, id: i32) {
+        self.nodes.node(id).kill();
+        self.workload.await_progress(self.nodes).await;
+    }
+
+    async fn fail_over_on_slow_disks(&mut self, id: i32, delay_ms: u64) {
+        let _slow: Vec<_> =
+            (1..=3).filter(|other| *other != id).map(|other| self.delay_fsync(other, delay_ms)).collect();
+        self.work_without(id).await;
+        self.nodes.node(id).start();
+    }
+
+    /// The other nodes must take over while the disk still hangs.
+    async fn hang_disk(&mut self, id: i32, is_killed: bool) {
+        let hung = self.delay_fsync(id, FOREVER_MS);
+        self.workload.await_progress(self.nodes).await;
+        if is_killed {
+            self.nodes.node(id).signal(Signal::KILL);
+            hung.into_iter().for_each(Strace::end_after_kill);
+            self.nodes.node(id).wait();
+            self.nodes.node(id).start();
+        } else {
+            drop(hung);
+            self.nodes.node(id).annotate_log("the disk works again");
+        }
+    }
+
+    /// Blocks fsync shortly before the kill, which tells the test what the nodes cannot have made durable.
+    async fn cut_power(&mut self, victim: i32, of_all: bool) {
+        let ids = if of_all { vec![1, 2, 3] } else { vec![victim] };
+        let hung: Vec<Option<Strace>> = ids.iter().map(|id| self.delay_fsync(*id, FOREVER_MS)).collect();
+        let data_dirs: Vec<PathBuf> = ids.iter().map(|id| self.nodes.node(*id).data_dir.clone()).collect();
+        let mut durable: Vec<_> = data_dirs.iter().map(|data_dir| files::segment_sizes(data_dir)).collect();
+        tokio::time::sleep(Duration::from_millis(self.rng.u64(0..200))).await;
+        ids.iter().for_each(|id| self.nodes.node(*id).signal(Signal::KILL));
+        let is_traced = hung.iter().all(Option::is_some);
+        hung.into_iter().flatten().for_each(Strace::end_after_kill);
+        ids.iter().for_each(|id| _ = self.nodes.node(*id).wait());
+        for (data_dir, durable) in data_dirs.iter().zip(&mut durable) {
+            if !is_traced {
+                *durable = files::segment_sizes(data_dir);
+            }
+            files::lose_power(data_dir, durable, self.rng.fork());
+        }
+        // Two nodes with all their flushed data must serve without the third.
+        ids.iter().filter(|id| **id != victim).for_each(|id| self.nodes.node(*id).start());
+        self.workload.await_progress(self.nodes).await;
+        self.nodes.node(victim).start();
+    }
+}

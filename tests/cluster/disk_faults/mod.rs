@@ -1,0 +1,93 @@
+//! Disk and operator faults on three real nodes, under acks=all load and metadata changes.
+//!
+//! One node is damaged at a time, and the cluster must heal without an operator before the next fault, so an intact replica
+//! always exists. After every fault, `Workload::verify` checks that no acknowledged record or metadata change is lost, that
+//! all images agree, and that all replicas are identical and pass their CRCs. No broker may panic.
+//!
+//! Each seed is one cluster and a few faults (`plan.rs`). The test prints the command that replays a seed: the same faults,
+//! though not the same timing. `OTTLA_STEP=n` runs only that fault of the seed, and `OTTLA_CYCLES=n` runs n faults.
+
+mod clone;
+mod files;
+mod inject;
+mod plan;
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use fastrand::Rng;
+use protocol::ErrorCode;
+use tokio::task::JoinSet;
+
+use self::inject::Scene;
+use self::plan::Step;
+use crate::broker_process::OTTLA;
+use crate::storm::number;
+use crate::supervisor::Supervisor;
+use crate::workload::{self, IDLE_TOPIC, Workload, changes};
+
+const FIRST_SEED: u64 = 1;
+const STEPS_PER_SEED: u64 = 6;
+/// The ordinary run starts no further fault after this.
+const SHORT_RUN: Duration = Duration::from_secs(60);
+/// Every seed that is a multiple of this begins with a metadata snapshot, which takes too long for each cluster.
+const SNAPSHOT_SEEDS: u64 = 8;
+/// A node takes a snapshot after 10,000 entries.
+const SNAPSHOT_CHANGES: u64 = 10_240;
+const SNAPSHOT_CLIENTS: u64 = 32;
+/// The scrubber finds damage that no client reads. By default it would take at least 10 s for that.
+const SCRUBBER: &[&str] = &["ottla.log.scrub.interval.ms=2000"];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_cluster_heals_from_disk_and_operator_faults() {
+    let (seed, cycles) = (number("OTTLA_SEED"), number("OTTLA_CYCLES"));
+    let deadline = (seed.is_none() && cycles.is_none()).then(|| Instant::now() + SHORT_RUN);
+    let seeds = if deadline.is_some() { usize::MAX } else { cycles.unwrap_or(1).div_ceil(STEPS_PER_SEED) as usize };
+    let has_time = || deadline.is_none_or(|deadline| Instant::now() < deadline);
+    for seed in (seed.unwrap_or(FIRST_SEED)..).take(seeds).take_while(|_| has_time()) {
+        eprintln!("OTTLA_SEED={seed} cargo test --test cluster disk_faults -- --nocapture");
+        run_seed(seed, has_time).await;
+    }
+}
+
+async fn run_seed(seed: u64, has_time: impl Fn() -> bool) {
+    let mut rng = Rng::with_seed(seed);
+    let mut nodes = Supervisor::new(3, Path::new(OTTLA), &[&workload::SETTINGS[..], SCRUBBER].concat());
+    nodes.start_all();
+    let mut workload = Workload::start(&mut nodes, rng.fork()).await;
+    if seed.is_multiple_of(SNAPSHOT_SEEDS) {
+        workload.pause().await;
+        fill_metadata_log(&nodes).await;
+    }
+    let only = number("OTTLA_STEP");
+    for index in (0..STEPS_PER_SEED).take_while(|_| has_time()) {
+        let (step, rng) = (Step::draw(seed * STEPS_PER_SEED + index, &mut rng), rng.fork());
+        if only.is_some_and(|only| only != index) {
+            continue;
+        }
+        eprintln!("  step {index}: {step:?}");
+        let begun = Instant::now();
+        nodes.nodes.values().for_each(|node| node.annotate_log(&format!("step {index}: {step:?}")));
+        Scene { nodes: &mut nodes, workload: &mut workload, rng }.run(&step).await;
+        workload.verify(&mut nodes).await;
+        eprintln!("    healed; the step took {:.1?}", begun.elapsed());
+    }
+    workload.finish(&mut nodes).await;
+}
+
+/// Changes a setting until every node has taken a snapshot.
+async fn fill_metadata_log(nodes: &Supervisor) {
+    let mut clients = JoinSet::new();
+    for client in 0..SNAPSHOT_CLIENTS {
+        let address = nodes.nodes[&1].client_address();
+        clients.spawn(async move {
+            for change in (client..SNAPSHOT_CHANGES).step_by(SNAPSHOT_CLIENTS as usize) {
+                assert_eq!(
+                    changes::set_retention_bytes(&address, IDLE_TOPIC, (1 << 30) + change).await,
+                    Ok(ErrorCode::NONE)
+                );
+            }
+        });
+    }
+    clients.join_all().await;
+}
