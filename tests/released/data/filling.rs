@@ -18,6 +18,7 @@ use super::contents::{leader, record_line};
 use super::coordinated::transactions_settle;
 use super::{NUMBERED, OPEN, TRANSACTIONS, settings};
 use crate::broker_process::BrokerProcess;
+use crate::supervisor::Supervisor;
 use crate::transactional::{Transactional, Understanding};
 
 /// What records say when they were made: 2100-01-01, by the clock of the broker that takes them.
@@ -83,9 +84,17 @@ pub(super) async fn fill(broker: &BrokerProcess, cluster: &Cluster) -> Ledger {
 }
 
 /// The same for a cluster, without what only concerns the files of a single replica.
-pub(super) async fn fill_cluster(cluster: &Cluster) -> Ledger {
+pub(super) async fn fill_cluster(nodes: &mut Supervisor) -> Ledger {
     let mut ledger = Ledger::default();
-    segments(cluster, &mut ledger).await;
+    segments(&nodes.client().await, &mut ledger).await;
+    // A follower checkpoints the log start offset late, or when it stops. Without these restarts, the start of a log in a
+    // killed sample would depend on which replica leads.
+    for id in 1..=3 {
+        nodes.node(id).stop();
+        nodes.node(id).start();
+        nodes.until_healthy().await;
+    }
+    let cluster = &nodes.client().await;
     numbered(cluster, &mut ledger).await;
     topics_that_change(cluster).await;
     settings::fill(cluster).await;
@@ -253,7 +262,8 @@ async fn ended_transactions(cluster: &Cluster, ledger: &mut Ledger) {
 async fn transactions(cluster: &Cluster, ledger: &mut Ledger) {
     ended_transactions(cluster, ledger).await;
     for (id, understanding) in [("old", Understanding::Old), (OPEN, Understanding::New)] {
-        let mut producer = Transactional::init(cluster, id, understanding, 60_000).await;
+        // The longest timeout that is allowed: the open transaction must outlast the writing of the sample.
+        let mut producer = Transactional::init(cluster, id, understanding, 900_000).await;
         for partition in [0, 1] {
             assert!(!producer.send(TRANSACTIONS, partition, &[id, "more"]).await.is_error());
         }

@@ -127,7 +127,7 @@ pub(super) async fn make(program: &Path, release: &Path) {
 /// Returns the lines of the acknowledged records.
 async fn fill(nodes: &mut Supervisor) -> Vec<String> {
     nodes.until_healthy().await;
-    let acknowledged = filling::fill_cluster(&nodes.client().await).await.0;
+    let acknowledged = filling::fill_cluster(nodes).await.0;
     let node = &nodes.nodes[&1];
     for arguments in [
         &["user", "create", USER, "--password", PASSWORD][..],
@@ -143,10 +143,6 @@ async fn fill(nodes: &mut Supervisor) -> Vec<String> {
     }
     assert_eq!(register_schema(node, "numbered-value", "Number"), 1);
     assert_eq!(register_schema(&nodes.nodes[&3], "transactions-value", "Transfer"), 2);
-    // A restart moves leaders, so the sample's partitions are in different leader epochs.
-    nodes.node(3).stop();
-    nodes.node(3).start();
-    nodes.until_healthy().await;
     acknowledged
 }
 
