@@ -226,8 +226,8 @@ pub(super) const PLANTS: &[Plant] = &[
     Plant {
         name: "epoch-not-flushed-with-its-batch",
         file: "storage/src/new_names.rs",
-        find: "        self.save_epochs()?;\n",
-        replace: "",
+        find: "        let saved_checksum = self.save_epochs()?;\n",
+        replace: "        let saved_checksum: Option<u32> = None;\n",
         package: "storage",
         target: "logs",
         test: "power_loss::nothing_that_was_flushed_is_ever_lost",
