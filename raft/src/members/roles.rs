@@ -56,7 +56,7 @@ pub async fn stored_members(config: QuorumConfig) -> Result<Option<StoredMembers
     }))
 }
 
-/// Listens on behalf of a standalone node until a node of the same cluster has passed the handshake. That node is told to
+/// Listens on behalf of a standalone node until a node of the same cluster has passed the handshake. That node is asked to
 /// retry. The sockets are closed when this returns.
 ///
 /// # Errors

@@ -232,6 +232,11 @@ impl Stored {
     /// Blocks on the disk.
     fn open(config: &QuorumConfig) -> Result<Stored, RaftError> {
         let (disk, directory) = (&*config.disk, Directory::open(config)?);
+        if directory.state.is_stale {
+            tracing::warn!(
+                "the data directory is a copy or is incomplete; this node does not vote until it has caught up"
+            );
+        }
         let log = match Log::open(config, &directory.dir) {
             Ok(log) => Some(log),
             Err(RaftError::Corrupt { path, position, reason }) => {

@@ -1,6 +1,6 @@
 //! Scrubbing: reading a log's segments to find corruption before a reader does.
 //!
-//! A segment is verified without any lock, while retention, compaction and truncation go on. They can make its file look
+//! A segment is verified without any lock, while retention, compaction and truncation continue. They can make its file look
 //! corrupt, so a finding counts only if the segment is afterwards still in the log and was not truncated in between.
 //! Confirmed damage is recorded in the segment, and reads go around it.
 

@@ -16,8 +16,8 @@ pub(super) const PLANTS: &[Plant] = &[
     Plant {
         name: "tail-believed-after-a-kill",
         file: "raft/src/wal/recovery.rs",
-        find: "        file.sync().map_err(RaftError::io(\"flush\", path))?;\n",
-        replace: "",
+        find: "        files::rewrite_and_sync(&*file, unflushed).map_err(RaftError::io(\"flush\", path))?;\n",
+        replace: "        drop(unflushed);\n",
         package: "raft",
         target: "lib",
         test: "power_loss::what_was_acknowledged_is_there_in_its_order",
@@ -116,8 +116,8 @@ pub(super) const PLANTS: &[Plant] = &[
     Plant {
         name: "metadata-file-not-flushed-at-its-end",
         file: "raft/src/wal/writer.rs",
-        find: "                self.active.file.sync()?;\n                self.active =",
-        replace: "                self.active =",
+        find: "                self.active.file.sync()?;\n                let file =",
+        replace: "                let file =",
         package: "raft",
         target: "lib",
         test: "power_loss::what_was_acknowledged_is_there_in_its_order",
