@@ -16,6 +16,10 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     };
     let mut cargo = Command::new("cargo");
     cargo.envs(variable);
+    // Optimising these takes minutes, and the quorum spends no time in them.
+    for package in ["protocol", "storage"] {
+        cargo.args(["--config", &format!("profile.dev.package.{package}.opt-level=0")]);
+    }
     cargo.args(["test", "--locked", "--package", "raft", "--test", "simulation", "--", "--nocapture"]);
     // Other flags would rebuild everything in the usual directory.
     cargo.env("RUSTFLAGS", RUSTFLAGS).env("CARGO_TARGET_DIR", paths::target().join("simulation"));

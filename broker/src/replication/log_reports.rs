@@ -142,9 +142,11 @@ impl LogReporter {
 fn log_reason(partition: &str, reason: &Undecided) {
     let remedy = match reason {
         Undecided::Collecting | Undecided::ReplicasDown(_) => "start those brokers",
-        Undecided::BestLogDamaged(_) | Undecided::AllDataLost => {
-            "restore the partition directory from a backup and restart"
+        Undecided::BestLogDamaged(_) => {
+            "restore its directory from a backup, or create the file <partition>.accept-loss beside it if no replica is \
+             readable, and restart"
         }
+        Undecided::AllDataLost => "restore the partition directory from a backup and restart",
     };
     error!(%partition, "no leader can be elected safely: {reason}; {remedy}, or accept the loss with kafka-leader-election --election-type unclean");
 }

@@ -183,8 +183,8 @@ const TABLE: &[Row] = &[
         name: "simulation",
         command: &["cargo", "xtask", "simulate"],
         needs: &[],
-        budget_s: 480,
-        lane: Lane::Shared,
+        budget_s: 600,
+        lane: Lane::Compile,
         when: When::Each,
     },
     Row {
