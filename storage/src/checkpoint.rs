@@ -185,6 +185,12 @@ impl Checkpoints {
         if known.stale.contains(partition) { known.write(disk) } else { Ok(()) }
     }
 
+    /// Whether the files have a row for the partition, or may get one.
+    pub(crate) fn may_list(&self, partition: &TopicPartition) -> bool {
+        let mut known = self.lock();
+        known.stale.contains(partition) || known.tables().iter().any(|table| table.offsets.contains_key(partition))
+    }
+
     /// Every partition that a checkpoint names.
     pub(crate) fn partitions(&self) -> Vec<TopicPartition> {
         self.lock().tables().into_iter().flat_map(|table| table.offsets.keys().cloned()).collect()

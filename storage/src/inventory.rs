@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex};
 use protocol::Uuid;
 use tracing::debug;
 
+use crate::checkpoint::Checkpoints;
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::files::{read_file, write_file};
@@ -91,11 +92,12 @@ impl Inventory {
         self.record(disk, partition, REMOVED);
     }
 
-    /// Rewrites the file durably if it has changed. The offset checkpoints must no longer list the removed partitions.
-    pub(crate) fn save(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+    /// Rewrites the file durably if it has changed. A removed partition stays marked for as long as the offset checkpoints may
+    /// list it: without the mark, their row would make the next topic of that name look as if it had lost its directory.
+    pub(crate) fn save(&self, disk: &dyn Disk, checkpoints: &Checkpoints) -> Result<(), StorageError> {
         let mut state = lock(&self.state);
         if !state.is_saved {
-            state.entries.retain(|_, entry| *entry != REMOVED);
+            state.entries.retain(|partition, entry| *entry != REMOVED || checkpoints.may_list(partition));
             let text = text_of(&state.entries);
             write_file(disk, &self.path, text.as_bytes()).map_err(StorageError::io("write", &self.path))?;
             state.is_saved = true;
@@ -121,4 +123,30 @@ fn parse_line(line: &str) -> Option<(TopicPartition, Entry)> {
     let mut words = fields.split(' ');
     let partition = TopicPartition { topic: Arc::from(words.next()?), index: words.next()?.parse().ok()? };
     Some((partition, Entry { topic_id: words.next()?.parse().ok()?, epochs_checksum: words.next()?.parse().ok()? }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::OsDisk;
+
+    #[test]
+    fn a_removed_partition_stays_marked_until_its_checkpoint_rows_are_gone() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("recovery-point-offset-checkpoint"), "0\n1\norders 0 5\n").unwrap();
+        let partition = TopicPartition { topic: Arc::from("orders"), index: 0 };
+        let checkpoints = Checkpoints::open(&OsDisk, dir.path()).unwrap();
+        let inventory = Inventory::open(&OsDisk, dir.path()).unwrap();
+        let is_marked_after_restart = || {
+            inventory.record(&OsDisk, &partition, Entry { topic_id: Uuid([1; 16]), epochs_checksum: 0 });
+            inventory.forget(&OsDisk, &partition);
+            inventory.save(&OsDisk, &checkpoints).unwrap();
+            Inventory::open(&OsDisk, dir.path()).unwrap().mentions(&partition)
+        };
+        assert!(is_marked_after_restart());
+        checkpoints.forget(&partition);
+        assert!(is_marked_after_restart(), "the file still has the row");
+        checkpoints.forget_durably(&OsDisk, &partition).unwrap();
+        assert!(!is_marked_after_restart());
+    }
 }

@@ -430,7 +430,7 @@ impl LogDir {
             }
         });
         self.shared.checkpoints.update(&*self.shared.disk, logs)?;
-        self.shared.inventory.save(&*self.shared.disk)
+        self.shared.inventory.save(&*self.shared.disk, &self.shared.checkpoints)
     }
 
     /// Says that everything is durable and complete, if it is: a log that is not closed, or could not be opened, is
@@ -442,7 +442,7 @@ impl LogDir {
         let logs: Vec<&PartitionLog> = logs.filter(|log| !log.is_deleted()).collect();
         self.shared.state.check()?;
         self.shared.checkpoints.update(&*self.shared.disk, logs.iter().copied())?;
-        self.shared.inventory.save(&*self.shared.disk)?;
+        self.shared.inventory.save(&*self.shared.disk, &self.shared.checkpoints)?;
         let open = logs.iter().filter(|log| !log.is_complete()).count();
         let unchecked = self.unchecked().len();
         if open + unchecked > 0 {

@@ -107,7 +107,7 @@ pub fn apply(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, Sto
     for missing in inventory.partitions().iter().filter(|partition| !present.contains(partition)) {
         inventory.forget(disk, missing);
     }
-    inventory.save(disk)?;
+    inventory.save(disk, &checkpoints)?;
     Ok(plans)
 }
 
