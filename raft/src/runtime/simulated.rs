@@ -12,7 +12,7 @@ pub(crate) use turmoil::net::{TcpListener, TcpStream};
 use crate::config::Members;
 
 thread_local! {
-    static RANDOM: RefCell<fastrand::Rng> = RefCell::new(fastrand::Rng::with_seed(0));
+    static RANDOM: RefCell<fastrand::Rng> = const { RefCell::new(fastrand::Rng::with_seed(0)) };
     static DISK_TIME: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
