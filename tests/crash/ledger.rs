@@ -51,6 +51,8 @@ pub(crate) struct Ledger {
     pub(crate) acknowledged: u64,
     pub(crate) commits: u64,
     pub(crate) deletions: u64,
+    /// The log start checkpoint was removed after the pending DeleteRecords request was sent, so its response promises nothing.
+    pub(crate) is_deletion_void: bool,
     /// Records read and compared.
     pub(crate) read: u64,
     /// `retention.bytes` of the topic: from there on older segments may vanish.
@@ -94,6 +96,7 @@ impl Ledger {
 
     /// An offset up to which records may be deleted: some of those that were acknowledged.
     pub(crate) fn deleting(&mut self, partition: i32, random: &mut fastrand::Rng) -> i64 {
+        self.is_deletion_void = false;
         let ledger = self.partitions.entry(partition).or_default();
         let end = ledger.seen.last_key_value().map_or(0, |(offset, _)| offset + 1);
         let offset = ledger.deleted.1 + (random.f64() * 0.3 * (end - ledger.deleted.1).max(0) as f64) as i64;
@@ -104,12 +107,16 @@ impl Ledger {
     /// They are.
     pub(crate) fn deleted(&mut self, partition: i32, offset: i64) {
         self.deletions += 1;
+        if self.is_deletion_void {
+            return;
+        }
         let deleted = &mut self.partitions.entry(partition).or_default().deleted;
         deleted.0 = deleted.0.max(offset);
     }
 
     /// The file is gone that remembers where logs start: records may be back.
     pub(crate) fn starts_forgotten(&mut self) {
+        self.is_deletion_void = true;
         self.partitions.values_mut().for_each(|ledger| ledger.deleted.0 = 0);
     }
 
