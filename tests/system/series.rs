@@ -32,6 +32,9 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("kafka_log_logmanager_offlinelogdirectorycount", "crash: after_a_failed_flush_nothing_is_acknowledged"),
     ("ottla_log_dir_offline", "crash: after_a_failed_flush_nothing_is_acknowledged"),
     ("ottla_replicas_repaired_total", "cluster: damaged_replicas_are_fetched_again"),
+    ("ottla_log_dir_stalled", "cluster: a_node_whose_flushes_hang_gives_up_leadership_and_rejoins"),
+    ("ottla_partitions_corrupt", "cluster: the_only_replica_reports_corruption_and_serves_the_rest"),
+    ("ottla_scrub_corruptions_total", "cluster: the_only_replica_reports_corruption_and_serves_the_rest"),
     ("ottla_flush_failures_total", "crash: after_a_failed_flush_nothing_is_acknowledged"),
     ("kafka_server_kafkaserver_brokerstate", "broker: the_states_have_kafkas_numbers"),
     ("kafka_server_produce_byte_rate", "quotas: a_producer_is_slowed_down_to_its_quota"),
@@ -79,7 +82,14 @@ const SETTINGS: &[&str] = &[
 ];
 
 /// What no test can make move: reads that the page cache did not have, and what is over sooner than a scrape comes.
-const MAY_MOVE: &[&str] = &["kafka_server_kafkaserver_linux_disk_read_bytes", "ottla_transactions_ending"];
+const MAY_MOVE: &[&str] = &[
+    // A pass of the scrubber may or may not fall between two scrapes.
+    "ottla_scrub_bytes_total",
+    "ottla_scrub_last_pass_timestamp_seconds",
+    "ottla_scrub_passes_total",
+    "kafka_server_kafkaserver_linux_disk_read_bytes",
+    "ottla_transactions_ending",
+];
 
 /// Families, and the samples of each with the values that they had.
 #[derive(Default)]
