@@ -152,8 +152,17 @@ fn tls(authority: &Authority) -> MemberTls {
     MemberTls { server: Box::new(move || Arc::clone(&server)), client: Box::new(move || Arc::clone(&client)) }
 }
 
+/// The listener of a node that has just stopped, or failed to start, closes in the background.
 fn bind(port: u16) -> TcpListener {
-    TcpListener::bind(("127.0.0.1", port)).unwrap()
+    let begun = Instant::now();
+    loop {
+        match TcpListener::bind(("127.0.0.1", port)) {
+            Err(error) if error.kind() == ErrorKind::AddrInUse && begun.elapsed() < PATIENCE => {
+                std::thread::sleep(Duration::from_millis(5));
+            }
+            bound => return bound.unwrap(),
+        }
+    }
 }
 
 async fn in_time<T>(work: impl Future<Output = T>, what: &str) -> T {
@@ -548,16 +557,6 @@ async fn a_node_whose_image_differs_stops_and_is_repaired_by_removing_its_metada
     };
     assert!(reason.contains("differs from the cluster's"), "{reason}");
     std::fs::remove_dir_all(cluster.path(3).join(raft::METADATA_DIR)).unwrap();
-    // The listener of the failed start closes in the background.
-    in_time(
-        async {
-            while TcpListener::bind(("127.0.0.1", cluster.ports[&3])).is_err() {
-                tokio::task::yield_now().await
-            }
-        },
-        "the close",
-    )
-    .await;
     cluster.start([3]).await;
     assert!(has(&cluster.agree().await, "early"));
     cluster.stop_all().await;
