@@ -79,8 +79,12 @@ fn variables_of_three_nodes_make_one_cluster() {
     let nodes: Vec<Container> = (1..).zip(&NODES).map(start).collect();
     for (node, (_, _, address)) in nodes.iter().zip(&NODES) {
         node.wait_for(READY);
-        let told = node.sh(&format!("ottla cluster -o json -b {address}"));
-        assert!(told.contains(CLUSTER_ID) && told.matches("\"host\"").count() == NODES.len(), "{address}: {told}");
+        let output = node.sh(&format!("ottla cluster -o json -b {address}"));
+        let cluster: serde_json::Value = serde_json::from_str(&output).unwrap();
+        assert_eq!(cluster["cluster_id"], CLUSTER_ID, "{address}: {output}");
+        for list in ["brokers", "voters"] {
+            assert_eq!(cluster[list].as_array().unwrap().len(), NODES.len(), "{address}: {output}");
+        }
     }
     // Written through one, with all of them in sync, and read through another.
     nodes[2].round_trip("localhost:9092");
