@@ -12,7 +12,10 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 pub use crate::chunks::Records;
 
 /// Byte fields at least this long travel as chunks of their own.
-const SHARED_MIN_BYTES: usize = 1024;
+pub const SHARED_MIN_BYTES: usize = 1024;
+
+/// An encoder starts a new chunk instead of growing one that has reached this size.
+const CHUNK_BYTES: usize = 128 * 1024;
 
 /// Memory that values may take for each byte of their frame. Small items grow most: a struct of a few strings takes
 /// a hundred bytes and stands in twenty. Only a frame made of empty items, which no client sends, needs more.
@@ -296,7 +299,7 @@ impl Encoder {
         first[..SIZE_BYTES].copy_from_slice(&size);
         let tail = self.tail.split();
         // One that had to grow for a long answer is not kept for short ones.
-        if self.head.len() + tail.len() <= BLOCK_BYTES {
+        if self.head.len() + tail.len() <= BLOCK_BYTES && self.tail.capacity() <= BLOCK_BYTES {
             BLOCK.set(std::mem::take(&mut self.tail));
         }
         self.gather(tail)
@@ -341,6 +344,11 @@ impl Encoder {
 
     /// Bytes, copied.
     pub fn slice(&mut self, bytes: &[u8]) {
+        // Doubling a large buffer would briefly need three times its size.
+        if self.tail.len() >= CHUNK_BYTES && self.tail.capacity() - self.tail.len() < bytes.len() {
+            self.seal();
+            self.tail = BytesMut::with_capacity(CHUNK_BYTES + bytes.len());
+        }
         self.tail.put_slice(bytes);
     }
 
@@ -349,16 +357,21 @@ impl Encoder {
         if bytes.len() < SHARED_MIN_BYTES {
             return self.slice(bytes);
         }
+        self.seal();
+        self.parts_bytes += bytes.len();
+        self.parts.push(bytes.clone());
+    }
+
+    /// Ends the current chunk.
+    fn seal(&mut self) {
         let sealed = self.tail.split();
-        if self.parts.is_empty() {
+        if self.parts.is_empty() && self.head.is_empty() {
             self.parts.reserve(PARTS);
             self.head = sealed;
         } else if !sealed.is_empty() {
             self.parts_bytes += sealed.len();
             self.parts.push(sealed.freeze());
         }
-        self.parts_bytes += bytes.len();
-        self.parts.push(bytes.clone());
     }
 
     /// What another encoder holds.

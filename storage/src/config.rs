@@ -85,6 +85,8 @@ pub struct SharedLimits {
     pub tail_cache_bytes: usize,
     /// Windows into files that readers hold at a time, bytes. Beyond it data is copied into memory instead.
     pub mapped_bytes: usize,
+    /// Compaction decompresses a batch in memory up to this size, and into a spill file beyond it.
+    pub decompress_bytes: usize,
     /// Idempotent producers remembered by one log.
     pub producers_per_log: usize,
     /// A log with so much behind its newest restart point gets another at the next checkpoint, bytes. A start after a
@@ -97,6 +99,7 @@ impl Default for SharedLimits {
         SharedLimits {
             tail_cache_bytes: 8 << 20,
             mapped_bytes: 64 << 20,
+            decompress_bytes: 64 << 20,
             producers_per_log: 10_000,
             restart_interval_bytes: 1 << 20,
         }

@@ -3,17 +3,16 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use protocol::records::{Batch, batches};
+use protocol::records::{Batch, TimestampType, batches, walk_records};
 use tracing::debug;
 
 use crate::error::{ReadError, StorageError};
 use crate::log::PartitionLog;
 use crate::segment::Segment;
+use crate::spill::UNCOMPRESSED_MAX_BYTES;
 
 /// How much is read at a time while looking for a batch.
 const BLOCK_BYTES: usize = 1 << 20;
-/// What one batch may unpack to while a record in it is looked for, bytes.
-const UNCOMPRESSED_MAX_BYTES: usize = 128 << 20;
 
 /// An offset and a timestamp.
 type Found = (i64, i64);
@@ -163,22 +162,16 @@ fn newest_in(batch: &Batch<'_>, from: i64) -> Option<Found> {
 /// Shows offset and timestamp of each record from an offset on. Logs of earlier releases and of other brokers may have
 /// batches that do not unpack, which nobody looked into: such a one stands for its records itself.
 fn each_record(batch: &Batch<'_>, from: i64, mut visit: impl FnMut(Found) -> ControlFlow<()>) {
-    let unreadable = match batch.records(UNCOMPRESSED_MAX_BYTES) {
-        Err(error) => error,
-        Ok(records) => {
-            let mut failed = None;
-            for record in &records {
-                match record {
-                    Ok(record) if record.offset < from => {}
-                    Ok(record) if visit((record.offset, record.timestamp)).is_break() => return,
-                    Ok(_) => {}
-                    Err(error) => failed = Some(error),
-                }
-            }
-            let Some(error) = failed else { return };
-            error
+    let append_time = (batch.timestamp_type() == TimestampType::LogAppendTime).then(|| batch.max_timestamp());
+    let mut is_done = false;
+    // The walk streams, so a batch that decompresses to a hundred megabytes needs no more memory than any other.
+    let walked = walk_records(batch, UNCOMPRESSED_MAX_BYTES, |record| {
+        let offset = batch.base_offset().saturating_add(i64::from(record.offset_delta));
+        if !is_done && offset >= from {
+            is_done = visit((offset, append_time.unwrap_or(record.timestamp))).is_break();
         }
-    };
+    });
+    let Some(unreadable) = walked.err().filter(|_| !is_done) else { return };
     debug!(offset = batch.base_offset(), error = %unreadable, "a batch does not unpack");
     if batch.last_offset() >= from {
         let _ = visit((batch.base_offset().max(from), batch.max_timestamp()));

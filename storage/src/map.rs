@@ -29,7 +29,8 @@ fn map(file: &File, position: u64, length: usize) -> io::Result<Mmap> {
     }
     // SAFETY: the map is read-only and private to this process's view of a file that only the log writes. The log
     // appends behind what it has published and maps only what it has published, so no mapped byte changes; it cuts a
-    // file only behind its published end, or before anything of it is served, so no mapped page disappears.
+    // file only behind its published end, or before anything of it is served, so no mapped page disappears. A spill file
+    // has no name and is not written after it is mapped.
     #[allow(unsafe_code)]
     unsafe {
         MmapOptions::new().offset(position).len(length).map(file)

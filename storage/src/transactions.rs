@@ -136,6 +136,23 @@ impl PartitionLog {
     pub fn producers(&self) -> Vec<ProducerState> {
         lock(&self.writer).producers.states()
     }
+
+    /// Whether the log has state for this producer. `None` while a writer holds the lock.
+    pub fn try_has_producer(&self, producer_id: i64) -> Option<bool> {
+        self.writer.try_lock().ok().map(|writer| writer.producers.contains(producer_id))
+    }
+
+    /// Whether the log has state for this producer.
+    pub fn has_producer(&self, producer_id: i64) -> bool {
+        lock(&self.writer).producers.contains(producer_id)
+    }
+
+    /// Expires the producers that have been idle for `idle_ms` and have no open transaction. Returns how many are left.
+    pub fn expire_producers(&self, now_ms: i64, idle_ms: u64) -> usize {
+        let mut writer = lock(&self.writer);
+        writer.producers.expire(now_ms, idle_ms);
+        writer.producers.len()
+    }
 }
 
 /// The transactions that hold readers of committed records back.

@@ -6,11 +6,14 @@ use bytes::{BufMut, BytesMut};
 
 use super::attributes::{CONTROL, DELETE_HORIZON, LOG_APPEND_TIME, TRANSACTIONAL};
 use super::batch::MAGIC_V2;
+use super::compression::Encoder;
 use super::patch::renew_crc;
 use super::varint::{put, size_of};
 use super::{Batch, Codec, HEADER_LEN, Header, LOG_OVERHEAD, Record, TimestampType, compress};
 
 const NO_TIMESTAMP: i64 = -1;
+/// How much [`BatchBuilder::build_from`] passes to the compressor at a time.
+const PIECE_BYTES: usize = 64 * 1024;
 
 /// Collects records and writes them as one batch, byte for byte as the Java classes would.
 ///
@@ -149,26 +152,92 @@ impl BatchBuilder {
     /// When that is not after the offset of the record before, or too far from the base offset. The builder is as it
     /// was.
     pub fn append_record(&mut self, record: &Record<'_>) -> Result<(), OffsetOutOfOrder> {
+        self.begin(self.shape_of(record)?);
+        self.buffer.extend_from_slice(record.headers.bytes);
+        Ok(())
+    }
+
+    /// Builds the batch from `records` alone, compressing as it goes: unlike [`BatchBuilder::append_record`], it never holds
+    /// the uncompressed records in memory. It iterates twice, because Zstandard needs the size in advance.
+    ///
+    /// # Errors
+    /// As [`BatchBuilder::append_record`].
+    ///
+    /// # Panics
+    /// When records were added before, and as [`BatchBuilder::build`].
+    pub fn build_from<'r>(
+        mut self,
+        records: impl Iterator<Item = Record<'r>> + Clone,
+    ) -> Result<BytesMut, OffsetOutOfOrder> {
+        assert!(self.is_empty(), "build_from takes all records of the batch");
+        let mut size_bytes = 0;
+        self.clone().stream(records.clone(), |piece| size_bytes += piece.len())?;
+        if size_bytes == 0 {
+            return Ok(self.build());
+        }
+        let mut encoder = Encoder::new(self.codec, self.level, size_bytes, vec![0; HEADER_LEN]);
+        self.stream(records, |piece| encoder.write(piece))?;
+        self.buffer = bytes::Bytes::from(encoder.finish()).into();
+        Ok(self.finish())
+    }
+
+    /// Passes the encoded records to `write` instead of keeping them.
+    fn stream<'r>(
+        &mut self,
+        records: impl Iterator<Item = Record<'r>>,
+        mut write: impl FnMut(&[u8]),
+    ) -> Result<(), OffsetOutOfOrder> {
+        let mut put_bytes = |buffer: &mut BytesMut, bytes: &[u8]| {
+            for piece in bytes.chunks(PIECE_BYTES).chain([&[][..]]) {
+                buffer.extend_from_slice(piece);
+                if buffer.len() >= PIECE_BYTES {
+                    write(buffer);
+                    buffer.clear();
+                }
+            }
+        };
+        self.buffer.clear();
+        for record in records {
+            self.put_front(&self.shape_of(&record)?);
+            for field in [record.key, record.value] {
+                put(&mut self.buffer, field.map_or(-1, |bytes| bytes.len() as i64));
+                put_bytes(&mut self.buffer, field.unwrap_or_default());
+            }
+            put(&mut self.buffer, record.headers.count as i64);
+            put_bytes(&mut self.buffer, record.headers.bytes);
+        }
+        write(&self.buffer);
+        Ok(())
+    }
+
+    fn shape_of<'r>(&self, record: &Record<'r>) -> Result<Shape<'r>, OffsetOutOfOrder> {
         let in_order = self.next_offset_delta..=i64::from(i32::MAX);
         let offset_delta = record.offset.checked_sub(self.base_offset).filter(|delta| in_order.contains(delta));
         let Some(offset_delta) = offset_delta else {
             let expected = self.base_offset.saturating_add(self.next_offset_delta);
             return Err(OffsetOutOfOrder { offset: record.offset, expected });
         };
-        self.begin(Shape {
+        Ok(Shape {
             timestamp: record.timestamp,
             offset_delta,
             key: record.key,
             value: record.value,
             header_count: record.headers.count,
             header_bytes: record.headers.bytes.len(),
-        });
-        self.buffer.extend_from_slice(record.headers.bytes);
-        Ok(())
+        })
     }
 
     /// Writes all of a record but the headers themselves.
     fn begin(&mut self, record: Shape<'_>) {
+        let rest_bytes = self.put_front(&record);
+        self.buffer.reserve(rest_bytes);
+        put_sized(&mut self.buffer, record.key);
+        put_sized(&mut self.buffer, record.value);
+        put(&mut self.buffer, record.header_count as i64);
+    }
+
+    /// Writes the fields before the key and counts the record. Returns its length.
+    fn put_front(&mut self, record: &Shape<'_>) -> usize {
         let base_timestamp = self.base_timestamp(record.timestamp);
         let timestamp_delta = record.timestamp.wrapping_sub(base_timestamp);
         let length = 1
@@ -178,14 +247,10 @@ impl BatchBuilder {
             + sized(record.value)
             + size_of(record.header_count as i64)
             + record.header_bytes;
-        self.buffer.reserve(size_of(length as i64) + length);
         put(&mut self.buffer, length as i64);
         self.buffer.put_u8(0);
         put(&mut self.buffer, timestamp_delta);
         put(&mut self.buffer, record.offset_delta);
-        put_sized(&mut self.buffer, record.key);
-        put_sized(&mut self.buffer, record.value);
-        put(&mut self.buffer, record.header_count as i64);
 
         self.max_timestamp = match self.record_count {
             0 => record.timestamp.max(NO_TIMESTAMP),
@@ -194,6 +259,7 @@ impl BatchBuilder {
         self.first_timestamp.get_or_insert(record.timestamp);
         self.next_offset_delta = record.offset_delta + 1;
         self.record_count += 1;
+        length
     }
 
     /// What timestamps count from: the delete horizon takes the place of the first one.
@@ -224,6 +290,16 @@ impl BatchBuilder {
         if self.is_empty() {
             (self.codec, self.delete_horizon_ms) = (Codec::None, None);
         }
+        if self.codec != Codec::None {
+            let compressed = compress(self.codec, self.level, &self.buffer[HEADER_LEN..]);
+            self.buffer.truncate(HEADER_LEN);
+            self.buffer.extend_from_slice(&compressed);
+        }
+        self.finish()
+    }
+
+    /// Fills in the header in front of the compressed records.
+    fn finish(self) -> BytesMut {
         let base_timestamp = self.base_timestamp(NO_TIMESTAMP);
         let last_offset_delta = i32::try_from(self.reach.max(self.next_offset_delta - 1));
         let attributes = self.attributes
@@ -232,11 +308,6 @@ impl BatchBuilder {
             | self.delete_horizon_ms.map_or(0, |_| DELETE_HORIZON);
 
         let mut batch = self.buffer;
-        if self.codec != Codec::None {
-            let compressed = compress(self.codec, self.level, &batch[HEADER_LEN..]);
-            batch.truncate(HEADER_LEN);
-            batch.extend_from_slice(&compressed);
-        }
         let length = i32::try_from(batch.len() - LOG_OVERHEAD).expect("a batch is smaller than 2 GiB");
         let mut header = &mut batch[..HEADER_LEN];
         header.put_i64(self.base_offset);
@@ -351,5 +422,37 @@ mod tests {
         let set = batch.records(1000).unwrap();
         let found: Vec<i64> = set.iter().map(|record| record.unwrap().timestamp).collect();
         assert_eq!((found.as_slice(), batch.max_timestamp()), (&timestamps[..], i64::MAX));
+    }
+
+    #[test]
+    fn a_streamed_batch_has_the_same_header_and_records_as_a_buffered_one() {
+        let mut source = BatchBuilder::new(10);
+        let large = vec![7; 3 * PIECE_BYTES + 5];
+        source.append(100, Some(b"a"), Some(&large), &[Header { key: b"h", value: Some(&large) }]);
+        source.append(90, None, Some(b"dropped"), &[]);
+        source.append(110, Some(b"c"), None, &[]);
+        let source = source.build();
+        let source = Batch::parse(&source).unwrap();
+        let all = source.records(1 << 20).unwrap();
+        let kept = || all.iter().map(Result::unwrap).filter(|record| record.key.is_some());
+        for codec in [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
+            let builder = || BatchBuilder::like(&source).codec(codec, None).delete_horizon(5000);
+            let streamed = builder().build_from(kept()).unwrap();
+            let mut buffered = builder();
+            kept().for_each(|record| buffered.append_record(&record).unwrap());
+            let buffered = buffered.build();
+            assert_eq!(streamed[21..HEADER_LEN], buffered[21..HEADER_LEN], "{codec:?}");
+
+            let streamed = Batch::parse(&streamed).unwrap();
+            assert!(streamed.is_crc_valid());
+            let mut plain = Vec::new();
+            let collect = |piece: &[u8]| {
+                plain.extend_from_slice(piece);
+                true
+            };
+            streamed.decompress_to(1 << 20, collect).unwrap();
+            assert!(streamed.records_in(plain.into()).unwrap().iter().map(Result::unwrap).eq(kept()), "{codec:?}");
+            assert_eq!(builder().build_from(kept().take(0)).unwrap(), builder().build());
+        }
     }
 }

@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 
-use super::compression::decompress;
+use bytes::Bytes;
+
+use super::compression::{Stream, decompress};
 use super::varint::Cursor;
 use super::{Batch, BatchError, Codec, TimestampType};
 
@@ -75,7 +77,53 @@ impl<'a> Batch<'a> {
             _ if count == 0 && self.body().is_empty() => Cow::Borrowed(self.body()),
             codec => Cow::Owned(decompress(codec, self.body(), max_uncompressed_bytes)?),
         };
-        Ok(RecordSet { data, base: Base::of(self), count })
+        Ok(RecordSet { data: Data::InMemory(data), base: Base::of(self), count })
+    }
+
+    /// Passes the decompressed records to `write` piece by piece, until it returns false.
+    ///
+    /// # Errors
+    /// When the records take more than `max_uncompressed_bytes` or do not decompress.
+    pub fn decompress_to(
+        &self,
+        max_uncompressed_bytes: usize,
+        mut write: impl FnMut(&[u8]) -> bool,
+    ) -> Result<(), BatchError> {
+        let Some(mut stream) = Stream::new(self.codec(), self.body(), max_uncompressed_bytes) else {
+            write(self.body());
+            return Ok(());
+        };
+        while stream.refill()? && write(stream.rest()) {
+            stream.advance(stream.rest().len());
+        }
+        Ok(())
+    }
+
+    /// The records of the batch, read from the complete output of [`Batch::decompress_to`].
+    ///
+    /// # Errors
+    /// When their count is negative.
+    pub fn records_in(&self, decompressed: Bytes) -> Result<RecordSet<'a>, BatchError> {
+        let count = u32::try_from(self.record_count()).map_err(|_| BatchError::NegativeCount(self.record_count()))?;
+        Ok(RecordSet { data: Data::Supplied(decompressed), base: Base::of(self), count })
+    }
+}
+
+/// The uncompressed records of a batch.
+#[derive(Clone, Debug)]
+enum Data<'a> {
+    InMemory(Cow<'a, [u8]>),
+    Supplied(Bytes),
+}
+
+impl std::ops::Deref for Data<'_> {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        match self {
+            Data::InMemory(bytes) => bytes,
+            Data::Supplied(bytes) => bytes,
+        }
     }
 }
 
@@ -98,7 +146,7 @@ impl Base {
 /// The records of one batch, decompressed.
 #[derive(Clone, Debug)]
 pub struct RecordSet<'a> {
-    data: Cow<'a, [u8]>,
+    data: Data<'a>,
     base: Base,
     count: u32,
 }

@@ -35,8 +35,6 @@ use transactions::Transactions;
 const CLEANED_SUFFIX: &str = ".cleaned";
 /// What its name ends in until it has the place of the old ones.
 const SWAP_SUFFIX: &str = ".swap";
-/// What one batch may unpack to, bytes; the same that an append allows.
-const UNCOMPRESSED_MAX_BYTES: usize = 128 << 20;
 
 /// Bounds what compaction costs the disk, and ends it early.
 pub trait Pace {

@@ -6,18 +6,18 @@
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
-use std::path::Path;
 
 use protocol::records::Batch;
 use tracing::warn;
 
+use super::Brake;
 use super::siphash::{self, Secret};
 use super::transactions::Transactions;
-use super::{Brake, UNCOMPRESSED_MAX_BYTES};
 use crate::error::StorageError;
 use crate::log::PartitionLog;
 use crate::scan::scan;
 use crate::segment::Segment;
+use crate::spill::{DecompressError, decompress};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -138,7 +138,7 @@ impl PartitionLog {
                 } else if is_void(&mut transactions, batch) {
                     None
                 } else {
-                    add(map, batch, range, segment.path()).map(Stop::Full)
+                    add(map, batch, range, self)
                 };
                 why.as_ref().map_or(Ok(()), |_| Err(String::new()))
             })?;
@@ -149,6 +149,7 @@ impl PartitionLog {
                     return Err(StorageError::Corrupt { path, position: ended.position, reason });
                 }
                 (Some(Stop::Cancelled), _) => return Ok(None),
+                (Some(Stop::Failed(error)), _) => return Err(error),
                 (Some(Stop::Full(end)), _) => return Ok(Some(end)),
             }
         }
@@ -160,6 +161,8 @@ enum Stop {
     Cancelled,
     /// From this offset on there was no room, or nothing may be compacted.
     Full(i64),
+    /// Skipping a valid batch could later remove its tombstones without the records that they delete.
+    Failed(StorageError),
 }
 
 /// Whether a batch has no key that counts.
@@ -171,15 +174,18 @@ fn is_void(transactions: &mut Transactions, batch: &Batch<'_>) -> bool {
     transactions.is_void(batch)
 }
 
-/// Adds the keys of a batch; answers the first offset for which there was no room.
-fn add(map: &mut OffsetMap, batch: &Batch<'_>, range: &Range<i64>, path: &Path) -> Option<i64> {
+/// Adds the keys of a batch, unless the map is full.
+fn add(map: &mut OffsetMap, batch: &Batch<'_>, range: &Range<i64>, log: &PartitionLog) -> Option<Stop> {
     if batch.last_offset() < range.start || batch.record_count() == 0 {
         return None;
     }
-    let records = match batch.records(UNCOMPRESSED_MAX_BYTES) {
+    let records = match decompress(batch, log.shared.limits.decompress_bytes, log.path()) {
         Ok(records) => records,
-        Err(error) => {
-            warn!(segment = %path.display(), offset = batch.base_offset(), %error, "a batch cannot be unpacked; compaction keeps it");
+        Err(DecompressError::Spill(error)) => {
+            return Some(Stop::Failed(StorageError::io("spill to", log.path())(error)));
+        }
+        Err(DecompressError::Batch(error)) => {
+            warn!(partition = %log.partition, offset = batch.base_offset(), %error, "a batch cannot be unpacked; compaction keeps it");
             return None;
         }
     };
@@ -187,7 +193,7 @@ fn add(map: &mut OffsetMap, batch: &Batch<'_>, range: &Range<i64>, path: &Path) 
         if let Some(key) = record.key
             && !map.put(key, record.offset)
         {
-            return Some(record.offset);
+            return Some(Stop::Full(record.offset));
         }
     }
     None

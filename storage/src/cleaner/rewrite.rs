@@ -9,7 +9,7 @@ use tracing::warn;
 
 use super::offset_map::OffsetMap;
 use super::transactions::{Marker, Transactions};
-use super::{Brake, CLEANED_SUFFIX, UNCOMPRESSED_MAX_BYTES};
+use super::{Brake, CLEANED_SUFFIX};
 use crate::config::LogConfig;
 use crate::disk::Disk;
 use crate::error::StorageError;
@@ -17,11 +17,14 @@ use crate::log::PartitionLog;
 use crate::producers::LastRecord;
 use crate::scan::scan;
 use crate::segment::{Extent, Segment};
+use crate::spill::{DecompressError, decompress};
 
 /// Segments that become one at a time: while they are replaced, their files are held open.
 const GROUP_MAX_SEGMENTS: usize = 64;
 /// Bytes gathered before they are written.
 const WRITE_BYTES: usize = 256 << 10;
+/// A batch with more uncompressed bytes is compressed as a stream, which takes two passes.
+const BUFFERED_MAX_BYTES: usize = 1 << 20;
 
 /// What a pass knows while it rewrites.
 pub(super) struct Rewrite<'a> {
@@ -152,11 +155,15 @@ impl Rewrite<'_> {
             let is_void = transactions.is_void(batch);
             self.judge(batch, is_void)
         };
-        let verdict = judged.unwrap_or_else(|error| {
-            let offset = batch.base_offset();
-            warn!(partition = %self.log.partition, offset, %error, "a batch cannot be unpacked; compaction keeps it");
-            Verdict::Keep
-        });
+        let verdict = match judged {
+            Ok(verdict) => verdict,
+            Err(DecompressError::Spill(error)) => return Err(StorageError::io("spill to", self.log.path())(error)),
+            Err(DecompressError::Batch(error)) => {
+                let offset = batch.base_offset();
+                warn!(partition = %self.log.partition, offset, %error, "a batch cannot be unpacked; compaction keeps it");
+                Verdict::Keep
+            }
+        };
         let mut bytes = batch.size_bytes();
         let rewritten = match verdict {
             Verdict::Keep => {
@@ -175,7 +182,7 @@ impl Rewrite<'_> {
         Ok(if self.brake.spend(bytes as u64) { rewritten } else { Rewritten::Interrupted })
     }
 
-    fn judge_marker(&self, batch: &Batch<'_>, marker: Marker) -> Result<Verdict, BatchError> {
+    fn judge_marker(&self, batch: &Batch<'_>, marker: Marker) -> Result<Verdict, DecompressError> {
         // Without it, a producer that has written nothing since would not be fenced any more.
         let last = LastRecord::Marker(batch.producer_epoch());
         let is_last = self.producers.get(&batch.producer_id()) == Some(&last);
@@ -187,14 +194,13 @@ impl Rewrite<'_> {
             Some(horizon_ms) if horizon_ms <= self.now_ms => Ok(Verdict::Drop),
             Some(_) => Ok(Verdict::Keep),
             None => {
-                let mut builder = BatchBuilder::like(batch).delete_horizon(self.delete_horizon_ms());
-                copy(&batch.records(UNCOMPRESSED_MAX_BYTES)?, &mut builder, |_| true)?;
-                Ok(Verdict::Replace(builder.build()))
+                let builder = BatchBuilder::like(batch).delete_horizon(self.delete_horizon_ms());
+                Ok(Verdict::Replace(copy(&self.records(batch)?, builder, |_| true)?))
             }
         }
     }
 
-    fn judge(&self, batch: &Batch<'_>, is_void: bool) -> Result<Verdict, BatchError> {
+    fn judge(&self, batch: &Batch<'_>, is_void: bool) -> Result<Verdict, DecompressError> {
         if batch.base_offset() >= self.end {
             return Ok(Verdict::Keep);
         }
@@ -208,7 +214,7 @@ impl Rewrite<'_> {
             let emptied = || Verdict::Replace(BatchBuilder::like(batch).build());
             return Ok(if is_last { emptied() } else { Verdict::Drop });
         }
-        let records = batch.records(UNCOMPRESSED_MAX_BYTES)?;
+        let records = self.records(batch)?;
         let tombstones_go = batch.delete_horizon_ms().is_some_and(|horizon_ms| horizon_ms <= self.now_ms);
         let (mut all, mut kept, mut tombstones) = (0, 0, false);
         for record in &records {
@@ -227,7 +233,11 @@ impl Rewrite<'_> {
         if kept == all && !marks {
             return Ok(Verdict::Keep);
         }
-        self.without(batch, &records, tombstones_go, marks).map(Verdict::Replace)
+        Ok(Verdict::Replace(self.without(batch, &records, tombstones_go, marks)?))
+    }
+
+    fn records<'b>(&self, batch: &Batch<'b>) -> Result<RecordSet<'b>, DecompressError> {
+        decompress(batch, self.log.shared.limits.decompress_bytes, self.log.path())
     }
 
     /// Whether a record is the last of its key, as far as the map knows.
@@ -255,8 +265,7 @@ impl Rewrite<'_> {
         if marks {
             builder = builder.delete_horizon(self.delete_horizon_ms());
         }
-        copy(records, &mut builder, |record| self.stays(record, tombstones_go))?;
-        Ok(builder.build())
+        copy(records, builder, |record| self.stays(record, tombstones_go))
     }
 
     /// When what a pass meets for the first time may go.
@@ -266,15 +275,24 @@ impl Rewrite<'_> {
     }
 }
 
-fn copy(records: &RecordSet<'_>, to: &mut BatchBuilder, stays: impl Fn(&Record<'_>) -> bool) -> Result<(), BatchError> {
-    for (index, record) in records.iter().enumerate() {
+/// Builds a batch from the records that stay.
+fn copy(
+    records: &RecordSet<'_>,
+    mut builder: BatchBuilder,
+    stays: impl Fn(&Record<'_>) -> bool,
+) -> Result<BytesMut, BatchError> {
+    let out_of_order = |_| BatchError::InvalidRecord { index: 0, reason: "offsets inside a batch ascend" };
+    if records.uncompressed_bytes() > BUFFERED_MAX_BYTES {
+        records.iter().try_for_each(|record| record.map(drop))?;
+        return builder.build_from(records.iter().map_while(Result::ok).filter(&stays)).map_err(out_of_order);
+    }
+    for record in records {
         let record = record?;
-        if stays(&record) && to.append_record(&record).is_err() {
-            let index = u32::try_from(index).unwrap_or(u32::MAX);
-            return Err(BatchError::InvalidRecord { index, reason: "offsets inside a batch ascend" });
+        if stays(&record) {
+            builder.append_record(&record).map_err(out_of_order)?;
         }
     }
-    Ok(())
+    Ok(builder.build())
 }
 
 /// Gathers batches for a segment that nobody reads yet.

@@ -10,6 +10,7 @@ mod snapshot;
 mod verification;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use protocol::records::Batch;
 
@@ -22,6 +23,32 @@ use verification::Verifications;
 
 /// Batches remembered of one producer: as many as a client has in flight.
 const BATCHES_RETAINED: usize = 5;
+
+static PRODUCER_COUNT: AtomicUsize = AtomicUsize::new(0);
+
+/// The number of producer states in all logs of this process.
+pub fn producer_count() -> usize {
+    PRODUCER_COUNT.load(Ordering::Relaxed)
+}
+
+/// One log's part of [`producer_count`].
+#[derive(Debug, Default)]
+struct Counted(usize);
+
+impl Counted {
+    fn set(&mut self, count: usize) {
+        if count != self.0 {
+            PRODUCER_COUNT.fetch_add(count.wrapping_sub(self.0), Ordering::Relaxed);
+            self.0 = count;
+        }
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Written {
@@ -75,6 +102,7 @@ pub(crate) struct Producers {
     open: BTreeMap<i64, i64>,
     verifications: Verifications,
     limit: usize,
+    counted: Counted,
 }
 
 /// A transaction that a marker ended.
@@ -113,7 +141,7 @@ pub(crate) enum LastRecord {
 impl Producers {
     /// Nobody; at most `limit` are remembered, and those with an open transaction.
     pub(crate) fn new(limit: usize) -> Producers {
-        Producers { producers: BTreeMap::new(), open: BTreeMap::new(), verifications: Verifications::new(limit), limit }
+        Producers { verifications: Verifications::new(limit), limit, ..Producers::default() }
     }
 
     /// How many are remembered.
@@ -203,8 +231,11 @@ impl Producers {
 
     /// The producer of a batch, in the batch's epoch.
     fn entry(&mut self, batch: &Batch<'_>, now_ms: i64) -> &mut Producer {
-        if self.producers.len() >= self.limit && !self.producers.contains_key(&batch.producer_id()) {
-            self.forget_oldest();
+        if !self.producers.contains_key(&batch.producer_id()) {
+            if self.producers.len() >= self.limit {
+                self.forget_oldest();
+            }
+            self.counted.set(self.producers.len() + 1);
         }
         let fresh = || Producer::new(batch.producer_epoch(), now_ms);
         let producer = self.producers.entry(batch.producer_id()).or_insert_with(fresh);
@@ -227,6 +258,11 @@ impl Producers {
         let is_live = |since_ms: i64| now_ms.saturating_sub(since_ms) < expiration_ms;
         self.producers.retain(|_, producer| producer.txn_first_offset.is_some() || is_live(producer.last_seen_ms));
         self.verifications.retain(is_live);
+        self.counted.set(self.producers.len());
+    }
+
+    pub(crate) fn contains(&self, producer_id: i64) -> bool {
+        self.producers.contains_key(&producer_id)
     }
 
     /// Forgets everybody, before the state is built anew.
@@ -234,10 +270,12 @@ impl Producers {
         self.producers.clear();
         self.open.clear();
         self.verifications.clear();
+        self.counted.set(0);
     }
 
     fn restore(&mut self, entries: impl Iterator<Item = (i64, Producer)>) {
         self.producers.extend(entries);
+        self.counted.set(self.producers.len());
         let open = |(id, producer): (&i64, &Producer)| Some((producer.txn_first_offset?, *id));
         self.open = self.producers.iter().filter_map(open).collect();
     }

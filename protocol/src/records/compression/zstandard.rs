@@ -31,7 +31,7 @@ const MAGIC_LEN: usize = 4;
 const MAX_WINDOW_LOG: u32 = 27;
 
 /// A context that has taken more for its windows is not kept, bytes.
-const KEPT_CONTEXT_BYTES: usize = 4 << 20;
+const KEPT_CONTEXT_BYTES: usize = 1 << 20;
 
 const CORRUPT: CodecError = CodecError::Corrupt(Codec::Zstd);
 
