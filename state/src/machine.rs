@@ -82,4 +82,44 @@ pub trait Machine {
 
     /// Takes a record that is in the log: live, and again when loading.
     fn apply(&mut self, record: &Self::Record);
+
+    /// An estimate of the memory that its state takes.
+    fn footprint(&self) -> Footprint {
+        Footprint::default()
+    }
+
+    /// Limits how much the next request may add to the state. Records from the log are always applied.
+    fn set_headroom(&mut self, _headroom: Headroom) {}
+
+    /// Whether a request was refused for lack of headroom since the last call.
+    fn take_memory_refusal(&mut self) -> bool {
+        false
+    }
+}
+
+/// The estimated heap size of a machine's state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Footprint {
+    /// All of it.
+    pub total_bytes: usize,
+    /// The largest that a single group or transaction has been.
+    pub largest_bytes: usize,
+}
+
+/// How much state a request may add.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Headroom {
+    /// For a new group, member or transactional id.
+    pub new_bytes: usize,
+    /// For one that exists. This is larger, so that running applications continue when new ones are refused.
+    pub existing_bytes: usize,
+    /// The size that a single group may reach.
+    pub group_max_bytes: usize,
+}
+
+impl Default for Headroom {
+    /// No limit.
+    fn default() -> Headroom {
+        Headroom { new_bytes: usize::MAX, existing_bytes: usize::MAX, group_max_bytes: usize::MAX }
+    }
 }

@@ -18,6 +18,7 @@ mod changes;
 mod command;
 mod configs;
 mod election;
+mod footprint;
 mod image;
 mod log_election;
 mod log_summary;
@@ -58,4 +59,4 @@ pub use tokens::{DelegationToken, TOKENS_MAX};
 pub use topic_name::{
     MAX_TOPIC_NAME_LENGTH, OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, check_topic_name, is_internal,
 };
-pub use topics::MAX_PARTITIONS_PER_COMMAND;
+pub use topics::{MAX_PARTITIONS_PER_COMMAND, too_many_partitions};

@@ -151,7 +151,8 @@ pub(super) fn check_more_partitions(topic: &Topic, count: i32) -> Result<(), Ref
     Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, message))
 }
 
-pub(super) fn too_many_partitions() -> Refusal {
+/// The error for a request that creates more than [`MAX_PARTITIONS_PER_COMMAND`] partitions.
+pub fn too_many_partitions() -> Refusal {
     let message = format!(
         "Excessively large number of partitions per request. At most {MAX_PARTITIONS_PER_COMMAND} can be created at once."
     );

@@ -3,8 +3,9 @@
 use protocol::{ErrorCode, Uuid};
 
 use super::consumer::CommitRight;
+use super::footprint::{commit_growth, offset_growth};
 use super::record::{GroupRecord, OffsetKey, OffsetValue};
-use super::registry::{GroupEntry, Registry};
+use super::registry::{GroupEntry, Growth, Registry};
 use super::turn::Turn;
 use super::{
     CommitPartition, CommitTopic, CommitTopicResult, Committer, GroupConfig, OffsetCommitRequest, OffsetDeleteRequest,
@@ -35,11 +36,19 @@ pub(super) fn commit(
     if let Some(entry) = groups.get_mut(&request.group_id) {
         entry.classic.heard_of_committer(&request.committer, turn);
     }
+    let bytes = commit_growth(groups.get(&request.group_id).map(|entry| &entry.offsets), &request.topics);
+    let is_member = request.committer.generation_id >= 0;
+    let may_grow =
+        groups.admit(&request.group_id, if is_member { Growth::Existing(bytes) } else { Growth::New(bytes) });
     let entry = groups.get(&request.group_id);
     let retention_ms = request.retention_time_ms.filter(|retention_ms| *retention_ms > 0);
     let expire_timestamp_ms = retention_ms.map(|retention_ms| turn.now.wall_ms.saturating_add(retention_ms));
     store(request.topics, turn, |topic, partition, turn| {
         let value = value_of(topic, partition, expire_timestamp_ms, turn)?;
+        // An offset that replaces one of the same size is always accepted.
+        if !may_grow && offset_growth(entry.map(|entry| &entry.offsets), &topic.name, partition) > 0 {
+            return Err(ErrorCode::POLICY_VIOLATION);
+        }
         admit(entry, topic, partition, &mut committed, turn)?;
         let key = key_of(&request.group_id, &topic.name, partition.partition_index);
         turn.totals.offset_commits += 1;
@@ -49,7 +58,7 @@ pub(super) fn commit(
 
 /// TxnOffsetCommit. The offsets count once the transaction's commit marker is applied.
 pub(super) fn commit_in_transaction(
-    groups: &Registry,
+    groups: &mut Registry,
     request: TxnOffsetCommitRequest,
     turn: &mut Turn<'_>,
 ) -> Vec<CommitTopicResult> {
@@ -64,6 +73,12 @@ pub(super) fn commit_in_transaction(
     if let Err(error) = right.and_then(|right| check_all(right, &request.topics, turn.config)) {
         return fail_all(request.topics, as_transactional(error));
     }
+    let bytes = commit_growth(None, &request.topics);
+    let growth = if entry.is_some() { Growth::Existing(bytes) } else { Growth::New(bytes) };
+    if !groups.admit(&request.group_id, growth) {
+        return fail_all(request.topics, ErrorCode::POLICY_VIOLATION);
+    }
+    let entry = groups.get(&request.group_id);
     let (producer_id, producer_epoch) = (request.producer_id, request.producer_epoch);
     let mut committed = entry.map_or(0, GroupEntry::offset_count);
     let mut pending = entry.map_or(0, |entry| entry.offsets.pending_len());

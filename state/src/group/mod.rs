@@ -28,6 +28,7 @@ mod consumer;
 mod describe;
 mod expiry;
 mod fetch;
+mod footprint;
 mod offsets;
 mod record;
 mod record_format;
@@ -55,10 +56,10 @@ pub use record_format::UnknownRecord;
 pub use request::*;
 pub use response::*;
 
-use crate::machine::{Machine, Now, Output, ReplyTo};
+use crate::machine::{Footprint, Headroom, Machine, Now, Output, ReplyTo};
 use classic::{join_failed, sync_failed};
 use expiry::Sweep;
-use registry::{GroupEntry, Registry};
+use registry::{GroupEntry, Growth, Registry};
 use turn::Turn;
 
 /// Once groups whose moment came have logged so much, in bytes, the others' come in another call. With what one more group
@@ -177,7 +178,7 @@ impl GroupCoordinator {
     }
 
     fn join(&mut self, now: Now, from: ReplyTo, request: &JoinRequest) -> Output<Self> {
-        if let Err(error) = self.validate_join(request) {
+        if let Err(error) = self.validate_join(request).and_then(|()| self.admit_join(request)) {
             let refused = join_failed(error, &request.member_id);
             return self.in_all(now, from, |_, _| GroupResponse::Join(refused));
         }
@@ -245,11 +246,24 @@ impl GroupCoordinator {
         }
     }
 
+    fn admit_join(&mut self, request: &JoinRequest) -> Result<(), ErrorCode> {
+        let old_bytes =
+            self.groups.get(&request.group_id).and_then(|entry| entry.subscription_bytes(&request.member_id));
+        let bytes = footprint::join_growth(request, old_bytes);
+        let growth = if old_bytes.is_some() { Growth::Existing(bytes) } else { Growth::New(bytes) };
+        if self.groups.admit(&request.group_id, growth) { Ok(()) } else { Err(ErrorCode::GROUP_MAX_SIZE_REACHED) }
+    }
+
     fn sync(&mut self, now: Now, from: ReplyTo, request: SyncRequest) -> Output<Self> {
         let group_id = request.group_id.clone();
         // Offsets may be kept under the empty name, but a group with members has another.
         if group_id.is_empty() {
             let refused = sync_failed(ErrorCode::INVALID_GROUP_ID);
+            return self.in_all(now, from, |_, _| GroupResponse::Sync(refused));
+        }
+        let bytes = self.groups.get(&group_id).map_or(0, |entry| footprint::sync_growth(&entry.classic, &request));
+        if !self.groups.admit(&group_id, Growth::Existing(bytes)) {
+            let refused = sync_failed(ErrorCode::GROUP_MAX_SIZE_REACHED);
             return self.in_all(now, from, |_, _| GroupResponse::Sync(refused));
         }
         self.in_entry(now, &group_id, |entry, turn| match &mut entry.consumer {
@@ -365,14 +379,12 @@ impl GroupCoordinator {
     }
 
     fn apply_tombstone(&mut self, key: &OffsetKey) {
-        if let Some(entry) = self.groups.get_mut(&key.group_id) {
-            entry.offsets.delete(&key.topic, key.partition);
-            self.groups.settle(&key.group_id);
-        }
+        self.groups.change_offsets(&key.group_id, |offsets| offsets.delete(&key.topic, key.partition));
+        self.groups.settle(&key.group_id);
     }
 
     fn apply_pending(&mut self, producer_id: i64, key: &OffsetKey, value: OffsetValue) {
-        self.groups.with_offsets(&key.group_id).commit_pending(producer_id, key, value, self.sequence);
+        self.groups.add_offset(&key.group_id, |offsets| offsets.commit_pending(producer_id, key, value, self.sequence));
         let groups = self.open_transactions.entry(producer_id).or_default();
         if !groups.contains(key.group_id.as_str()) {
             groups.insert(Arc::from(key.group_id.as_str()));
@@ -381,10 +393,8 @@ impl GroupCoordinator {
 
     fn apply_end(&mut self, producer_id: i64, committed: bool) {
         for group_id in self.open_transactions.remove(&producer_id).unwrap_or_default() {
-            if let Some(entry) = self.groups.get_mut(&group_id) {
-                entry.offsets.end_transaction(producer_id, committed);
-                self.groups.settle(&group_id);
-            }
+            self.groups.change_offsets(&group_id, |offsets| offsets.end_transaction(producer_id, committed));
+            self.groups.settle(&group_id);
         }
     }
 }
@@ -480,7 +490,7 @@ impl Machine for GroupCoordinator {
         self.sequence += 1;
         match record {
             GroupRecord::OffsetCommit { key, value: Some(value) } => {
-                self.groups.with_offsets(&key.group_id).commit(key, value.clone(), self.sequence);
+                self.groups.add_offset(&key.group_id, |offsets| offsets.commit(key, value.clone(), self.sequence));
             }
             GroupRecord::TxnOffsetCommit { producer_id, key, value: Some(value), .. } => {
                 self.apply_pending(*producer_id, key, value.clone());
@@ -492,5 +502,17 @@ impl Machine for GroupCoordinator {
             GroupRecord::GroupMetadata { group_id, value } => self.apply_metadata(group_id, value.as_ref()),
             GroupRecord::Consumer { group_id, record } => self.apply_consumer(group_id, record),
         }
+    }
+
+    fn footprint(&self) -> Footprint {
+        self.groups.footprint
+    }
+
+    fn set_headroom(&mut self, headroom: Headroom) {
+        self.groups.headroom = headroom;
+    }
+
+    fn take_memory_refusal(&mut self) -> bool {
+        std::mem::take(&mut self.groups.has_memory_refusal)
     }
 }

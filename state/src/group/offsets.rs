@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::Uuid;
 
+use super::footprint::{offset_bytes, topic_bytes};
 use super::record::{OffsetKey, OffsetValue};
 
 /// A committed offset, and when in the order of the log it was committed.
@@ -23,9 +24,20 @@ pub(crate) struct GroupOffsets {
     pending: BTreeMap<i64, Offsets>,
     count: usize,
     pending_count: usize,
+    /// The estimated heap size of `committed` and `pending`.
+    bytes: usize,
 }
 
 impl GroupOffsets {
+    /// The estimated heap size.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn has_topic(&self, topic: &str) -> bool {
+        self.committed.contains_key(topic)
+    }
+
     /// Committed offsets.
     pub(crate) fn committed_len(&self) -> usize {
         self.count
@@ -96,20 +108,22 @@ impl GroupOffsets {
 
     /// Takes a committed offset from the log.
     pub(crate) fn commit(&mut self, key: &OffsetKey, value: OffsetValue, sequence: u64) {
-        self.count += usize::from(put(&mut self.committed, &key.topic, key.partition, Committed { value, sequence }));
+        let committed = Committed { value, sequence };
+        self.count += usize::from(put(&mut self.committed, &key.topic, key.partition, committed, &mut self.bytes));
     }
 
     /// Takes an offset of an open transaction from the log.
     pub(crate) fn commit_pending(&mut self, producer_id: i64, key: &OffsetKey, value: OffsetValue, sequence: u64) {
         let offsets = self.pending.entry(producer_id).or_default();
-        self.pending_count += usize::from(put(offsets, &key.topic, key.partition, Committed { value, sequence }));
+        let committed = Committed { value, sequence };
+        self.pending_count += usize::from(put(offsets, &key.topic, key.partition, committed, &mut self.bytes));
     }
 
     /// Takes a tombstone from the log. It ends pending offsets too: a commit that was deleted must not come back.
     pub(crate) fn delete(&mut self, topic: &str, partition: i32) {
-        self.count -= usize::from(remove(&mut self.committed, topic, partition));
+        self.count -= usize::from(remove(&mut self.committed, topic, partition, &mut self.bytes));
         for offsets in self.pending.values_mut() {
-            self.pending_count -= usize::from(remove(offsets, topic, partition));
+            self.pending_count -= usize::from(remove(offsets, topic, partition, &mut self.bytes));
         }
     }
 
@@ -117,11 +131,13 @@ impl GroupOffsets {
     /// stands: the order of the log decides, not the order of the endings.
     pub(crate) fn end_transaction(&mut self, producer_id: i64, committed: bool) {
         for (topic, partitions) in self.pending.remove(&producer_id).unwrap_or_default() {
+            self.bytes -= topic_bytes(&topic);
             for (partition, pending) in partitions {
                 self.pending_count -= 1;
+                self.bytes -= offset_bytes(&pending.value.metadata);
                 let existing = self.committed.get(&topic).and_then(|partitions| partitions.get(&partition));
                 if committed && existing.is_none_or(|existing| existing.sequence < pending.sequence) {
-                    self.count += usize::from(put(&mut self.committed, &topic, partition, pending));
+                    self.count += usize::from(put(&mut self.committed, &topic, partition, pending, &mut self.bytes));
                 }
             }
         }
@@ -129,10 +145,16 @@ impl GroupOffsets {
 }
 
 /// Returns whether the partition is new.
-fn put(offsets: &mut Offsets, topic: &str, partition: i32, committed: Committed) -> bool {
+fn put(offsets: &mut Offsets, topic: &str, partition: i32, committed: Committed, bytes: &mut usize) -> bool {
+    *bytes += offset_bytes(&committed.value.metadata);
     match offsets.get_mut(topic) {
-        Some(partitions) => partitions.insert(partition, committed).is_none(),
+        Some(partitions) => {
+            let old = partitions.insert(partition, committed);
+            *bytes -= old.as_ref().map_or(0, |old| offset_bytes(&old.value.metadata));
+            old.is_none()
+        }
         None => {
+            *bytes += topic_bytes(topic);
             offsets.insert(topic.to_owned(), BTreeMap::from([(partition, committed)]));
             true
         }
@@ -140,13 +162,15 @@ fn put(offsets: &mut Offsets, topic: &str, partition: i32, committed: Committed)
 }
 
 /// Returns whether there was anything to remove.
-fn remove(offsets: &mut Offsets, topic: &str, partition: i32) -> bool {
+fn remove(offsets: &mut Offsets, topic: &str, partition: i32, bytes: &mut usize) -> bool {
     let Some(partitions) = offsets.get_mut(topic) else { return false };
-    let removed = partitions.remove(&partition).is_some();
+    let removed = partitions.remove(&partition);
+    *bytes -= removed.as_ref().map_or(0, |old| offset_bytes(&old.value.metadata));
     if partitions.is_empty() {
+        *bytes -= topic_bytes(topic);
         offsets.remove(topic);
     }
-    removed
+    removed.is_some()
 }
 
 #[cfg(test)]

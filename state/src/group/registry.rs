@@ -7,7 +7,23 @@ use std::sync::Arc;
 use super::GroupConfig;
 use super::classic::{ClassicGroup, ClassicGroupState};
 use super::consumer::ConsumerGroup;
+use super::footprint::{classic_bytes, classic_protocols_bytes, group_bytes, subscription_bytes};
 use super::offsets::GroupOffsets;
+use crate::machine::{Footprint, Headroom};
+
+/// Measuring a group visits every member, so a large group is measured less often: once per this many members, on average.
+const MEASURED_PER_CHANGE: usize = 8;
+/// Growth of this size is measured at once.
+const MEASURED_GROWTH_BYTES: usize = 16 * 1024;
+
+/// Which part of the [`Headroom`] a request may use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Growth {
+    /// It adds a group or a member, or comes from a client that is not a member.
+    New(usize),
+    /// It comes from a member.
+    Existing(usize),
+}
 
 /// A group: its members and its offsets.
 ///
@@ -23,9 +39,25 @@ pub(crate) struct GroupEntry {
     indexed_wake_ms: Option<u64>,
     /// What the group contributes to `Registry::member_count`.
     counted_members: usize,
+    /// The size of the group apart from its offsets, when it was last measured.
+    measured_bytes: usize,
+    /// How many more changes may happen before it is measured again.
+    unmeasured_changes: usize,
 }
 
 impl GroupEntry {
+    /// The estimated size of a member's subscription, if it is in the group.
+    pub(crate) fn subscription_bytes(&self, member_id: &str) -> Option<usize> {
+        match &self.consumer {
+            Some(group) => group.member(member_id).map(|member| subscription_bytes(&member.metadata)),
+            None => classic_protocols_bytes(&self.classic, member_id),
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        self.measured_bytes + self.offsets.bytes()
+    }
+
     /// Whether Kafka calls it Empty. It may have offsets, and members that were told to come.
     pub(crate) fn is_empty_group(&self) -> bool {
         self.consumer.as_ref().map_or(self.classic.state() == ClassicGroupState::Empty, |group| group.is_empty())
@@ -84,6 +116,9 @@ pub(crate) struct Registry {
     /// One entry for each group that waits for something: a moment not after its earliest deadline.
     wakes: BTreeSet<(u64, Arc<str>)>,
     member_count: usize,
+    pub(crate) footprint: Footprint,
+    pub(crate) headroom: Headroom,
+    pub(crate) has_memory_refusal: bool,
 }
 
 impl Registry {
@@ -119,6 +154,7 @@ impl Registry {
             let id: Arc<str> = Arc::from(group_id);
             let classic = ClassicGroup::new(Arc::clone(&id));
             let offsets = GroupOffsets::default();
+            self.footprint.total_bytes += group_bytes(group_id);
             self.groups.insert(
                 id,
                 GroupEntry {
@@ -128,6 +164,8 @@ impl Registry {
                     had_offsets: false,
                     indexed_wake_ms: None,
                     counted_members: 0,
+                    measured_bytes: group_bytes(group_id),
+                    unmeasured_changes: 0,
                 },
             );
         }
@@ -137,6 +175,27 @@ impl Registry {
     /// Whether the group exists, or one more may.
     pub(crate) fn has_room_for(&self, group_id: &str, config: &GroupConfig) -> bool {
         self.groups.len() < config.max_groups || self.groups.contains_key(group_id)
+    }
+
+    /// Whether the headroom allows a group to grow by this much.
+    pub(crate) fn admit(&mut self, group_id: &str, growth: Growth) -> bool {
+        let (bytes, available_bytes) = match growth {
+            Growth::New(0) | Growth::Existing(0) => return true,
+            Growth::New(bytes) => (bytes, self.headroom.new_bytes),
+            Growth::Existing(bytes) => (bytes, self.headroom.existing_bytes),
+        };
+        let (old_bytes, bytes) = match self.groups.get_mut(group_id) {
+            Some(entry) => {
+                if bytes >= MEASURED_GROWTH_BYTES {
+                    entry.unmeasured_changes = 0;
+                }
+                (entry.bytes(), bytes)
+            }
+            None => (0, bytes + group_bytes(group_id)),
+        };
+        let fits = bytes <= available_bytes && old_bytes + bytes <= self.headroom.group_max_bytes;
+        self.has_memory_refusal |= !fits;
+        fits
     }
 
     /// Brings index and counts up to date, and forgets a group of which nothing is left.
@@ -149,6 +208,15 @@ impl Registry {
         let members = entry.classic.member_count() + consumers;
         self.member_count = self.member_count - entry.counted_members + members;
         entry.counted_members = members;
+        if entry.unmeasured_changes == 0 || members < MEASURED_PER_CHANGE {
+            let old_bytes = entry.bytes();
+            let consumer_bytes = entry.consumer.as_ref().map_or(0, |group| group.retained_bytes());
+            entry.measured_bytes = group_bytes(group_id) + classic_bytes(&entry.classic) + consumer_bytes;
+            entry.unmeasured_changes = members / MEASURED_PER_CHANGE;
+            resize(&mut self.footprint, old_bytes, entry.bytes());
+        } else {
+            entry.unmeasured_changes -= 1;
+        }
 
         let consumer_wake_ms = entry.consumer.as_ref().and_then(|group| group.wake_ms());
         let wake_ms = entry.classic.wake_ms().into_iter().chain(consumer_wake_ms).min().filter(|_| !is_forgotten);
@@ -162,15 +230,23 @@ impl Registry {
             entry.indexed_wake_ms = wake_ms;
         }
         if is_forgotten {
+            resize(&mut self.footprint, entry.bytes(), 0);
             self.groups.remove(group_id);
         }
     }
 
-    /// The group in which an offset was committed.
-    pub(crate) fn with_offsets(&mut self, group_id: &str) -> &mut GroupOffsets {
-        let entry = self.get_or_create(group_id);
-        entry.had_offsets = true;
-        &mut entry.offsets
+    /// Changes the offsets of a group, if it exists.
+    pub(crate) fn change_offsets(&mut self, group_id: &str, change: impl FnOnce(&mut GroupOffsets)) {
+        let Some(entry) = self.groups.get_mut(group_id) else { return };
+        let old_bytes = entry.bytes();
+        change(&mut entry.offsets);
+        resize(&mut self.footprint, old_bytes, entry.bytes());
+    }
+
+    /// Adds an offset to a group, which is created if necessary.
+    pub(crate) fn add_offset(&mut self, group_id: &str, add: impl FnOnce(&mut GroupOffsets)) {
+        self.get_or_create(group_id).had_offsets = true;
+        self.change_offsets(group_id, add);
     }
 
     /// Forgets a group, as its tombstone says. Offsets have tombstones of their own.
@@ -209,4 +285,9 @@ impl Registry {
         let due = self.wakes.iter().take_while(|(wake_ms, _)| *wake_ms <= monotonic_ms);
         due.map(|(_, id)| Arc::clone(id)).collect()
     }
+}
+
+fn resize(footprint: &mut Footprint, old_bytes: usize, new_bytes: usize) {
+    footprint.total_bytes = footprint.total_bytes - old_bytes + new_bytes;
+    footprint.largest_bytes = footprint.largest_bytes.max(new_bytes);
 }

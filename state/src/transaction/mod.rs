@@ -47,13 +47,13 @@ pub use request::*;
 pub use response::*;
 pub use version::TransactionVersion;
 
-use crate::machine::{Machine, Now, Output, Reply, ReplyTo, When};
+use crate::machine::{Footprint, Headroom, Machine, Now, Output, Reply, ReplyTo, When};
 use config::DUE_PER_STEP;
 use end::End;
 use expiry::Sweep;
 use init::Init;
 use markers::Progress;
-use registry::Registry;
+use registry::{Registry, id_bytes, partitions_bytes};
 
 /// Why a request comes to nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +84,8 @@ pub struct TransactionCoordinator {
     loaded_ms: u64,
     sweep: Sweep,
     totals: TransactionTotals,
+    headroom: Headroom,
+    has_memory_refusal: bool,
 }
 
 impl TransactionCoordinator {
@@ -166,6 +168,10 @@ impl TransactionCoordinator {
             None if self.registry.counts().transactional_ids >= self.config.max_transactional_ids => {
                 return Err(ErrorCode::POLICY_VIOLATION.into());
             }
+            None if id_bytes(id) > self.headroom.new_bytes => {
+                self.has_memory_refusal = true;
+                return Err(ErrorCode::POLICY_VIOLATION.into());
+            }
             None => init::create(request, now.wall_ms)?,
         };
         match decided {
@@ -206,6 +212,11 @@ impl TransactionCoordinator {
         let current = self.registry.metadata(id);
         let begins = current.is_some_and(|current| current.state != TransactionState::Ongoing);
         let Some(value) = partitions::add(current, request, &self.config, now.wall_ms)? else { return Ok(()) };
+        let old_bytes = current.map_or(0, |current| partitions_bytes(&current.partitions));
+        if partitions_bytes(&value.partitions).saturating_sub(old_bytes) > self.headroom.existing_bytes {
+            self.has_memory_refusal = true;
+            return Err(ErrorCode::POLICY_VIOLATION);
+        }
         if begins {
             let wake_ms = self.abort_check_after(now, value.timeout_ms.max(0).unsigned_abs().into());
             self.registry.wake_at(id, Some(wake_ms));
@@ -373,6 +384,18 @@ impl Machine for TransactionCoordinator {
 
     fn apply(&mut self, record: &TransactionRecord) {
         self.registry.apply(record);
+    }
+
+    fn footprint(&self) -> Footprint {
+        self.registry.footprint()
+    }
+
+    fn set_headroom(&mut self, headroom: Headroom) {
+        self.headroom = headroom;
+    }
+
+    fn take_memory_refusal(&mut self) -> bool {
+        std::mem::take(&mut self.has_memory_refusal)
     }
 }
 

@@ -8,6 +8,18 @@ use super::TransactionCounts;
 use super::metadata::{Partitions, TransactionMetadata, TransactionState};
 use super::record::TransactionRecord;
 use super::request::MarkerAttempt;
+use crate::machine::Footprint;
+
+/// The estimated heap size of a transactional id without partitions.
+pub(crate) fn id_bytes(transactional_id: &str) -> usize {
+    320 + 2 * transactional_id.len()
+}
+
+/// The estimated heap size of a transaction's partitions, including the copies that exist while its markers are written.
+pub(crate) fn partitions_bytes(partitions: &Partitions) -> usize {
+    let topics = partitions.iter().map(|(topic, indexes)| 200 + topic.len() + 12 * indexes.len());
+    if partitions.is_empty() { 0 } else { 3 * (600 + topics.sum::<usize>()) }
+}
 
 /// What is known of one id. There may be very many that do nothing, so what only a transaction needs is apart.
 pub(crate) struct Entry {
@@ -38,11 +50,16 @@ pub(crate) struct Registry {
     /// One for each entry with a `wake_ms`.
     wakes: BTreeSet<(u64, Arc<str>)>,
     counts: TransactionCounts,
+    footprint: Footprint,
 }
 
 impl Registry {
     pub(crate) fn counts(&self) -> TransactionCounts {
         TransactionCounts { transactional_ids: self.entries.len(), ..self.counts }
+    }
+
+    pub(crate) fn footprint(&self) -> Footprint {
+        self.footprint
     }
 
     pub(crate) fn get(&self, transactional_id: &str) -> Option<&Entry> {
@@ -97,6 +114,10 @@ impl Registry {
     pub(crate) fn apply(&mut self, record: &TransactionRecord) {
         let id = record.transactional_id.as_str();
         self.uncount(id);
+        let bytes = |metadata: &TransactionMetadata| id_bytes(id) + partitions_bytes(&metadata.partitions);
+        let (old_bytes, new_bytes) = (self.metadata(id).map_or(0, bytes), record.value.as_ref().map_or(0, bytes));
+        self.footprint.total_bytes = self.footprint.total_bytes - old_bytes + new_bytes;
+        self.footprint.largest_bytes = self.footprint.largest_bytes.max(new_bytes);
         let Some(value) = &record.value else {
             self.wake_at(id, None);
             self.entries.remove(id);

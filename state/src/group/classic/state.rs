@@ -116,6 +116,15 @@ pub(crate) struct ClassicGroup {
 }
 
 impl ClassicGroup {
+    /// Ids that were handed out and have not been used yet.
+    pub(crate) fn pending_member_ids(&self) -> impl Iterator<Item = &String> {
+        self.pending_members.keys()
+    }
+
+    pub(crate) fn member(&self, member_id: &str) -> Option<&Member> {
+        self.members.get(member_id)
+    }
+
     pub(crate) fn new(id: Arc<str>) -> ClassicGroup {
         ClassicGroup {
             id,

@@ -6,7 +6,8 @@ use super::migration::upgrade;
 use super::topics::PatternCompiler;
 use super::{ConsumerGroup, JOIN_EPOCH, LEAVE_EPOCH, LEAVE_STATIC_EPOCH, Refused};
 use crate::group::classic::{ClassicGroup, ClassicGroupState};
-use crate::group::registry::Registry;
+use crate::group::footprint::heartbeat_growth;
+use crate::group::registry::{Growth, Registry};
 use crate::group::turn::Turn;
 use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, GroupRecord};
 
@@ -29,6 +30,9 @@ pub(crate) fn consumer_heartbeat(
     let is_member = groups.consumer(group_id).is_some_and(|group| group.member(&request.member_id).is_some());
     if !is_member && request.member_epoch == JOIN_EPOCH {
         check_room(groups, group_id, turn)?;
+    }
+    if is_member || request.member_epoch == JOIN_EPOCH {
+        check_memory(groups, request)?;
     }
     if let Some(group) = groups.get_mut(group_id).and_then(|entry| entry.consumer.as_deref_mut()) {
         return group.heartbeat(request, compile, turn);
@@ -90,6 +94,17 @@ fn check_room(groups: &Registry, group_id: &str, turn: &Turn<'_>) -> Result<(), 
         return Err(Refused::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
     }
     Ok(())
+}
+
+fn check_memory(groups: &mut Registry, request: &ConsumerHeartbeatRequest) -> Result<(), Refused> {
+    let old_bytes = groups.get(&request.group_id).and_then(|entry| entry.subscription_bytes(&request.member_id));
+    let bytes = heartbeat_growth(request, old_bytes);
+    let growth = if old_bytes.is_some() { Growth::Existing(bytes) } else { Growth::New(bytes) };
+    if groups.admit(&request.group_id, growth) {
+        return Ok(());
+    }
+    let message = "The member does not fit into the broker's ottla.memory.limit.".to_owned();
+    Err(Refused::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
 }
 
 fn not_found(group_id: &str) -> Refused {

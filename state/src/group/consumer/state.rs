@@ -11,6 +11,10 @@ use super::record::{
     OwnedPartitions, ResolvedPattern,
 };
 use super::topics::Topics;
+use crate::group::footprint::{
+    ASSIGNED_PARTITION_BYTES, ASSIGNED_TOPIC_BYTES, MEMBERSHIP_BYTES, member_bytes, names_bytes, subscription_bytes,
+    text_bytes,
+};
 use crate::group::turn::Turn;
 use crate::group::{GroupConfig, GroupRecord};
 
@@ -115,6 +119,20 @@ impl ConsumerGroup {
             timers: BTreeMap::new(),
             wake_ms: None,
         }
+    }
+
+    /// The estimated heap size. Takes time in proportion to the members and their topics.
+    pub(crate) fn retained_bytes(&self) -> usize {
+        let members = self.members.iter().map(|(member_id, Member { metadata, target, current })| {
+            let topics = target.len() + current.assigned.len() + current.pending_revocation.len();
+            let first_nodes = if topics > 0 { 3 } else { 0 };
+            member_bytes(member_id, metadata.instance_id.as_deref(), &metadata.client_id)
+                + subscription_bytes(metadata)
+                + (topics + first_nodes) * ASSIGNED_TOPIC_BYTES
+        });
+        let patterns =
+            self.patterns.iter().map(|(pattern, resolved)| text_bytes(pattern.len()) + names_bytes(&resolved.topics));
+        MEMBERSHIP_BYTES + self.owners.len() * ASSIGNED_PARTITION_BYTES + members.chain(patterns).sum::<usize>()
     }
 
     /// Where the group stands. Looks at every member.
