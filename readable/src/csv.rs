@@ -5,9 +5,7 @@
 //! characters, and before an apostrophe, at the beginning of a text and behind each `;`, tab and end of line: who takes one away
 //! at each of these places, if there is one, has what was written.
 
-use std::fmt::Write;
-
-use serde_json::{Value, json};
+use std::io::{self, Write};
 
 use crate::{hex, text};
 
@@ -15,7 +13,9 @@ use crate::{hex, text};
 pub const HEAD: &str = "\u{feff}partition,offset,timestamp_ms,key_format,key,value_format,value,headers\r\n";
 
 /// Behind these some spreadsheet begins a new cell, whatever quotes there are.
-const CELL_ENDS: [char; 4] = [';', '\t', '\r', '\n'];
+const CELL_ENDS: [u8; 4] = *b";\t\r\n";
+/// How many bytes are converted to hexadecimal at a time.
+const HEX_PIECE_BYTES: usize = 4096;
 
 /// A key or a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,50 +48,97 @@ pub struct Row<'a, H> {
 impl<'h, N: AsRef<str>, H: Iterator<Item = (N, Option<&'h [u8]>)>> Row<'_, H> {
     /// As a line.
     pub fn line(self) -> String {
-        // A text takes whatever is written to it.
-        let mut line = String::new();
-        let _ = write!(line, "{},{},{},", self.partition, self.offset, self.timestamp_ms);
+        let mut line = Vec::new();
+        // Writing to memory does not fail, and everything that is written is UTF-8.
+        let _ = self.write_to(&mut line);
+        String::from_utf8(line).unwrap_or_default()
+    }
+
+    /// Writes the line without holding it in memory.
+    ///
+    /// # Errors
+    /// Those of `out`.
+    pub fn write_to(self, out: &mut impl Write) -> io::Result<()> {
+        write!(out, "{},{},{},", self.partition, self.offset, self.timestamp_ms)?;
         for cell in [self.key, self.value] {
-            let digits;
-            let (format, text) = match cell {
-                Cell::Null => ("null", ""),
-                Cell::Json(json) => ("json", json),
-                Cell::Bytes(bytes) => match text(bytes) {
-                    Some(text) => ("text", text),
-                    None => {
-                        digits = hex(bytes);
-                        ("hex", digits.as_str())
-                    }
-                },
+            let (format, content) = match cell {
+                Cell::Null => ("null", Ok("")),
+                Cell::Json(json) => ("json", Ok(json)),
+                Cell::Bytes(bytes) => text(bytes).map_or(("hex", Err(bytes)), |text| ("text", Ok(text))),
             };
-            let _ = write!(line, "{format},");
-            push(&mut line, text);
-            line.push(',');
+            write!(out, "{format},\"")?;
+            match content {
+                Ok(text) => Quoted::new(out).write_all(text.as_bytes())?,
+                Err(bytes) => write_hex(out, bytes)?,
+            }
+            out.write_all(b"\",")?;
         }
-        let header = |(name, value): (N, Option<&[u8]>)| match value.map(|bytes| (bytes, text(bytes))) {
-            Some((bytes, None)) => json!({ "name": name.as_ref(), "hex": hex(bytes) }),
-            value => json!({ "name": name.as_ref(), "value": value.and_then(|(_, text)| text) }),
-        };
-        push(&mut line, &Value::from_iter(self.headers.map(header)).to_string());
-        line.push_str("\r\n");
-        line
+        out.write_all(b"\"")?;
+        let mut json = Quoted::new(out);
+        json.write_all(b"[")?;
+        for (index, (name, value)) in self.headers.enumerate() {
+            json.write_all(if index == 0 { b"{" } else { b",{" })?;
+            write_header(&mut json, name.as_ref(), value)?;
+            json.write_all(b"}")?;
+        }
+        json.write_all(b"]")?;
+        out.write_all(b"\"\r\n")
     }
 }
 
-fn push(line: &mut String, text: &str) {
-    line.push('"');
-    let mut begins = true;
-    for character in text.chars() {
-        if begins && matches!(character, '=' | '+' | '-' | '@' | '\'') {
-            line.push('\'');
-        }
-        if character == '"' {
-            line.push('"');
-        }
-        line.push(character);
-        begins = CELL_ENDS.contains(&character);
+/// The fields of a header's JSON object.
+fn write_header(out: &mut impl Write, name: &str, value: Option<&[u8]>) -> io::Result<()> {
+    let binary = value.filter(|bytes| text(bytes).is_none());
+    if let Some(bytes) = binary {
+        out.write_all(b"\"hex\":\"")?;
+        write_hex(out, bytes)?;
+        out.write_all(b"\",")?;
     }
-    line.push('"');
+    out.write_all(b"\"name\":")?;
+    serde_json::to_writer(&mut *out, name)?;
+    if binary.is_none() {
+        out.write_all(b",\"value\":")?;
+        serde_json::to_writer(out, &value.and_then(text))?;
+    }
+    Ok(())
+}
+
+fn write_hex(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
+    bytes.chunks(HEX_PIECE_BYTES).try_for_each(|piece| out.write_all(hex(piece).as_bytes()))
+}
+
+/// Escapes the text of a quoted cell.
+struct Quoted<'a, W> {
+    out: &'a mut W,
+    /// Whether a spreadsheet might start a cell at the next byte.
+    at_start: bool,
+}
+
+impl<'a, W> Quoted<'a, W> {
+    fn new(out: &'a mut W) -> Quoted<'a, W> {
+        Quoted { out, at_start: true }
+    }
+}
+
+impl<W: Write> Write for Quoted<'_, W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        for run in bytes.split_inclusive(|byte| *byte == b'"' || CELL_ENDS.contains(byte)) {
+            if self.at_start && matches!(run[0], b'=' | b'+' | b'-' | b'@' | b'\'') {
+                self.out.write_all(b"'")?;
+            }
+            self.out.write_all(run)?;
+            let last = run[run.len() - 1];
+            if last == b'"' {
+                self.out.write_all(b"\"")?;
+            }
+            self.at_start = CELL_ENDS.contains(&last);
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.out.flush()
+    }
 }
 
 #[cfg(test)]
