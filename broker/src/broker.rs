@@ -13,7 +13,7 @@ use crate::conversion::Conversions;
 use crate::coordinator::{Groups, Transactions};
 use crate::fetch_session::SessionCache;
 use crate::login::Logins;
-use crate::memory::ByteBudget;
+use crate::memory::{ByteBudget, Memory};
 use crate::partition::Partitions;
 use crate::quota::{Connections, Quotas};
 use crate::replication::FollowerSessions;
@@ -33,8 +33,6 @@ pub(crate) struct Broker {
     schema_registry: SchemaRegistry,
     sessions: SessionCache,
     followers: FollowerSessions,
-    request_budget: Arc<ByteBudget>,
-    answer_budget: Arc<ByteBudget>,
     conversions: Conversions,
     connections: Connections,
     logins: Arc<Logins>,
@@ -53,10 +51,8 @@ impl Broker {
             schema_registry: SchemaRegistry::new(Arc::clone(&cluster), Arc::clone(&groups)),
             groups,
             cluster,
-            sessions: SessionCache::new(config.fetch_session_slots),
+            sessions: SessionCache::new(config.fetch_session_slots, config.limits.shares.fetch_session_bytes),
             followers: FollowerSessions::new(session_seed),
-            request_budget: ByteBudget::new(config.limits.request_bytes),
-            answer_budget: ByteBudget::new(config.limits.answer_bytes),
             conversions: Conversions::new(&config.limits),
             connections: Connections::default(),
             logins,
@@ -111,18 +107,17 @@ impl Broker {
         &self.followers
     }
 
+    pub(crate) fn memory(&self) -> &Arc<Memory> {
+        self.cluster.memory()
+    }
+
     pub(crate) fn request_budget(&self) -> &Arc<ByteBudget> {
-        &self.request_budget
+        &self.memory().requests
     }
 
     /// What those may send who have not logged in. They have a budget of their own, so that nobody else waits for them.
     pub(crate) fn stranger_budget(&self) -> &Arc<ByteBudget> {
         &self.stranger_budget
-    }
-
-    /// Memory of long answers to readers.
-    pub(crate) fn answer_budget(&self) -> &Arc<ByteBudget> {
-        &self.answer_budget
     }
 
     pub(crate) fn conversions(&self) -> &Conversions {

@@ -21,6 +21,9 @@ use crate::principal::Principal;
 use crate::quota::{Account, Client, Mute};
 use crate::telemetry;
 
+/// The longest client id, software name or software version that a connection keeps.
+const KEPT_NAME_MAX_BYTES: usize = 512;
+
 /// An answer that waits, of whatever kind.
 type Waits<R> = Pin<Box<dyn Future<Output = R> + Send>>;
 
@@ -135,7 +138,8 @@ impl ConnectionInfo {
     /// The client says what it is. It does so once per connection; a second time changes nothing.
     pub(crate) fn comes_from(&self, name: String, version: String) {
         self.counted.comes_from(&name, &version);
-        let _ = self.software.set((name, version));
+        let kept = |text: &str| text[..text.floor_char_boundary(KEPT_NAME_MAX_BYTES)].to_owned();
+        let _ = self.software.set((kept(&name), kept(&version)));
     }
 
     /// The client asks for subscriptions or pushes metrics. It is forgotten when this connection ends.
@@ -173,6 +177,8 @@ pub(crate) struct Context {
     pub(crate) client_id: Arc<str>,
     /// Of the whole request, header included.
     pub(crate) request_bytes: usize,
+    /// False when there is no memory to keep the request pending, so a long poll has to return early.
+    pub(crate) may_wait: bool,
 }
 
 impl Context {
@@ -184,7 +190,9 @@ impl Context {
         request_bytes: usize,
     ) -> Context {
         let client_id = header.client_id.unwrap_or_default();
-        connection.client_id.get_or_init(|| Arc::clone(&client_id));
+        if client_id.len() <= KEPT_NAME_MAX_BYTES {
+            connection.client_id.get_or_init(|| Arc::clone(&client_id));
+        }
         Context {
             broker: Arc::clone(broker),
             connection: Arc::clone(connection),
@@ -194,6 +202,7 @@ impl Context {
             buffer_bytes,
             client_id,
             request_bytes,
+            may_wait: true,
         }
     }
 

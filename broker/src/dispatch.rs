@@ -3,20 +3,24 @@
 //! ApiVersions, COMPAT.md and the decision what to do with a request all come from here, so an API cannot be
 //! advertised without a handler, nor handled without being advertised.
 
+mod admission;
+mod costs;
 mod inside;
+mod paging;
 
+use std::any::Any;
 use std::future::Future;
 use std::ops::RangeInclusive;
 use std::pin::Pin;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use protocol::api::Request;
+use protocol::api::{Message, Request};
 use protocol::frame::{self, RequestHeader};
 use protocol::messages::api_versions::ApiVersion;
 use protocol::messages::*;
-use protocol::wire::Decoder;
+use protocol::wire::{Decoder, SHARED_MIN_BYTES};
 use tokio::time::sleep;
 use tracing::{debug, warn};
 
@@ -25,10 +29,16 @@ use crate::context::{ConnectionInfo, Context, Handled, Later};
 use crate::handlers;
 use crate::instruments::{ApiStats, ClientLatency};
 use crate::login::{Session, Standing};
-use crate::memory::Frame;
+use crate::memory::{Frame, Memory};
 use crate::quota::{Meter, Throttle};
+use admission::Admission;
+use costs::Profile;
+use paging::{Layout, Schema};
 
 pub(crate) use inside::{answer, read, visitor, written};
+
+/// Responses up to this size are sent without being charged to a budget.
+const UNCHARGED_BYTES: usize = 4 * 1024;
 
 /// What becomes of a frame: its answer is encoded.
 pub(crate) type Step = Later<Vec<Bytes>>;
@@ -45,12 +55,33 @@ pub(crate) struct Route {
     pub(crate) versions: RangeInclusive<i16>,
     pub(crate) stats: Arc<ApiStats>,
     run: Box<Run>,
+    schema: Schema,
+    profile: Profile,
+    /// The layout of the request by version, built on first use.
+    layouts: Box<[OnceLock<Box<Layout>>]>,
 }
 
 impl Route {
     /// As a client is told of it.
     fn api_version(&self) -> ApiVersion {
         ApiVersion { api_key: self.key, min_version: *self.versions.start(), max_version: *self.versions.end() }
+    }
+
+    /// `version` must be one of `versions`.
+    fn request_layout(&self, version: i16) -> &Layout {
+        self.layouts[version.unsigned_abs() as usize]
+            .get_or_init(|| Box::new(Layout::request(&self.schema, version, self.profile.request_lists)))
+    }
+
+    /// Decodes a request and starts its handler.
+    async fn start(&self, context: Context, body: Bytes) -> Step {
+        match context.account().and_then(Meter::of) {
+            Some(meter) => Box::pin(metered(self, meter, context, body)).await,
+            None => match (self.run)(context, body) {
+                Started::Known(step) => step,
+                Started::Going(going) => going.await,
+            },
+        }
     }
 }
 
@@ -201,12 +232,15 @@ fn route<R: Request>(
     let stats = ApiStats::new(&versions);
     let counted = Arc::clone(&stats);
     let run = Box::new(move |context: Context, body: Bytes| run(&counted, context, body));
-    Route { key: R::KEY, name: R::NAME, versions, stats, run }
+    let layouts = (0..=*versions.end()).map(|_| OnceLock::new()).collect();
+    let schema = Schema { request: R::INFO, response: R::Response::INFO, flexible_from: R::FLEXIBLE_FROM };
+    Route { key: R::KEY, name: R::NAME, versions, stats, run, schema, profile: Profile::of(R::KEY), layouts }
 }
 
 /// A request on its way, as it is counted and timed.
 struct Call {
     stats: Arc<ApiStats>,
+    memory: Arc<Memory>,
     begun: Instant,
     producer: Option<Arc<ClientLatency>>,
     /// While anybody has quotas.
@@ -225,11 +259,11 @@ impl Call {
             Ok(request) => {
                 stats.came(version);
                 let throttle = context.account().map(|account| Throttle::of::<R>(account, context.request_bytes));
-                Some((Call { stats, begun, producer, throttle, version, correlation_id }, request))
+                let memory = Arc::clone(context.broker.memory());
+                Some((Call { stats, memory, begun, producer, throttle, version, correlation_id }, request))
             }
             Err(error) => {
-                let (client, client_id) = (context.connection.peer, &*context.client_id);
-                warn!(%client, client_id, api = R::NAME, version, %error, "connection closed: a request could not be read; the client and this broker disagree about its layout");
+                log_malformed(context, R::NAME, &error);
                 None
             }
         }
@@ -267,13 +301,45 @@ impl Call {
         }))
     }
 
-    fn encode<R: Request>(&self, mut response: R::Response) -> Vec<Bytes> {
+    /// Returns no chunks if there is no room for the response, and the connection is then closed.
+    fn encode<R>(&self, mut response: R::Response) -> Vec<Bytes>
+    where
+        R: Request,
+        R::Response: 'static,
+    {
         if let Some(throttle) = &self.throttle {
             throttle.tell(&mut response);
         }
         self.stats.answers(&response);
-        frame::encode_response(R::KEY, self.version, self.correlation_id, &response)
+        let chunks = frame::encode_response(R::KEY, self.version, self.correlation_id, &response);
+        let bytes: usize = chunks.iter().map(Bytes::len).sum();
+        if bytes <= UNCHARGED_BYTES {
+            return chunks;
+        }
+        let heap_bytes = bytes.saturating_sub(fetched_bytes(&response));
+        drop(response);
+        if heap_bytes <= UNCHARGED_BYTES { chunks } else { hold_response(&self.memory, R::NAME, chunks, heap_bytes) }
     }
+}
+
+/// The records in a Fetch response that the encoder did not copy. The handler has charged them already.
+fn fetched_bytes(response: &dyn Any) -> usize {
+    let topics = response.downcast_ref::<FetchResponse>().map(|fetch| &fetch.responses[..]).unwrap_or_default();
+    let records = topics.iter().flat_map(|topic| &topic.partitions).filter_map(|partition| partition.records.as_ref());
+    records.flat_map(|records| records.chunks()).map(Bytes::len).filter(|bytes| *bytes >= SHARED_MIN_BYTES).sum()
+}
+
+fn hold_response(memory: &Memory, api: &str, chunks: Vec<Bytes>, heap_bytes: usize) -> Vec<Bytes> {
+    memory.hold(chunks, heap_bytes).inspect_err(|error| log_dropped_response(api, error)).unwrap_or_default()
+}
+
+fn log_dropped_response(api: &str, error: &std::io::Error) {
+    warn!(api, %error, "connection closed: a response fits neither in memory nor in a spill file; ask for less at a time, free disk space in log.dirs, or raise ottla.memory.limit");
+}
+
+fn log_malformed(context: &Context, api: &str, error: &dyn std::fmt::Display) {
+    let (client, client_id, version) = (context.connection.peer, &*context.client_id, context.version);
+    warn!(%client, client_id, api, version, %error, "connection closed: a request could not be read; the client and this broker disagree about its layout");
 }
 
 /// Tells the producer's client id how long its request took, if it was a producer's.
@@ -289,7 +355,7 @@ const OF_STRANGERS: [i16; 3] = [ApiVersionsRequest::KEY, SaslHandshakeRequest::K
 const KERBEROS: u8 = 0x60;
 
 /// Starts one request. Returns when its effects are ordered before those of the next.
-pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>, frame: Frame) -> Step {
+pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>, mut frame: Frame) -> Step {
     if let Some(session) = &connection.session {
         if session.takes_bare_messages() {
             return Box::pin(handlers::sasl_authenticate::handle_bare(Arc::clone(connection), frame.bytes)).await;
@@ -301,6 +367,10 @@ pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>
         }
     }
     let (client, buffer_bytes, request_bytes) = (connection.peer, frame.buffer_bytes, frame.bytes.len());
+    // A coordinator's queue keeps slices of a request after it has started. Produce needs sole ownership of its buffer.
+    if let Some(permit) = frame.permit.take_if(|_| key_of(&frame.bytes) != ProduceRequest::KEY) {
+        frame.bytes = permit.keep_with(frame.bytes);
+    }
     let (header, body) = match RequestHeader::decode_known(frame.bytes, connection.client_id.get()) {
         Ok(parsed) => parsed,
         Err(error) => {
@@ -314,12 +384,9 @@ pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>
     match route {
         Some(route) if route.versions.contains(&version) => {
             debug!(%client, api = route.name, version, correlation_id, "request");
-            let step = match context.account().and_then(Meter::of) {
-                Some(meter) => Box::pin(metered(route, meter, context, body)).await,
-                None => match (route.run)(context, body) {
-                    Started::Known(step) => step,
-                    Started::Going(going) => going.await,
-                },
+            let step = match Admission::of(route, &context, &body) {
+                Admission::Free => route.start(context, body).await,
+                admission => Box::pin(admission.run(route, context, body)).await,
             };
             drop(frame.permit);
             step

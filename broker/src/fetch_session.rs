@@ -11,6 +11,7 @@ use dashmap::DashMap;
 use protocol::ErrorCode;
 
 use crate::instruments::Counter;
+use crate::memory::{ByteBudget, BytePermit};
 use crate::mutex::lock;
 use crate::partition::{TopicKey, Wanted};
 
@@ -22,6 +23,14 @@ const INITIAL_EPOCH: i32 = 0;
 const FINAL_EPOCH: i32 = -1;
 /// A session unused for this long gives way to a new one (Kafka's `min.incremental.fetch.session.eviction.ms`).
 const EVICTION_AGE: Duration = Duration::from_secs(120);
+
+/// The estimated heap size of one partition in a session.
+fn cached_bytes(topic: &TopicKey) -> usize {
+    match topic {
+        TopicKey::Name(name) => 256 + name.len(),
+        TopicKey::Id(_) => 256,
+    }
+}
 
 /// What a fetch found, as far as a session compares it with the answer before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,10 +57,13 @@ struct Session {
     ordered: BTreeMap<u64, Cached>,
     places: BTreeMap<(TopicKey, i32), u64>,
     next_place: u64,
+    /// The sum of [`cached_bytes`], which `permit` covers.
+    bytes: usize,
+    permit: BytePermit,
 }
 
 impl Session {
-    fn new(by_id: bool, wanted: &[Wanted]) -> Session {
+    fn new(by_id: bool, wanted: &[Wanted], permit: BytePermit) -> Session {
         let mut session = Session {
             next_epoch: 1,
             by_id,
@@ -59,6 +71,8 @@ impl Session {
             ordered: BTreeMap::new(),
             places: BTreeMap::new(),
             next_place: 0,
+            bytes: 0,
+            permit,
         };
         wanted.iter().for_each(|wanted| session.want(wanted.clone()));
         session
@@ -68,7 +82,10 @@ impl Session {
         let key = (wanted.topic.clone(), wanted.partition);
         match self.places.get(&key).and_then(|place| self.ordered.get_mut(place)) {
             Some(cached) => cached.wanted = wanted,
-            None => self.append(key, Cached { wanted, high_watermark: -1, log_start_offset: -1 }),
+            None => {
+                self.bytes += cached_bytes(&wanted.topic);
+                self.append(key, Cached { wanted, high_watermark: -1, log_start_offset: -1 });
+            }
         }
     }
 
@@ -81,6 +98,7 @@ impl Session {
     fn forget(&mut self, topic: &TopicKey, partition: i32) {
         if let Some(place) = self.places.remove(&(topic.clone(), partition)) {
             self.ordered.remove(&place);
+            self.bytes -= cached_bytes(topic);
         }
     }
 
@@ -133,14 +151,16 @@ impl FetchPlan {
 pub(crate) struct SessionCache {
     sessions: DashMap<i32, Arc<Mutex<Session>>>,
     slots: usize,
+    budget: Arc<ByteBudget>,
     /// Sessions that had to give way.
     pub(crate) evictions: Counter,
 }
 
 impl SessionCache {
     /// `slots` is `max.incremental.fetch.session.cache.slots`.
-    pub(crate) fn new(slots: usize) -> SessionCache {
-        SessionCache { sessions: DashMap::with_shard_amount(8), slots, evictions: Counter::new() }
+    pub(crate) fn new(slots: usize, max_bytes: usize) -> SessionCache {
+        let budget = ByteBudget::new(max_bytes);
+        SessionCache { sessions: DashMap::with_shard_amount(8), slots, budget, evictions: Counter::new() }
     }
 
     /// Sessions now.
@@ -183,8 +203,13 @@ impl SessionCache {
     }
 
     fn create(&self, request: SessionRequest) -> FetchPlan {
-        let has_room = !request.wanted.is_empty() && self.make_room(Instant::now());
-        let begin = || self.insert(Session::new(request.by_id, &request.wanted));
+        let (now, mut permit) = (Instant::now(), BytePermit::empty(Arc::clone(&self.budget)));
+        let bytes = request.wanted.iter().map(|wanted| cached_bytes(&wanted.topic)).sum();
+        let mut has_room = !request.wanted.is_empty() && self.make_room(now);
+        while has_room && !permit.try_grow_to(bytes) {
+            has_room = self.evict_idle(now);
+        }
+        let begin = || self.insert(Session::new(request.by_id, &request.wanted, permit));
         let (session_id, session) = has_room.then(begin).flatten().unzip();
         let session_id = session_id.unwrap_or(NO_SESSION);
         FetchPlan { session_id, wanted: request.wanted, session, incremental: false }
@@ -209,9 +234,11 @@ impl SessionCache {
 
     /// Whether one more fits; the oldest goes if nobody has used it for a while.
     fn make_room(&self, now: Instant) -> bool {
-        if self.sessions.len() < self.slots {
-            return true;
-        }
+        self.sessions.len() < self.slots || self.evict_idle(now)
+    }
+
+    /// Evicts the least recently used session, if it has been idle for long enough.
+    fn evict_idle(&self, now: Instant) -> bool {
         let oldest = self.sessions.iter().map(|entry| (lock(entry.value()).last_used, *entry.key())).min();
         match oldest {
             Some((last_used, id)) if now.saturating_duration_since(last_used) > EVICTION_AGE => {
@@ -239,6 +266,14 @@ impl SessionCache {
         let mut wanted = request.wanted;
         wanted.drain(..).for_each(|wanted| locked.want(wanted));
         request.forgotten.iter().for_each(|(topic, partition)| locked.forget(topic, *partition));
+        let bytes = locked.bytes;
+        locked.permit.shrink_to(bytes);
+        if !locked.permit.try_grow_to(bytes) {
+            drop(locked);
+            self.sessions.remove(&request.session_id);
+            self.evictions.add(1);
+            return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
+        }
         wanted.extend(locked.ordered.values().map(|cached| cached.wanted.clone()));
         drop(locked);
         let mut session_id = request.session_id;
@@ -271,7 +306,7 @@ mod tests {
 
     #[test]
     fn an_incremental_answer_names_only_what_changed() {
-        let cache = SessionCache::new(10);
+        let cache = SessionCache::new(10, 1 << 20);
         let full = cache.plan(request(0, 0, vec![wanted(0, 0), wanted(1, 0)])).unwrap();
         assert!(full.session_id > 0);
         let topic = TopicKey::Name("t".into());
@@ -287,7 +322,7 @@ mod tests {
 
     #[test]
     fn an_error_is_told_until_healed() {
-        let cache = SessionCache::new(10);
+        let cache = SessionCache::new(10, 1 << 20);
         let full = cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
         let topic = TopicKey::Name("t".into());
         full.tell(&topic, 0, seen(5, false));
@@ -300,7 +335,7 @@ mod tests {
 
     #[test]
     fn wrong_ids_and_epochs_are_refused() {
-        let cache = SessionCache::new(10);
+        let cache = SessionCache::new(10, 1 << 20);
         let full = cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
         let unknown = cache.plan(request(full.session_id ^ 1, 1, vec![])).err();
         assert_eq!(unknown, Some(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
@@ -312,7 +347,7 @@ mod tests {
 
     #[test]
     fn who_knows_some_ids_does_not_know_the_next() {
-        let cache = SessionCache::new(20);
+        let cache = SessionCache::new(20, 1 << 20);
         let begin = |_| cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap().session_id;
         let ids: Vec<i32> = (0..20).map(begin).collect();
         let steps: BTreeSet<i32> = ids.windows(2).map(|pair| pair[1].wrapping_sub(pair[0])).collect();
@@ -321,7 +356,7 @@ mod tests {
 
     #[test]
     fn a_full_cache_answers_without_a_session() {
-        let cache = SessionCache::new(1);
+        let cache = SessionCache::new(1, 1 << 20);
         let first = cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
         let second = cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
         assert_eq!(second.session_id, NO_SESSION);
@@ -331,7 +366,7 @@ mod tests {
 
     #[test]
     fn who_is_silent_for_long_gives_way_and_is_counted() {
-        let cache = SessionCache::new(2);
+        let cache = SessionCache::new(2, 1 << 20);
         cache.plan(request(0, 0, vec![wanted(0, 0), wanted(1, 0)])).unwrap();
         cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
         assert_eq!((cache.count(), cache.partition_count()), (2, 3));
@@ -344,10 +379,23 @@ mod tests {
 
     #[test]
     fn forgetting_everything_closes_the_session() {
-        let cache = SessionCache::new(10);
+        let cache = SessionCache::new(10, 1 << 20);
         let full = cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
         let forgotten = vec![(TopicKey::Name("t".into()), 0)];
         let next = cache.plan(SessionRequest { forgotten, ..request(full.session_id, 1, vec![]) }).unwrap();
         assert_eq!((next.session_id, next.wanted.len(), cache.sessions.len()), (NO_SESSION, 0, 0));
+    }
+
+    #[test]
+    fn sessions_are_limited_by_bytes() {
+        let cache = SessionCache::new(10, 16 << 10);
+        let partitions = |range: std::ops::Range<i32>| range.map(|partition| wanted(partition, 0)).collect();
+        assert_eq!(cache.plan(request(0, 0, partitions(0..100))).unwrap().session_id, NO_SESSION);
+
+        let id = cache.plan(request(0, 0, partitions(0..40))).unwrap().session_id;
+        assert_ne!(id, NO_SESSION);
+        let grown = cache.plan(request(id, 1, partitions(40..100)));
+        assert_eq!(grown.err(), Some(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
+        assert_eq!((cache.count(), cache.budget.used_bytes()), (0, 0));
     }
 }

@@ -23,7 +23,7 @@ export function row(record, path) {
       record.transaction === "aborted" && make("span", { class: "state bad" }, "aborted: readers of committed records never see it"),
       record.transaction === "pending" && make("span", { class: "state warn" }, "not committed yet"),
       record.value ? payload(record.value, whole) : nothing(record.key ? "null: the key is deleted" : "null"),
-      headers.length > 0 && make("details", null, make("summary", null, headers.length > 1 ? `${headers.length} headers` : "1 header"), table(["Name", "Value"], headers))),
+      headers.length > 0 && make("details", null, make("summary", null, record.header_count ? `The first ${headers.length} of ${record.header_count} headers` : headers.length > 1 ? `${headers.length} headers` : "1 header"), table(["Name", "Value"], headers))),
   ];
 }
 

@@ -5,6 +5,7 @@
 
 mod declared;
 mod internal_replicas;
+mod metadata_budget;
 mod peer_keys;
 mod peers;
 mod producer_ids;
@@ -29,14 +30,16 @@ use tokio::time::timeout;
 use tracing::{error, warn};
 
 use crate::access::{Access, Caller};
-use crate::config::{BrokerConfig, ConfigSource};
+use crate::config::{BrokerConfig, ConfigSource, Limits};
 use crate::disk_work::{self, Writers};
 use crate::error::propose_code;
 use crate::instruments::Counter;
+use crate::memory::{BudgetSizes, Memory};
 use crate::mutex::lock;
 use crate::partition::Partitions;
 use crate::quota::Quotas;
 use crate::telemetry::Telemetry;
+use metadata_budget::MetadataBudget;
 use peers::Peers;
 use producer_ids::ProducerIds;
 
@@ -63,6 +66,8 @@ pub(crate) struct Cluster {
     source: ConfigSource,
     quorum: Quorum,
     partitions: Arc<Partitions>,
+    memory: Arc<Memory>,
+    metadata_budget: MetadataBudget,
     quotas: Arc<Quotas>,
     access: Access,
     telemetry: Telemetry,
@@ -83,12 +88,17 @@ impl Cluster {
         peer_keys: Arc<PeerKeys>,
     ) -> Arc<Cluster> {
         let (image, config) = (partitions.image(), Arc::clone(&partitions.config()));
+        let memory = Memory::new(budget_sizes(&config.limits), partitions.log_dir().path());
         Arc::new(Cluster {
             run: BrokerRun { broker_id: config.node_id, broker_epoch },
             source,
             quorum,
             partitions,
-            quotas: Arc::new(Quotas::new(config.quota_windows, &image)),
+            metadata_budget: MetadataBudget::new(config.node_id, &memory.state, &image),
+            memory,
+            quotas: Arc::new(
+                Quotas::new(config.quota_windows, &image).limit_sensors(config.limits.shares.quota_sensors),
+            ),
             access: Access::new(&image, config.authorizer.as_ref()),
             telemetry: Telemetry::new(config.limits.client_series_bytes, &image),
             producer_ids: ProducerIds::new(config.node_id, broker_epoch),
@@ -130,6 +140,10 @@ impl Cluster {
         &self.partitions
     }
 
+    pub(crate) fn memory(&self) -> &Arc<Memory> {
+        &self.memory
+    }
+
     pub(crate) fn quotas(&self) -> &Arc<Quotas> {
         &self.quotas
     }
@@ -166,6 +180,10 @@ impl Cluster {
     /// # Errors
     /// A Kafka code when the quorum cannot take it now.
     pub(crate) async fn propose(self: &Arc<Self>, command: Command) -> Result<Applied, ErrorCode> {
+        let _reserved = match self.metadata_budget.reserve(&self.image(), &command) {
+            Ok(reserved) => reserved,
+            Err(refused) => return Ok(refused),
+        };
         let applied = self.quorum.propose(command).await.map_err(|error| propose_code(&error))?;
         self.follow().await;
         Ok(applied)
@@ -221,6 +239,7 @@ impl Cluster {
             return false;
         }
         *following = Some(Arc::clone(&image));
+        self.metadata_budget.follow(&image);
         self.quotas.follow(&image);
         self.telemetry.follow(&image);
         let config = match self.source.resolve(&image, self.node_id()) {
@@ -235,6 +254,20 @@ impl Cluster {
         let any_deleted = self.partitions.follow(Arc::clone(&image), config);
         self.followed.send_replace(image);
         any_deleted
+    }
+}
+
+fn budget_sizes(limits: &Limits) -> BudgetSizes {
+    let shares = limits.shares;
+    BudgetSizes {
+        request_bytes: limits.request_bytes,
+        fetch_bytes: limits.answer_bytes,
+        response_bytes: shares.response_bytes,
+        pending_bytes: shares.pending_bytes,
+        work_bytes: shares.work_bytes,
+        state_bytes: shares.state_bytes,
+        total_bytes: shares.total_bytes,
+        decompress_bytes: shares.decompress_bytes,
     }
 }
 

@@ -28,13 +28,18 @@ impl Cluster {
     pub(crate) async fn auto_create(self: &Arc<Self>, names: &BTreeSet<String>) -> BTreeMap<String, ErrorCode> {
         let mut refused = BTreeMap::new();
         let image = self.image();
+        let mut is_full = false;
         for name in names.iter().filter(|name| image.topic(name).is_none()) {
             let created = if is_internal(name) || name == SCHEMAS_TOPIC {
                 self.internal_topic(name).await.map(|_| ())
+            } else if is_full {
+                refused.insert(name.clone(), ErrorCode::POLICY_VIOLATION);
+                continue;
             } else {
                 self.create(name, &BROKERS_DEFAULT, BTreeMap::new()).await.map_err(|refusal| refusal.error)
             };
             if let Err(code) = created {
+                is_full |= code == ErrorCode::POLICY_VIOLATION;
                 warn!(topic = name, error = %code, "a topic could not be created on first use");
                 refused.insert(name.clone(), code);
             }

@@ -377,6 +377,7 @@ impl BrokerConfig {
         SharedLimits {
             tail_cache_bytes: self.limits.tail_cache_bytes,
             mapped_bytes: usize::try_from(self.limits.mapped_window_bytes).unwrap_or(usize::MAX),
+            decompress_bytes: self.limits.shares.decompress_bytes,
             ..SharedLimits::default()
         }
     }

@@ -132,7 +132,7 @@ pub(crate) static SERVER_KEYS: &[Key] = &[
         Long,
         "-1",
         "Bytes of requests in memory at the same time, over all \
-        connections. When they are used up, sockets are not read. The default, -1, is a quarter of the memory limit.",
+        connections. Requests that do not fit are received into temporary files in the log directory. The default, -1, is a quarter of the memory limit.",
     ),
     Key::broker(
         "quota.window.num",

@@ -1,7 +1,8 @@
 //! Every budget that follows from memory, in one place.
 //!
 //! The memory limit is `ottla.memory.limit`, or the cgroup's, or 256 MiB. Shares are fixed fractions, so that what a
-//! broker keeps at most can be read off here; settings may replace each of them.
+//! broker keeps at most can be read off here; settings may replace some of them. Without a configured or cgroup limit, state
+//! may grow to the machine's memory instead. docs/limits.md lists them for users.
 
 use std::collections::BTreeMap;
 
@@ -24,9 +25,12 @@ const MAX_FETCH_BYTES: u64 = 55 << 20;
 const MAX_DEDUPE_BYTES: u64 = 128 << 20;
 /// What clients push is numbers, and four times smaller compressed at the least.
 const MAX_PUSH_BYTES: usize = 8 << 20;
+/// A record of the default `message.max.bytes` is always handled in memory.
+const MIN_DECOMPRESS_BYTES: usize = 1088 << 10;
+const MAX_DECOMPRESS_BYTES: usize = 64 << 20;
 
 /// Limits in force.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Limits {
     /// What everything below is cut from.
     pub(crate) memory_bytes: u64,
@@ -49,6 +53,62 @@ pub(crate) struct Limits {
     pub(crate) client_series_bytes: usize,
     /// What one push may take uncompressed.
     pub(crate) push_bytes: usize,
+    pub(crate) shares: Shares,
+}
+
+/// The budgets that have no setting of their own. `memory::BudgetSizes` says what each one holds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Shares {
+    pub(crate) response_bytes: usize,
+    pub(crate) pending_bytes: usize,
+    pub(crate) work_bytes: usize,
+    pub(crate) state_bytes: usize,
+    pub(crate) total_bytes: usize,
+    pub(crate) decompress_bytes: usize,
+    /// The largest estimated cost of a request that cannot be cut into pages.
+    pub(crate) request_cost_bytes: usize,
+    /// Incremental fetch sessions of consumers.
+    pub(crate) fetch_session_bytes: usize,
+    /// Clients whose usage is tracked, for each kind of quota.
+    pub(crate) quota_sensors: usize,
+}
+
+impl Shares {
+    /// Under a configured or cgroup limit.
+    pub(super) fn limited(memory_bytes: u64) -> Shares {
+        let memory_bytes = usize::try_from(memory_bytes).unwrap_or(usize::MAX);
+        Shares {
+            response_bytes: memory_bytes / 16,
+            pending_bytes: memory_bytes / 16,
+            work_bytes: memory_bytes / 8,
+            state_bytes: memory_bytes / 8 * 3,
+            total_bytes: memory_bytes / 8 * 5,
+            decompress_bytes: (memory_bytes / 48).clamp(MIN_DECOMPRESS_BYTES, MAX_DECOMPRESS_BYTES),
+            request_cost_bytes: memory_bytes / 8,
+            fetch_session_bytes: memory_bytes / 32,
+            quota_sensors: memory_bytes / (64 << 10),
+        }
+    }
+
+    /// Without one. Buffers keep their default sizes, and what depends on the size of the cluster follows the machine.
+    pub(super) fn unlimited(machine_bytes: u64) -> Shares {
+        let machine_bytes = machine_bytes.max(DEFAULT_MEMORY_BYTES);
+        let (buffers, machine) = (Shares::limited(DEFAULT_MEMORY_BYTES), Shares::limited(machine_bytes));
+        Shares {
+            response_bytes: buffers.response_bytes,
+            work_bytes: buffers.work_bytes,
+            state_bytes: usize::try_from(machine_bytes).unwrap_or(usize::MAX),
+            total_bytes: usize::MAX,
+            decompress_bytes: MAX_DECOMPRESS_BYTES,
+            ..machine
+        }
+    }
+}
+
+/// The machine's physical memory.
+pub(super) fn machine_bytes() -> u64 {
+    let machine = rustix::system::sysinfo();
+    machine.totalram.saturating_mul(machine.mem_unit.into())
 }
 
 /// The memory limit: what was set, else what the cgroup grants, else a small container's worth.

@@ -11,7 +11,7 @@ use super::broker_config::{CleanerConfig, DiskConfig, TransactionsTopic};
 use super::connections_per_ip::ConnectionsPerIp;
 use super::key::Value;
 use super::layers::Layers;
-use super::limits::{self, Limits};
+use super::limits::{self, Limits, Shares};
 use super::quota_windows::{QuotaWindows, Windows};
 use super::size::{VolumeShare, parse_size};
 use super::topic_keys::MIN_SEGMENT_BYTES;
@@ -177,7 +177,13 @@ impl Reader<'_> {
             bytes if bytes > 0 => bytes as u64,
             _ => limits::request_bytes(memory_bytes),
         };
+        let source = self.0.source();
+        let shares = match source.get("ottla.memory.limit").is_some() || source.cgroup_bytes.is_some() {
+            true => Shares::limited(memory_bytes),
+            false => Shares::unlimited(limits::machine_bytes()),
+        };
         Limits {
+            shares,
             memory_bytes,
             request_bytes: usize::try_from(request_bytes).unwrap_or(usize::MAX),
             answer_bytes: limits::answer_bytes(memory_bytes),

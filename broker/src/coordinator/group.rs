@@ -12,9 +12,10 @@ use storage::TxnMarker;
 use super::coordinators::{Coordinators, index_of};
 use super::door::{Awaited, InTransaction};
 use super::loading::{LoadTimes, RecordCodec};
-use super::runtime;
+use super::runtime::{self, Led};
 use crate::clock::Clock;
 use crate::cluster::Cluster;
+use crate::memory::StateKind;
 use crate::partition::Partition;
 
 /// How long the coordinators of groups took to load.
@@ -43,10 +44,10 @@ pub(crate) struct Groups {
 
 impl Groups {
     pub(crate) fn new(cluster: Arc<Cluster>, clock: Clock) -> Arc<Groups> {
-        let start = move |cluster: &Cluster, led| {
+        let start = move |cluster: &Cluster, led: Led| {
             let config = cluster.config().group.clone();
             runtime::spawn(
-                led,
+                led.charged_to(cluster.memory().state.account(StateKind::Groups)),
                 clock,
                 GroupRecords,
                 move || GroupCoordinator::new(config.clone()).with_patterns(matcher),

@@ -21,6 +21,7 @@ use super::loading::{RECORDS_MAX_BYTES, RecordCodec, load};
 use super::log_time::LogTime;
 use crate::clock::{Age, Clock};
 use crate::error::{AppendRefusal, PartitionError, append_failure};
+use crate::memory::StateAccount;
 use crate::partition::{Durable, Partition};
 
 /// Requests that may queue for one coordinator; more wait in their connections.
@@ -40,12 +41,18 @@ const RELOAD_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) struct Led {
     pub(crate) partition: Arc<Partition>,
     pub(crate) leader_epoch: i32,
+    /// Where the machine's state is charged. Without one it has no limit.
+    account: Option<StateAccount>,
 }
 
 impl Led {
     /// In the epoch of the moment.
     pub(crate) fn now(partition: Arc<Partition>) -> Led {
-        Led { leader_epoch: partition.leader_epoch(), partition }
+        Led { leader_epoch: partition.leader_epoch(), partition, account: None }
+    }
+
+    pub(crate) fn charged_to(self, account: StateAccount) -> Led {
+        Led { account: Some(account), ..self }
     }
 }
 
@@ -160,6 +167,7 @@ struct Committing<M: Machine> {
 struct Shell<'a, M: Machine, C> {
     partition: &'a Arc<Partition>,
     leader_epoch: i32,
+    account: Option<&'a StateAccount>,
     term: &'a Arc<Term>,
     clock: &'a Clock,
     time: LogTime,
@@ -194,6 +202,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
         let mut shell = Shell {
             partition: &led.partition,
             leader_epoch: led.leader_epoch,
+            account: led.account.as_ref(),
             term,
             clock,
             time: LogTime::default(),
@@ -211,6 +220,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
             replies: Vec::new(),
             effects: Vec::new(),
         };
+        shell.report_footprint();
         // Nobody is told of what could still be lost.
         if let Some(durable) = led.partition.until_committed(led.leader_epoch) {
             shell.time.appended(clock.now());
@@ -311,6 +321,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
             Ok(durable) => {
                 if let Some(record) = self.codec.transaction_end(marker.producer_id, marker.committed) {
                     self.machine.apply(&record);
+                    self.report_footprint();
                 }
                 let marker = Some(sender);
                 self.time.appended(begun);
@@ -343,8 +354,20 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
         let from = ReplyTo(self.next_reply_to);
         self.next_reply_to += 1;
         self.waiting.insert(from, sender);
+        if let Some(account) = self.account {
+            self.machine.set_headroom(account.headroom());
+        }
         let output = self.machine.handle(self.time.at(self.clock.now()), from, request);
+        if let Some(account) = self.account.filter(|_| self.machine.take_memory_refusal()) {
+            account.log_refusal();
+        }
         self.take(output);
+    }
+
+    fn report_footprint(&self) {
+        if let Some(account) = self.account {
+            account.set_footprint(self.machine.footprint());
+        }
     }
 
     fn take(&mut self, output: Output<M>) {
@@ -355,6 +378,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
             self.record_bytes += size_bytes(&key, value.as_ref());
             self.records.push((key, value));
         }
+        self.report_footprint();
         self.replies.extend(output.replies);
         self.effects.extend(output.effects);
     }

@@ -24,6 +24,7 @@ use super::loading::{LoadTimes, RecordCodec};
 use super::runtime::{self, Led};
 use crate::clock::Clock;
 use crate::cluster::Cluster;
+use crate::memory::StateKind;
 
 /// How long the coordinators of transactions took to load.
 pub(crate) static TRANSACTION_LOADS: LoadTimes = LoadTimes::new();
@@ -169,7 +170,7 @@ fn start(
         TransactionCoordinator::new(config.clone(), epoch, load)
     };
     runtime::spawn(
-        led,
+        led.charged_to(cluster.memory().state.account(StateKind::Transactions)),
         clock,
         TransactionRecords,
         make,

@@ -1,6 +1,7 @@
 //! Requests that come by another way than a connection of Kafka's protocol: those of the console, and those that another
 //! broker hands on. They go through the same table, so that nobody is answered or allowed anything else than a client.
 
+use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use super::{ROUTES, Step, start};
 use crate::broker::Broker;
 use crate::context::{ConnectionInfo, Context, Later};
 use crate::handlers;
-use crate::memory::Frame;
+use crate::memory::{Frame, Memory, blocking};
 use crate::principal::Principal;
 
 const CLIENT_ID: &str = "ottla-console";
@@ -57,9 +58,25 @@ pub(crate) async fn answer(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo
         Step::Wait(chunks) => chunks.await,
         Step::Silent | Step::Close => return None,
     };
-    let mut answer = Bytes::from(chunks.concat());
+    // The caller may keep it for a while, so it stays charged.
+    let mut answer = match <[Bytes; 1]>::try_from(chunks) {
+        Ok([whole]) => whole,
+        Err(chunks) if chunks.is_empty() => return None,
+        Err(chunks) => join(broker.memory(), chunks).ok()?,
+    };
     answer.advance(LENGTH_BYTES.min(answer.len()));
     Some(answer)
+}
+
+fn join(memory: &Memory, chunks: Vec<Bytes>) -> io::Result<Bytes> {
+    if chunks.iter().map(Bytes::len).sum::<usize>() <= memory.decompress_bytes() {
+        return memory.hold_buffer(chunks.concat());
+    }
+    blocking(|| {
+        let mut file = memory.spill_file()?;
+        chunks.into_iter().try_for_each(|chunk| file.write_all(&chunk))?;
+        file.finish()
+    })
 }
 
 /// Opens what another broker hands on: a request of this protocol, or one of the Schema Registry. Only brokers may say who

@@ -9,7 +9,9 @@ use protocol::ErrorCode;
 use protocol::messages::CreateTopicsRequest;
 use protocol::messages::create_topics::*;
 use state::acl::{Operation, Resource};
-use state::cluster::{Command, NewTopic, Refusal, TopicShape, check_topic_name};
+use state::cluster::{
+    Command, MAX_PARTITIONS_PER_COMMAND, NewTopic, Refusal, TopicShape, check_topic_name, too_many_partitions,
+};
 use tracing::info;
 
 use crate::cluster::{keep_schemas, new_id};
@@ -39,6 +41,10 @@ pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> Cr
         let permitted = context.check_creation(&name).map_err(|code| Refusal::new(code, "Authorization failed."));
         let validated = permitted.and_then(|()| validate(&context, topic, partitions)).and_then(|new| {
             mutations.record(new.assignments.len())?;
+            // Checked here as well as when the command is applied, so that the assignments are not all kept until then.
+            if partitions + new.assignments.len() > MAX_PARTITIONS_PER_COMMAND {
+                return Err(too_many_partitions());
+            }
             Ok(new)
         });
         match validated {

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use protocol::messages::FetchRequest;
 use protocol::messages::fetch::*;
+use protocol::wire::Records;
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
 use state::cluster::BrokerRun;
@@ -46,6 +47,11 @@ const READ_COMMITTED: i8 = 1;
 /// sent has come, so that a connection holds one long answer at a time.
 const AT_ONCE_MAX_BYTES: usize = 128 * 1024;
 
+/// Records up to this size are sent without being charged to a budget.
+const UNCHARGED_BYTES: usize = 8 * 1024;
+/// How long a fetch waits when there is no memory for a long poll. Without any wait the consumer would spin.
+const SHORT_WAIT: Duration = Duration::from_millis(20);
+
 /// A fetch whose answer may have to wait.
 enum Fetching {
     Reader(Fetch),
@@ -59,6 +65,7 @@ pub(crate) fn handle(
 ) -> Later<FetchResponse, impl Future<Output = FetchResponse> + Send> {
     let started = Instant::now();
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
+    let wait = if context.may_wait { wait } else { wait.min(SHORT_WAIT) };
     let begun = match follower_of(&context, &request) {
         Some(_) if !context.may(Operation::ClusterAction, Resource::CLUSTER) => Err(rights::forbidden(request)),
         Some(run) => follower::begin(context, request, run)
@@ -171,7 +178,9 @@ impl Fetch {
             return None;
         }
         let is_known = readable_bytes(&found) >= self.min_bytes || self.is_hurry(&found, None);
-        is_known.then(|| self.response(found))
+        let fetches = &self.context.broker.memory().fetches;
+        let is_ready = is_known && (held_bytes(&found) <= UNCHARGED_BYTES || hold_until_sent(&mut found, fetches));
+        is_ready.then(|| self.response(found))
     }
 
     async fn run(self, started: Instant, wait: Duration) -> FetchResponse {
@@ -356,12 +365,25 @@ async fn read_within_budget(
 ) -> (Vec<Found>, usize) {
     let mut found = read_all_partitions(wanted, resolved, limits).await;
     let readable_bytes = readable_bytes(&found);
-    if hold_until_sent(&mut found, context.broker.answer_budget()) {
+    let memory = context.broker.memory();
+    let bytes = held_bytes(&found);
+    if (bytes <= AT_ONCE_MAX_BYTES || !memory.is_tight(bytes)) && hold_until_sent(&mut found, &memory.fetches) {
         return (found, readable_bytes);
     }
-    // Readers that do not read have it all. Others go on, a batch at a time, which is no more than a connection may
-    // hold anyway.
-    (read_all_partitions(wanted, resolve(), ReadLimits { total_bytes: 0, ..limits }).await, readable_bytes)
+    // Slow consumers hold the fetch budget. The others continue with one batch at a time, charged like any other response.
+    drop(found);
+    let mut found = read_all_partitions(wanted, resolve(), ReadLimits { total_bytes: 0, ..limits }).await;
+    for slice in found.iter_mut().map(|found| &mut found.slice).filter(|slice| slice.held_bytes > UNCHARGED_BYTES) {
+        // Without records the consumer fetches again.
+        let chunks = memory.hold(slice.records.chunks().to_vec(), slice.held_bytes).unwrap_or_default();
+        slice.records = Records::from_chunks(chunks);
+    }
+    (found, readable_bytes)
+}
+
+/// The memory that the records keep alive.
+fn held_bytes(found: &[Found]) -> usize {
+    found.iter().map(|found| found.slice.held_bytes).sum()
 }
 
 /// A reader that believes in another leader, or in an older epoch, need not ask for metadata to go on.

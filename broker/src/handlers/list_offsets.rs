@@ -4,6 +4,7 @@
 //! epochs (KIP-320). v5 OFFSET_NOT_AVAILABLE (KIP-207). v7 the record with the largest timestamp (KIP-734). v8 local log start (KIP-405). v9 last tiered,
 //! v10 a time-out, v11 earliest pending upload: without tiered storage these are unknown offsets.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use protocol::ErrorCode;
@@ -65,13 +66,12 @@ pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> Lis
             false => context.check(Operation::Describe, Resource::topic(&topic.name)),
         };
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for (place, wanted) in topic.partitions.iter().enumerate() {
-            let is_same = |other: &ListOffsetsPartition| other.partition_index == wanted.partition_index;
-            if topic.partitions[..place].iter().any(is_same) {
-                continue;
-            }
+        let mut counts: HashMap<i32, usize> = HashMap::new();
+        topic.partitions.iter().for_each(|wanted| *counts.entry(wanted.partition_index).or_default() += 1);
+        for wanted in &topic.partitions {
+            let Some(count) = counts.remove(&wanted.partition_index) else { continue };
             // The same partition twice has no answer that a client could tell apart.
-            let again = topic.partitions[place + 1..].iter().any(is_same);
+            let again = count > 1;
             partitions.push(match permitted {
                 Err(code) => failed(wanted.partition_index, code),
                 Ok(()) if again => failed(wanted.partition_index, ErrorCode::INVALID_REQUEST),

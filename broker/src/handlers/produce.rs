@@ -5,6 +5,7 @@
 //! v13 topic ids (KIP-516).
 
 mod new_leaders;
+mod producers;
 mod schemas;
 
 use std::collections::BTreeSet;
@@ -30,6 +31,7 @@ use crate::disk_work::Writers;
 use crate::error::{AppendFailure, AppendRefusal, append_failure};
 use crate::partition::{AppendJob, Durable, Partition, Partitions, append_batches, append_here};
 use new_leaders::name_leaders;
+use producers::admit_producer;
 use schemas::check_schemas;
 
 /// Below this version a client cannot know zstd.
@@ -260,6 +262,9 @@ fn resolve_one(
         }
         if header.is_transactional() && !has_transactional_id {
             return Err(AppendFailure::code(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED));
+        }
+        if header.has_producer_id() {
+            admit_producer(&context.broker, &partition, header.producer_id())?;
         }
     }
     Ok((partition, batch))

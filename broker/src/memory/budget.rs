@@ -1,7 +1,4 @@
-//! The byte budgets of request bodies, and of answers that wait for their readers.
-//!
-//! When it is used up, sockets are simply not read: the peer's TCP window closes, and memory stays flat. Bytes are
-//! counted as they arrive, so an announcement alone reserves nothing.
+//! A number of bytes that its users share, and the permits that they hold.
 
 use std::sync::Arc;
 
@@ -11,7 +8,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// The budget counts in units of this many bytes, because a semaphore counts to `u32::MAX` at a time.
 const UNIT_BYTES: usize = 1024;
 
-/// Bytes that requests in flight may occupy together.
+/// Bytes that may be in use at the same time.
 pub(crate) struct ByteBudget {
     units: usize,
     free: Arc<Semaphore>,
@@ -26,9 +23,19 @@ impl ByteBudget {
         let units = (bytes / UNIT_BYTES).max(1);
         Arc::new(ByteBudget { units, free: Arc::new(Semaphore::new(units)), overdraft: Arc::new(Semaphore::new(1)) })
     }
-}
 
-impl ByteBudget {
+    pub(crate) fn capacity_bytes(&self) -> usize {
+        self.units * UNIT_BYTES
+    }
+
+    /// Waits for `bytes`, or for the whole budget if it is smaller. Waiters are served in order.
+    pub(crate) async fn acquire(self: &Arc<Self>, bytes: usize) -> BytePermit {
+        let units = u32::try_from(bytes.div_ceil(UNIT_BYTES).min(self.units)).unwrap_or(u32::MAX);
+        // The semaphore is never closed.
+        let held = Arc::clone(&self.free).acquire_many_owned(units).await.ok();
+        BytePermit { budget: Arc::clone(self), held, overdraft: None }
+    }
+
     /// Bytes that are given out.
     pub(crate) fn used_bytes(&self) -> usize {
         self.units.saturating_sub(self.free.available_permits()) * UNIT_BYTES
@@ -64,6 +71,21 @@ impl BytePermit {
         }
     }
 
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits) * UNIT_BYTES
+    }
+
+    pub(super) fn budget(&self) -> &ByteBudget {
+        &self.budget
+    }
+
+    /// Releases what the permit covers beyond `bytes`.
+    pub(crate) fn shrink_to(&mut self, bytes: usize) {
+        if let Some(held) = &mut self.held {
+            drop(held.split(held.num_permits().saturating_sub(bytes.div_ceil(UNIT_BYTES))));
+        }
+    }
+
     /// Bytes that hold this permit until the last reference to them is gone.
     pub(crate) fn keep_with(self, bytes: Bytes) -> Bytes {
         Bytes::from_owner(Kept { bytes, _permit: self })
@@ -96,15 +118,6 @@ impl BytePermit {
             }
         }
     }
-}
-
-/// One request: the bytes after the length, and the budget they occupy.
-pub(crate) struct Frame {
-    pub(crate) bytes: Bytes,
-    /// What keeping any part of it keeps: the buffer that it lies in.
-    pub(crate) buffer_bytes: usize,
-    /// Given back when the request has been handled.
-    pub(crate) permit: Option<BytePermit>,
 }
 
 struct Kept {

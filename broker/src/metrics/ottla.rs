@@ -58,6 +58,11 @@ fn write_memory(view: &View<'_>, out: &mut Exposition<'_>) {
     for (budget, bytes) in [
         ("requests", limits.request_bytes as u64),
         ("answers", limits.answer_bytes as u64),
+        ("responses", limits.shares.response_bytes as u64),
+        ("pending", limits.shares.pending_bytes as u64),
+        ("work", limits.shares.work_bytes as u64),
+        ("state", limits.shares.state_bytes as u64),
+        ("spill_files", storage::spill::SPILL_MAX_BYTES),
         ("tail_cache", limits.tail_cache_bytes as u64),
         ("mapped_windows", limits.mapped_window_bytes),
         ("client_metrics", limits.client_series_bytes as u64),
@@ -65,9 +70,15 @@ fn write_memory(view: &View<'_>, out: &mut Exposition<'_>) {
         out.sample("ottla_memory_budget_bytes", &[("budget", Text(budget))], bytes);
     }
     out.family("ottla_memory_used_bytes", Gauge, "What is used of a budget, bytes.");
+    let memory = view.broker.memory();
     for (budget, used_bytes) in [
-        ("requests", view.broker.request_budget().used_bytes()),
-        ("answers", view.broker.answer_budget().used_bytes()),
+        ("requests", memory.requests.used_bytes()),
+        ("answers", memory.fetches.used_bytes()),
+        ("responses", memory.responses.used_bytes()),
+        ("pending", memory.pending.used_bytes()),
+        ("work", memory.work.used_bytes()),
+        ("state", memory.state.total_bytes()),
+        ("spill_files", storage::spill::spilled_bytes() as usize),
         ("client_metrics", view.broker.telemetry().usage().series_bytes),
     ] {
         out.sample("ottla_memory_used_bytes", &[("budget", Text(budget))], used_bytes);

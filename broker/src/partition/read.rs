@@ -4,13 +4,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::records::{Codec, batches};
-use protocol::wire::Records;
+use protocol::wire::{Records, SHARED_MIN_BYTES};
 use protocol::{ErrorCode, Uuid};
 use storage::{AbortedTransaction, PartitionLog, ReadError, StorageError};
+use tokio::sync::Semaphore;
 
 use super::Partition;
 use crate::clock::wall_ms;
 use crate::memory::{ByteBudget, BytePermit};
+
+/// Lookups by timestamp that run at the same time. Each may decompress a batch, which takes a few megabytes.
+static TIMESTAMP_LOOKUPS: Semaphore = Semaphore::const_new(3);
 
 /// How a request names topics: by name below version 13, by id since.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -135,11 +139,13 @@ pub(crate) fn hold_until_sent(found: &mut [Found], budget: &Arc<ByteBudget>) -> 
     let held_bytes = found.iter().map(|found| found.slice.held_bytes).sum();
     let mut permit = BytePermit::empty(Arc::clone(budget));
     let is_held = permit.try_grow_to(held_bytes);
-    if is_held && let Some(last) = found.iter_mut().rev().find(|found| found.slice.held_bytes > 0) {
+    // The encoder copies small chunks and drops them at once, so the permit goes with the last large one.
+    let last_large =
+        |found: &Found| found.slice.records.chunks().iter().rposition(|chunk| chunk.len() >= SHARED_MIN_BYTES);
+    let mut holders = found.iter_mut().rev().filter(|found| is_held && found.slice.held_bytes > 0);
+    if let Some((index, last)) = holders.find_map(|found| Some((last_large(found)?, found))) {
         let mut chunks = last.slice.records.chunks().to_vec();
-        if let Some(chunk) = chunks.pop() {
-            chunks.push(permit.keep_with(chunk));
-        }
+        chunks[index] = permit.keep_with(std::mem::take(&mut chunks[index]));
         last.slice.records = Records::from_chunks(chunks);
     }
     is_held
@@ -294,9 +300,13 @@ impl Partition {
     /// # Errors
     /// The log's.
     pub(crate) async fn find_by_time(self: Arc<Self>, moment: Option<i64>) -> Result<Option<(i64, i64)>, ReadError> {
-        let looked_up = tokio::task::spawn_blocking(move || match moment {
-            Some(moment) => self.log.offset_for_timestamp(moment),
-            None => self.log.offset_of_max_timestamp(),
+        let permit = TIMESTAMP_LOOKUPS.acquire().await;
+        let looked_up = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            match moment {
+                Some(moment) => self.log.offset_for_timestamp(moment),
+                None => self.log.offset_of_max_timestamp(),
+            }
         });
         looked_up.await.unwrap_or(Err(ReadError::Closed))
     }

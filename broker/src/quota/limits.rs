@@ -39,6 +39,9 @@ impl Resource {
 /// Of addresses.
 const CONNECTION_RATE: &str = "connection_creation_rate";
 
+/// Clients whose names are equal up to this length share a default quota.
+const NAME_MAX_BYTES: usize = 512;
+
 /// Half of an entity.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Part {
@@ -132,7 +135,14 @@ impl Limits {
         let may_have = |parts: &&(Part, Part)| !client_id.is_empty() || parts.1 == Part::Absent;
         order.iter().filter(may_have).find_map(|parts| {
             let limit = table.get(parts)?;
-            let shared = |part: &Part, name: &Arc<str>| (*part != Part::Absent).then(|| Arc::clone(name));
+            let shared = |part: &Part, name: &Arc<str>| match part {
+                Part::Absent => None,
+                // The client chooses the name, and each sensor keeps it.
+                Part::Default if name.len() > NAME_MAX_BYTES => {
+                    Some(name[..name.floor_char_boundary(NAME_MAX_BYTES)].into())
+                }
+                Part::Default | Part::Named(_) => Some(Arc::clone(name)),
+            };
             Some((Sharers { user: shared(&parts.0, user), client_id: shared(&parts.1, client_id) }, *limit))
         })
     }

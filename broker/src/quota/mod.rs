@@ -90,6 +90,12 @@ impl Quotas {
         quotas
     }
 
+    /// Tracks at most `max` clients for each kind of quota.
+    pub(crate) fn limit_sensors(self, max: usize) -> Quotas {
+        self.sensors.iter().for_each(|sensors| lock(sensors).limit(max));
+        self
+    }
+
     /// Makes the quotas of an image those in force.
     pub(crate) fn follow(&self, image: &Image) {
         let mut followed = lock(&self.followed);

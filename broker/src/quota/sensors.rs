@@ -52,6 +52,11 @@ impl<K: Ord> Default for Sensors<K> {
 }
 
 impl<K: Hash + Ord + Clone> Sensors<K> {
+    /// Lowers the number that are remembered.
+    pub(super) fn limit(&mut self, max: usize) {
+        self.max = self.max.min(max.max(1));
+    }
+
     /// The one of `key`, which uses something now.
     pub(super) fn of(&mut self, key: K, now_ms: u64) -> &mut Sensor {
         if !self.by_key.contains_key(&key) {

@@ -26,6 +26,19 @@ struct Answered {
 }
 
 impl Asked {
+    /// A GET request without a query.
+    pub(crate) fn get(path: String) -> Asked {
+        Asked {
+            method: "GET".to_owned(),
+            path,
+            query: String::new(),
+            accept: None,
+            content_type: None,
+            accepts_unknown_properties: false,
+            body: String::new(),
+        }
+    }
+
     pub(super) fn request<'a>(&'a self, may_read: Option<&'a dyn Fn(&str) -> bool>) -> Request<'a> {
         Request {
             method: &self.method,

@@ -26,7 +26,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard, Semaphore};
 use tokio::time::timeout;
 use tracing::warn;
 
-use crate::access::Caller;
+use crate::access::{Access, Caller};
 use crate::cluster::Cluster;
 use crate::coordinator::Groups;
 use crate::error::PartitionError;
@@ -63,6 +63,19 @@ impl Schemas {
     /// The schema that a record names.
     pub(crate) fn get(&self, id: SchemaId) -> Option<Arc<Schema>> {
         self.0.registry().schema(id)
+    }
+
+    /// Whether the caller may read that schema, as it would over the registry's API.
+    pub(crate) fn may_read(&self, id: SchemaId, access: &Access, caller: Caller<'_>) -> bool {
+        if access.is_open() {
+            return true;
+        }
+        let path = match id {
+            SchemaId::Number(number) => format!("/schemas/ids/{number}"),
+            SchemaId::Guid(_) => format!("/schemas/guids/{id}"),
+        };
+        let asked = Asked::get(path);
+        self.0.registry().rights(&asked.request(None)).iter().all(|right| rights::has(access, caller, right))
     }
 }
 

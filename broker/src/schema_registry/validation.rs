@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::ErrorCode;
@@ -9,15 +10,14 @@ use protocol::records::{Batch, Headers};
 use schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, framed};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use storage::spill::DecompressError;
 
 use super::{Asked, SchemaRegistry};
 use crate::access::Caller;
 use crate::config::{SchemaValidation, SubjectNames};
 use crate::error::AppendFailure;
+use crate::memory::Memory;
 use crate::principal::Principal;
-
-/// Unpacked at a time, bytes: far more than a record has that clients can read.
-const RECORDS_MAX_BYTES: usize = 64 << 20;
 
 /// Records that are told of one by one.
 const TOLD_MAX: usize = 100;
@@ -51,8 +51,8 @@ impl SchemaRegistry {
         let unpacked = {
             // Few at a time: each may take much memory.
             let _turn = self.unpacking.acquire().await;
-            let batch = batch.clone();
-            tokio::task::spawn_blocking(move || named(&batch, wanted)).await
+            let (batch, memory) = (batch.clone(), Arc::clone(self.cluster.memory()));
+            tokio::task::spawn_blocking(move || named(&batch, wanted, &memory)).await
         };
         let named = unpacked.unwrap_or_else(|_| Err(AppendFailure::code(ErrorCode::UNKNOWN_SERVER_ERROR)))?;
         let mut subjects: HashMap<SchemaId, Vec<String>> = HashMap::new();
@@ -116,15 +116,7 @@ impl SchemaRegistry {
 
     /// Asks as the broker itself, which may see everything.
     async fn list<T: DeserializeOwned>(&self, path: &str, api_key: i16) -> Result<Vec<T>, AppendFailure> {
-        let asked = Asked {
-            method: "GET".to_owned(),
-            path: path.to_owned(),
-            query: String::new(),
-            accept: None,
-            content_type: None,
-            accepts_unknown_properties: false,
-            body: String::new(),
-        };
+        let asked = Asked::get(path.to_owned());
         let broker = Principal::broker();
         let caller = Caller { principal: &broker, host: std::net::Ipv4Addr::LOCALHOST.into(), api_key };
         let response = self.answer(&asked, caller).await;
@@ -154,11 +146,14 @@ impl Part {
 }
 
 /// The schemas that records name. What is null needs none.
-fn named(batch: &[u8], wanted: SchemaValidation) -> Result<Vec<Named>, AppendFailure> {
+fn named(batch: &[u8], wanted: SchemaValidation, memory: &Memory) -> Result<Vec<Named>, AppendFailure> {
     let corrupt =
         |error: protocol::records::BatchError| AppendFailure::new(ErrorCode::CORRUPT_MESSAGE, error.to_string());
     let batch = Batch::parse(batch).map_err(corrupt)?;
-    let records = batch.records(RECORDS_MAX_BYTES).map_err(corrupt)?;
+    let records = memory.decompress(&batch).map_err(|error| match error {
+        DecompressError::Batch(error) => corrupt(error),
+        DecompressError::Spill(_) => AppendFailure::new(ErrorCode::KAFKA_STORAGE_ERROR, error.to_string()),
+    })?;
     // Of millions of small records a few are enough to refuse the batch.
     let mut seen: HashMap<(Part, Option<SchemaId>), usize> = HashMap::new();
     let mut named = Vec::new();

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 use super::at_hand::at_hand;
 use super::send::Sink;
 
-/// An answer on its way: the chunks of an encoded frame; empty for a request that gets none.
+/// The chunks of an encoded response. Empty if it had to be dropped, which closes the connection.
 pub(crate) type Answer = Vec<Bytes>;
 /// An answer that waits for something.
 pub(crate) type PendingAnswer = Pin<Box<dyn Future<Output = Answer> + Send>>;
@@ -69,13 +69,13 @@ impl<W: Sink> Answers<W> {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.queue.is_empty() && self.out.chunks.is_empty()
+        self.queue.is_empty() && self.out.chunks.is_empty() && !self.out.is_broken
     }
 
     /// Adds the answer to the request that came last.
     pub(crate) fn push(&mut self, slot: Slot) {
         match slot {
-            Slot::Ready(answer) if self.queue.is_empty() => self.out.extend(answer),
+            Slot::Ready(answer) if self.queue.is_empty() && !self.out.is_broken => self.out.extend(answer),
             slot => self.queue.push_back(slot),
         }
     }
@@ -99,6 +99,9 @@ impl<W: Sink> Answers<W> {
                     Ok(Err(error)) => return Err(error),
                     Err(_) => return Err(io::ErrorKind::TimedOut.into()),
                 }
+            }
+            if self.out.is_broken {
+                return Err(io::ErrorKind::OutOfMemory.into());
             }
             let answer = match self.queue.front_mut() {
                 Some(Slot::Pending(pending)) => pending.await,
@@ -136,14 +139,17 @@ impl<W: Sink> Answers<W> {
 struct Chunks {
     chunks: VecDeque<Bytes>,
     bytes: usize,
+    /// A response was dropped, so no later one may be sent.
+    is_broken: bool,
 }
 
 impl Chunks {
     fn is_full(&self) -> bool {
-        self.chunks.len() >= MAX_SLICES || self.bytes >= MAX_BYTES
+        self.is_broken || self.chunks.len() >= MAX_SLICES || self.bytes >= MAX_BYTES
     }
 
     fn extend(&mut self, answer: Answer) {
+        self.is_broken |= answer.is_empty();
         for chunk in answer.into_iter().filter(|chunk| !chunk.is_empty()) {
             self.bytes += chunk.len();
             self.chunks.push_back(chunk);
@@ -325,5 +331,15 @@ mod tests {
             }
         };
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+    }
+
+    #[tokio::test]
+    async fn a_dropped_response_ends_the_connection_after_those_before_it() {
+        let mut answers = Answers::new(Vec::new(), PATIENCE);
+        answers.push(Slot::Ready(answer("a")));
+        answers.push(Slot::Pending(Box::pin(async { Answer::new() })));
+        answers.push(Slot::Ready(answer("c")));
+        assert_eq!(answers.drive().await.unwrap_err().kind(), io::ErrorKind::OutOfMemory);
+        assert_eq!(answers.stream, [b"a"]);
     }
 }

@@ -125,7 +125,7 @@ async fn converse<R: Source, W: Sink + Send>(
             if !Box::pin(begin(&broker, &info, &mut frames, &mut answers, deadline)).await? {
                 return Ok(());
             }
-            frames.admit(broker.request_budget(), broker.config().socket_request_max_bytes);
+            frames.admit(broker.memory(), broker.config().socket_request_max_bytes);
             serve_requests(&broker, &info, &mut frames, &mut answers).await
         } => served,
         _ = stop.changed() => Ok(()),
@@ -350,6 +350,9 @@ fn log_end(info: &ConnectionInfo, error: &ReadError) {
         }
         ReadError::TooLarge { announced, limit } => {
             warn!(%client, %listener, announced, limit, "connection closed: a request is larger than socket.request.max.bytes; raise it, or lower the client's batch size, if this is a Kafka client")
+        }
+        ReadError::Spill(error) => {
+            warn!(%client, %listener, %error, "connection closed: a request fits neither in memory nor in a spill file; free disk space in log.dirs, or raise ottla.memory.limit")
         }
         ReadError::Io(error) => debug!(%client, %listener, %error, "connection lost"),
     }

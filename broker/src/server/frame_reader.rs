@@ -3,6 +3,9 @@
 //! A buffer grows with the bytes that arrive, never with the size that is announced, and growing past the first
 //! step takes a permit from the broker's byte budget. While nothing arrives a connection holds no buffer at all.
 //!
+//! A request that is too large for the budget, or finds it used up, is received into a spill file. So a connection that stalls
+//! in the middle of a request delays no other.
+//!
 //! Most requests are small and soon done: those that one thread reads are cut from one block, which is used again once
 //! they are.
 
@@ -18,10 +21,12 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::memory::{ByteBudget, BytePermit, Frame};
+use super::spilled_frame::SpilledFrame;
+use crate::memory::{ByteBudget, BytePermit, Frame, Memory};
 
-/// What a connection may hold without asking the budget. The number of connections bounds the sum.
-const FREE_BYTES: usize = 16 * 1024;
+/// The smallest buffer for a request that does not fit into a block. An unauthenticated connection gets it without asking the
+/// budget, because it has no spill file to fall back on.
+const FIRST_STEP_BYTES: usize = 16 * 1024;
 /// A thread's block, and the first buffer of a request: most fit.
 const BLOCK_BYTES: usize = 4 * 1024;
 /// With less than this left of it, a block is not begun.
@@ -31,7 +36,7 @@ const GROWTH: usize = 8;
 /// Who has sent a frame is believed to send another of its size, up to this: its buffer is not moved while it grows.
 const BELIEVED_MAX_BYTES: usize = 1 << 20;
 /// How long a frame may stand still in the middle. A half-sent frame holds budget that others wait for.
-const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 thread_local! {
     /// What is left of this thread's block.
@@ -77,6 +82,8 @@ pub(crate) enum ReadError {
         limit: usize,
     },
     Io(io::Error),
+    /// The request fits neither in memory nor in a spill file.
+    Spill(io::Error),
 }
 
 pub(crate) struct FrameReader<S> {
@@ -91,6 +98,10 @@ pub(crate) struct FrameReader<S> {
     permit: Option<BytePermit>,
     /// Of the last frame, with its length.
     last_bytes: usize,
+    /// Set once the peer has authenticated. Only then may it use spill files.
+    memory: Option<Arc<Memory>>,
+    /// The frame that is arriving, if it is not in `buffer`.
+    spilled: Option<Box<SpilledFrame>>,
 }
 
 impl<S: Source> FrameReader<S> {
@@ -105,12 +116,14 @@ impl<S: Source> FrameReader<S> {
             limit,
             permit: None,
             last_bytes: 0,
+            memory: None,
+            spilled: None,
         }
     }
 
     /// Who speaks is known now: other frames are taken from it, out of another budget.
-    pub(crate) fn admit(&mut self, budget: &Arc<ByteBudget>, limit: usize) {
-        (self.budget, self.limit) = (Arc::clone(budget), limit);
+    pub(crate) fn admit(&mut self, memory: &Arc<Memory>, limit: usize) {
+        (self.budget, self.memory, self.limit) = (Arc::clone(&memory.requests), Some(Arc::clone(memory)), limit);
         // What has come of the next one is counted there with what follows.
         self.permit = None;
     }
@@ -125,12 +138,20 @@ impl<S: Source> FrameReader<S> {
 
     /// The next whole frame. Cancel-safe: what has arrived stays in the buffer.
     pub(crate) async fn next(&mut self, idle: Duration) -> Result<Frame, ReadError> {
+        if self.spilled.is_some() {
+            return Box::pin(self.finish_spilled()).await;
+        }
         while self.buffer.len() < 4 {
             self.fill(idle, false).await?;
         }
         let size = self.announced()?;
         while self.buffer.len() < 4 + size {
-            self.make_room(4 + size).await;
+            if self.buffer.capacity() == self.buffer.len() {
+                self.make_room(4 + size).await;
+            }
+            if self.spilled.is_some() {
+                return Box::pin(self.finish_spilled()).await;
+            }
             self.fill(STALL_TIMEOUT, true).await.map_err(|error| match error {
                 ReadError::Closed => ReadError::CutShort { announced: size, got: self.buffer.len().saturating_sub(4) },
                 other => other,
@@ -179,21 +200,35 @@ impl<S: Source> FrameReader<S> {
         Ok(size)
     }
 
-    async fn make_room(&mut self, wanted: usize) {
-        if self.buffer.capacity() > self.buffer.len() {
-            return;
+    /// Grows the full buffer toward `frame_bytes`, or moves the frame to a spill file.
+    async fn make_room(&mut self, frame_bytes: usize) {
+        let believed = (self.buffer.len() * GROWTH).max(FIRST_STEP_BYTES).max(self.last_bytes.min(BELIEVED_MAX_BYTES));
+        let target = frame_bytes.min(believed);
+        let free_bytes = if self.memory.is_some() { BLOCK_BYTES } else { FIRST_STEP_BYTES };
+        if target <= free_bytes {
+            return self.hold(target);
         }
-        let believed = (self.buffer.len() * GROWTH).max(FREE_BYTES).max(self.last_bytes.min(BELIEVED_MAX_BYTES));
-        self.reserve(wanted.min(believed)).await;
+        let permit = self.permit.get_or_insert_with(|| BytePermit::empty(Arc::clone(&self.budget)));
+        if let Some(memory) = &self.memory {
+            if Box::pin(memory.grow_request(permit, target, frame_bytes)).await {
+                return self.hold(target);
+            }
+            if let Ok(spilled) = Box::pin(SpilledFrame::begin(memory, &self.buffer[4..], frame_bytes - 4)).await {
+                (self.spilled, self.permit, self.last_bytes) = (Some(Box::new(spilled)), None, 0);
+                self.buffer.clear();
+                return self.let_go();
+            }
+        }
+        // Without a spill file, as on a full disk, the request waits for memory.
+        permit.grow_to(target).await;
+        self.hold(target);
     }
 
-    /// Makes the buffer hold `target` bytes, more than it has, when the budget has them.
-    async fn reserve(&mut self, target: usize) {
-        if target > FREE_BYTES {
-            let permit = self.permit.get_or_insert_with(|| BytePermit::empty(Arc::clone(&self.budget)));
-            permit.grow_to(target).await;
-        }
-        self.hold(target);
+    async fn finish_spilled(&mut self) -> Result<Frame, ReadError> {
+        let Some(spilled) = &mut self.spilled else { return Err(ReadError::Closed) };
+        let bytes = spilled.receive(&mut self.stream).await;
+        self.spilled = None;
+        Ok(Frame { bytes: bytes?, buffer_bytes: 0, permit: None })
     }
 
     fn hold(&mut self, target: usize) {
@@ -213,7 +248,11 @@ impl<S: Source> FrameReader<S> {
             }
             let target = self.buffer.len() + self.last_bytes.min(BELIEVED_MAX_BYTES);
             let permit = self.permit.get_or_insert_with(|| BytePermit::empty(Arc::clone(&self.budget)));
-            if permit.try_grow_to(target) {
+            let is_granted = match &self.memory {
+                Some(memory) => memory.try_grow(permit, target),
+                None => permit.try_grow_to(target),
+            };
+            if is_granted {
                 self.hold(target);
             }
         }
@@ -311,5 +350,33 @@ mod tests {
             assert!(frame.buffer_bytes < 2 * 60_000, "{}", frame.buffer_bytes);
             assert!(frame.bytes.try_into_mut().is_ok(), "somebody else holds its buffer");
         }
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn frames_that_find_no_memory_arrive_whole_through_spill_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let memory = Memory::for_tests(1 << 20, dir.path());
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let mut frames = FrameReader::new(listener.accept().await.unwrap().0.into_split().0, ByteBudget::new(0), 0);
+        frames.admit(&memory, 8 << 20);
+        let _stalled = memory.requests.acquire(1 << 20).await;
+
+        let mut random = fastrand::Rng::with_seed(1);
+        let sent: Vec<Vec<u8>> =
+            [3 << 20, 10, 100_000, 5_000, 10].map(|size| (0..size).map(|_| random.u8(..)).collect()).to_vec();
+        let wire: Vec<u8> =
+            sent.iter().flat_map(|frame| [&(frame.len() as u32).to_be_bytes(), &frame[..]].concat()).collect();
+        let sending = tokio::spawn(async move { client.write_all(&wire).await.map(|()| client) });
+        for expected in sent {
+            // The connection cancels `next` whenever it has a response to write.
+            let frame = loop {
+                if let Ok(frame) = timeout(Duration::from_millis(40), frames.next(PATIENCE)).await {
+                    break frame.unwrap();
+                }
+            };
+            assert!(frame.bytes == expected);
+        }
+        sending.await.unwrap().unwrap();
     }
 }

@@ -9,6 +9,7 @@ mod listener;
 mod read_ahead;
 mod send;
 mod sniff;
+mod spilled_frame;
 mod tls_halves;
 mod tls_handshake;
 mod tls_stream;

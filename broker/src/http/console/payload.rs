@@ -1,12 +1,17 @@
 //! Keys and values as people read them.
 
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::fmt;
+
 use bytes::Bytes;
 use protocol::records::Record;
 use readable::csv::Cell;
 use readable::{Coordinator, Part, hex, text};
-use schemas::framing::{KEY_HEADER, VALUE_HEADER, framed};
-use serde_json::{Map, Value, json};
+use schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, framed};
+use serde::ser::{Serialize, SerializeMap, Serializer};
 
+use crate::access::{Access, Caller};
 use crate::schema_registry::Schemas;
 
 /// How bytes are shown.
@@ -19,9 +24,31 @@ pub(super) enum View {
 }
 
 /// What makes something of bytes.
-pub(super) struct Decoder {
+pub(super) struct Decoder<'a> {
     coordinator: Option<Coordinator>,
-    schemas: Option<Schemas>,
+    schemas: Option<ReadableSchemas<'a>>,
+    /// A longer key or value is shown without being decoded.
+    max_bytes: usize,
+}
+
+/// The schemas that a user may read.
+pub(super) struct ReadableSchemas<'a> {
+    schemas: Schemas,
+    access: &'a Access,
+    caller: Caller<'a>,
+    decisions: RefCell<HashMap<SchemaId, bool>>,
+}
+
+impl<'a> ReadableSchemas<'a> {
+    pub(super) fn new(schemas: Schemas, access: &'a Access, caller: Caller<'a>) -> ReadableSchemas<'a> {
+        ReadableSchemas { schemas, access, caller, decisions: RefCell::default() }
+    }
+
+    fn get(&self, id: SchemaId) -> Option<std::sync::Arc<schemas::Schema>> {
+        let schema = self.schemas.get(id)?;
+        let may_read = || self.schemas.may_read(id, self.access, self.caller);
+        self.decisions.borrow_mut().entry(id).or_insert_with(may_read).then_some(schema)
+    }
 }
 
 /// A payload, and what was made of it.
@@ -36,10 +63,10 @@ struct Decoded {
     json: String,
 }
 
-impl Decoder {
+impl<'d> Decoder<'d> {
     /// For the records of a topic.
-    pub(super) fn new(topic: &str, schemas: Option<Schemas>) -> Decoder {
-        Decoder { coordinator: Coordinator::of_topic(topic), schemas }
+    pub(super) fn new(topic: &str, schemas: Option<ReadableSchemas<'d>>, max_bytes: usize) -> Decoder<'d> {
+        Decoder { coordinator: Coordinator::of_topic(topic), schemas, max_bytes }
     }
 
     /// The key and the value of a record; none is null.
@@ -55,7 +82,7 @@ impl Decoder {
 
     /// `header` may name the schema. Bytes that only look as if they named one are shown as they are.
     fn by_schema(&self, bytes: &[u8], header: Option<&[u8]>) -> Option<Decoded> {
-        let framed = framed(bytes, header)?;
+        let framed = framed(bytes, header).filter(|_| bytes.len() <= self.max_bytes)?;
         let schema = self.schemas.as_ref()?.get(framed.id)?;
         Some(Decoded { kind: schema.kind().name(), json: framed.decode(&schema).ok()? })
     }
@@ -84,34 +111,33 @@ impl<'a> Payload<'a> {
         Part::new(self.bytes, self.decoded.as_ref().map(|decoded| decoded.json.as_str()))
     }
 
-    /// Its beginning, if it is long.
-    pub(super) fn told(&self, view: View, max_bytes: usize) -> Value {
-        let mut told = Map::from_iter([("bytes".to_owned(), json!(self.bytes.len()))]);
-        let mut tell = |name: &str, text: &str, is_cut: bool| {
-            told.insert(name.to_owned(), json!(text));
-            told.insert("cut".to_owned(), json!(is_cut));
-        };
-        let beginning = |text: &str| text.floor_char_boundary(max_bytes);
+    /// The text that a filter parses as JSON.
+    pub(super) fn searched_bytes(&self) -> &[u8] {
+        self.decoded.as_ref().map_or(self.bytes, |decoded| decoded.json.as_bytes())
+    }
+
+    /// Whether the decoded or the raw form contains `text`. Copies nothing.
+    pub(super) fn contains(&self, text: &str) -> bool {
+        self.decoded.as_ref().is_some_and(|decoded| decoded.json.contains(text))
+            || self.bytes.utf8_chunks().any(|chunk| chunk.valid().contains(text))
+    }
+
+    /// Its JSON form, cut after `max_bytes`.
+    pub(super) fn shown(&self, view: View, max_bytes: usize) -> Shown<'_> {
         let text = if view == View::Text { std::str::from_utf8(self.bytes).ok() } else { text(self.bytes) };
-        match (view, &self.decoded, text) {
+        let prefix = |text: &str| text.floor_char_boundary(max_bytes);
+        let mut schema = None;
+        let (format, whole, length) = match (view, &self.decoded, text) {
             (View::Readable, Some(Decoded { kind, json }), _) => {
-                tell("json", &json[..beginning(json)], json.len() > max_bytes);
-                told.insert("schema".to_owned(), json!(kind));
+                schema = Some(*kind);
+                ("json", json.as_bytes(), prefix(json))
             }
-            (View::Readable | View::Text, _, Some(text)) => {
-                tell("text", &text[..beginning(text)], text.len() > max_bytes);
-            }
-            (View::Text, _, None) => {
-                let bytes = &self.bytes[..self.bytes.len().min(max_bytes)];
-                tell("text", &String::from_utf8_lossy(bytes), bytes.len() < self.bytes.len());
-            }
-            (View::Readable | View::Hex, ..) => {
-                // Two digits a byte.
-                let bytes = &self.bytes[..self.bytes.len().min(max_bytes / 2)];
-                tell("hex", &hex(bytes), bytes.len() < self.bytes.len());
-            }
-        }
-        told.into()
+            (View::Readable | View::Text, _, Some(text)) => ("text", self.bytes, prefix(text)),
+            (View::Text, _, None) => ("text", self.bytes, self.bytes.len().min(max_bytes)),
+            // Two digits a byte.
+            (View::Readable | View::Hex, ..) => (HEX, self.bytes, self.bytes.len().min(max_bytes / 2)),
+        };
+        Shown { size_bytes: self.bytes.len(), format, content: &whole[..length], is_cut: length < whole.len(), schema }
     }
 
     /// The whole of it for a spreadsheet.
@@ -120,11 +146,69 @@ impl<'a> Payload<'a> {
     }
 }
 
+const HEX: &str = "hex";
+
+/// A payload as a JSON object. Serializing it copies nothing, however large it is.
+pub(super) struct Shown<'a> {
+    size_bytes: usize,
+    /// The name of the field that has the content.
+    format: &'static str,
+    content: &'a [u8],
+    is_cut: bool,
+    schema: Option<&'static str>,
+}
+
+impl Serialize for Shown<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut object = serializer.serialize_map(None)?;
+        object.serialize_entry("bytes", &self.size_bytes)?;
+        object.serialize_entry("cut", &self.is_cut)?;
+        let content = if self.format == HEX { Text::Hex(self.content) } else { Text::Lossy(self.content) };
+        object.serialize_entry(self.format, &content)?;
+        if let Some(schema) = self.schema {
+            object.serialize_entry("schema", schema)?;
+        }
+        object.end()
+    }
+}
+
+/// Bytes as a JSON string.
+pub(super) enum Text<'a> {
+    /// Invalid UTF-8 becomes U+FFFD.
+    Lossy(&'a [u8]),
+    Hex(&'a [u8]),
+}
+
+impl fmt::Display for Text<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Text::Hex(bytes) => bytes.chunks(4096).try_for_each(|piece| f.write_str(&hex(piece))),
+            Text::Lossy(bytes) => bytes.utf8_chunks().try_for_each(|chunk| {
+                f.write_str(chunk.valid())?;
+                f.write_str(if chunk.invalid().is_empty() { "" } else { "\u{fffd}" })
+            }),
+        }
+    }
+}
+
+impl Serialize for Text<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use protocol::records::{Batch, BatchBuilder};
+    use serde_json::{Value, json};
 
     use super::*;
+
+    impl Payload<'_> {
+        fn told(&self, view: View, max_bytes: usize) -> Value {
+            json!(self.shown(view, max_bytes))
+        }
+    }
 
     #[test]
     fn what_is_no_text_is_shown_in_digits_and_what_is_long_is_cut() {
@@ -151,7 +235,7 @@ mod tests {
         let bytes = batch.build();
         let batch = Batch::parse(&bytes).unwrap();
         let records = batch.records(1000).unwrap();
-        let decoder = Decoder::new("__consumer_offsets", None);
+        let decoder = Decoder::new("__consumer_offsets", None, 1000);
         let key = |record: Record<'_>| decoder.read(&record).0.unwrap().told(View::Readable, 100);
         let keys: Vec<Value> = records.iter().map(|record| key(record.unwrap())).collect();
         let expected = r#"{"group":"g","topic":"t","partition":3}"#;

@@ -96,15 +96,7 @@ async fn payload(
 /// A schema that the visitor may read.
 async fn find(asker: &Asker, id: u32) -> Result<Arc<Schema>, Problem> {
     let registry = asker.broker().schema_registry();
-    let asked = Asked {
-        method: "GET".to_owned(),
-        path: format!("/schemas/ids/{id}"),
-        query: String::new(),
-        accept: None,
-        content_type: None,
-        accepts_unknown_properties: true,
-        body: String::new(),
-    };
+    let asked = Asked::get(format!("/schemas/ids/{id}"));
     let answer = registry.answer(&asked, asker.client().caller()).await;
     if answer.status != 200 {
         let refusal: Value = serde_json::from_str(&answer.body).unwrap_or_default();

@@ -1,23 +1,26 @@
 //! Fetching records of a partition, and looking at each.
 
+use std::io::Write;
 use std::ops::Range;
 
 use bytes::Bytes;
 use client::Aborted;
 use protocol::ErrorCode;
-use protocol::records::{Batch, BatchError, batches};
+use protocol::records::{Batch, batches};
+use storage::spill::DecompressError;
 use tokio::sync::Semaphore;
 
 use super::Problem;
 use super::asker::{EARLIEST, READ_COMMITTED, READ_UNCOMMITTED};
-use super::payload::Decoder;
+use super::payload::{Decoder, ReadableSchemas};
 use super::record::{Found, Transaction};
 use super::search::{Round, Search};
+use crate::memory::{Memory, SpillBuffer};
 
-/// The records of one batch, uncompressed, bytes.
-const RECORDS_MAX_BYTES: usize = 64 << 20;
-/// Answers that are unpacked at a time, for all who look.
-static UNPACKING: Semaphore = Semaphore::const_new(4);
+/// Searches that decompress and format records at the same time. Each needs a few times `Memory::decompress_bytes`.
+static UNPACKING: Semaphore = Semaphore::const_new(2);
+/// A filter may take this many times `Memory::decompress_bytes` for one record.
+const FILTER_PARTS: usize = 4;
 
 /// How far it came.
 pub(super) struct Read {
@@ -43,7 +46,8 @@ struct Sieve<'a> {
     window: Range<i64>,
     /// Whether there is no other partition, so that offsets say what comes first.
     is_one: bool,
-    decoder: Decoder,
+    decoder: Decoder<'a>,
+    memory: &'a Memory,
     round: &'a mut Round,
     read: Read,
 }
@@ -58,14 +62,15 @@ impl Search {
         round: &mut Round,
     ) -> Result<Read, Problem> {
         let fetched = self.fetch(partition, window.start).await?;
-        let topic = &self.topic.name;
-        let decoder = Decoder::new(topic, self.asker.broker().schema_registry().schemas().await);
-        let read = Read { next: window.start, scanned: 0 };
-        let sieve = Sieve { search: self, partition, window, is_one, decoder, round, read };
-        // Unpacked batches take memory that nobody has promised.
+        let broker = self.asker.broker();
+        let schemas = broker.schema_registry().schemas().await;
         let _turn = UNPACKING.acquire().await;
-        tokio::task::block_in_place(|| sieve.sift(fetched)).map_err(|(offset, error)| {
-            Problem::new(500, "CORRUPT_MESSAGE", format!("{topic}-{partition} at offset {offset}: {error}"))
+        tokio::task::block_in_place(|| {
+            let (memory, caller) = (broker.memory(), self.asker.client().caller());
+            let schemas = schemas.map(|schemas| ReadableSchemas::new(schemas, broker.access(), caller));
+            let decoder = Decoder::new(&self.topic.name, schemas, memory.decompress_bytes());
+            let read = Read { next: window.start, scanned: 0 };
+            Sieve { search: self, partition, window, is_one, decoder, memory, round, read }.sift(fetched)
         })
     }
 
@@ -89,7 +94,7 @@ impl Search {
 }
 
 impl Sieve<'_> {
-    fn sift(mut self, mut fetched: Fetched) -> Result<Read, (i64, BatchError)> {
+    fn sift(mut self, mut fetched: Fetched) -> Result<Read, Problem> {
         // What follows the last whole batch is a part of one, which comes whole next time.
         for batch in fetched.chunks.iter().flat_map(|chunk| batches(chunk)).map_while(Result::ok) {
             if batch.base_offset() >= self.window.end {
@@ -103,7 +108,7 @@ impl Sieve<'_> {
                 false => Transaction::None,
             };
             let is_shown = self.search.isolation_level == READ_UNCOMMITTED || !is_aborted && !batch.is_control();
-            if is_shown && !self.records(&batch, transaction).map_err(|error| (batch.base_offset(), error))? {
+            if is_shown && !self.records(&batch, transaction)? {
                 return Ok(self.read);
             }
             self.read.next = batch.next_offset();
@@ -116,10 +121,18 @@ impl Sieve<'_> {
     }
 
     /// Looks at each record. Answers whether there is room for more.
-    fn records(&mut self, batch: &Batch<'_>, transaction: Transaction) -> Result<bool, BatchError> {
+    fn records(&mut self, batch: &Batch<'_>, transaction: Transaction) -> Result<bool, Problem> {
         let (wanted, control) = (&self.search.wanted, batch.control_type());
-        for record in batch.records(RECORDS_MAX_BYTES)?.iter() {
-            let record = record?;
+        let (topic, partition) = (&self.search.topic.name, self.partition);
+        let failed = |error: DecompressError| {
+            let message = format!("{topic}-{partition} at offset {}: {error}", batch.base_offset());
+            match error {
+                DecompressError::Batch(_) => Problem::new(500, "CORRUPT_MESSAGE", message),
+                DecompressError::Spill(_) => Problem::new(503, "KAFKA_STORAGE_ERROR", message),
+            }
+        };
+        for record in self.memory.decompress(batch).map_err(failed)?.iter() {
+            let record = record.map_err(|error| failed(error.into()))?;
             if !self.window.contains(&record.offset) {
                 continue;
             }
@@ -128,19 +141,32 @@ impl Sieve<'_> {
             if wanted.is_everything() && !self.round.takes(place) {
                 continue;
             }
-            let line = match control {
-                Some(control) => wanted.is_everything().then(|| wanted.marker(self.partition, &record, control)),
+            let mut line = SpillBuffer::new(self.memory);
+            let written = match control {
+                Some(_) if !wanted.is_everything() => continue,
+                Some(control) => line.write_all(&wanted.marker(partition, &record, control)),
                 None => {
-                    let found = Found::new(self.partition, &record, transaction, &self.decoder);
-                    (wanted.has(&found) && self.round.takes(place)).then(|| wanted.line(&found))
+                    let found = Found::new(partition, &record, transaction, &self.decoder);
+                    if wanted.filter.is_some() && found.filter_bytes() > FILTER_PARTS * self.memory.decompress_bytes() {
+                        let message = format!(
+                            "the record at offset {} of {topic}-{partition} is too large for a filter; use contains, start \
+                             after it, or raise ottla.memory.limit",
+                            record.offset
+                        );
+                        return Err(Problem::new(413, "MESSAGE_TOO_LARGE", message));
+                    }
+                    if !(wanted.has(&found) && self.round.takes(place)) {
+                        continue;
+                    }
+                    wanted.write_line(&found, &mut line)
                 }
             };
-            if let Some(line) = line {
-                self.round.add(place, line);
-                if self.round.is_full() {
-                    self.read.next = record.offset + 1;
-                    return Ok(false);
-                }
+            written
+                .and_then(|()| self.round.add_charged(place, line, self.memory))
+                .map_err(|error| failed(error.into()))?;
+            if self.round.is_full() {
+                self.read.next = record.offset + 1;
+                return Ok(false);
             }
         }
         Ok(true)

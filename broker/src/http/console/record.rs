@@ -1,6 +1,7 @@
 //! A record that a search comes across: whether it is one of those that are looked for, and what is told of it.
 
 use std::borrow::Cow;
+use std::io::{self, Write};
 
 use bytes::Bytes;
 use protocol::records::{ControlType, Record};
@@ -8,7 +9,15 @@ use readable::csv::{Cell, Row};
 use readable::{Filter, Sought};
 use serde_json::{Value, json};
 
-use super::payload::{Decoder, Payload, View};
+use super::payload::{Decoder, Payload, Text, View};
+
+/// A page shows no more headers of one record. A download has them all.
+const PAGE_HEADERS_MAX: usize = 1000;
+/// The estimated memory that a filter needs for a header, and for each object, array and further value of a JSON text.
+const HEADER_BYTES: usize = 256;
+const OBJECT_BYTES: usize = 704;
+const ARRAY_BYTES: usize = 160;
+const VALUE_BYTES: usize = 64;
 
 /// What became of what a record belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +76,7 @@ impl<'a> Found<'a> {
         partition: i32,
         record: &'a Record<'a>,
         transaction: Transaction,
-        decoder: &Decoder,
+        decoder: &Decoder<'_>,
     ) -> Found<'a> {
         let (key, value) = decoder.read(record);
         Found { partition, record, transaction, key, value }
@@ -76,6 +85,30 @@ impl<'a> Found<'a> {
     fn headers(&self) -> impl Iterator<Item = (Cow<'a, str>, Option<Payload<'a>>)> + use<'a> {
         let headers = self.record.headers.iter();
         headers.map(|one| (String::from_utf8_lossy(one.key), one.value.map(Payload::plain)))
+    }
+
+    /// An upper estimate of the memory that a filter needs for this record, which it parses as JSON.
+    pub(super) fn filter_bytes(&self) -> usize {
+        let parsed = |bytes: &[u8]| -> usize {
+            let is_json = matches!(bytes.trim_ascii_start().first(), Some(b'{' | b'['));
+            let cost = |byte: &u8| match byte {
+                b'{' if is_json => OBJECT_BYTES,
+                b'[' if is_json => ARRAY_BYTES,
+                b',' if is_json => VALUE_BYTES,
+                _ => 3,
+            };
+            bytes.iter().map(cost).sum()
+        };
+        let payloads = self.key.iter().chain(&self.value).map(|payload| parsed(payload.searched_bytes()));
+        let headers = self.record.headers.iter();
+        let headers = headers.map(|one| HEADER_BYTES + 3 * one.key.len() + parsed(one.value.unwrap_or_default()));
+        payloads.chain(headers).sum()
+    }
+
+    fn contains(&self, text: &str) -> bool {
+        let mut headers = self.record.headers.iter().filter_map(|one| one.value);
+        self.key.iter().chain(&self.value).any(|payload| payload.contains(text))
+            || headers.any(|value| Payload::plain(value).contains(text))
     }
 }
 
@@ -86,9 +119,10 @@ impl Wanted {
     }
 
     pub(super) fn has(&self, found: &Found<'_>) -> bool {
-        if self.is_everything() {
-            return true;
+        if self.contains.as_ref().is_some_and(|text| !found.contains(text)) {
+            return false;
         }
+        let Some(filter) = &self.filter else { return true };
         let headers: Vec<_> = found.headers().collect();
         let sought = Sought {
             key: found.key.as_ref().map(Payload::part),
@@ -98,14 +132,11 @@ impl Wanted {
                 .map(|(name, value)| (Cow::Borrowed(&**name), value.as_ref().map(Payload::part)))
                 .collect(),
         };
-        self.contains.as_ref().is_none_or(|text| sought.contains(text))
-            && self.filter.as_ref().is_none_or(|filter| filter.matches(&sought))
+        filter.matches(&sought)
     }
 
-    /// The record in a line.
-    pub(super) fn line(&self, found: &Found<'_>) -> Bytes {
-        let told = |payload: Option<&Payload<'_>>| payload.map(|payload| payload.told(self.view, self.shown_bytes));
-        let headers = found.headers().map(|(name, value)| json!({ "name": name, "value": told(value.as_ref()) }));
+    /// Writes the record as one line, without building it in memory first.
+    pub(super) fn write_line(&self, found: &Found<'_>, out: &mut impl Write) -> io::Result<()> {
         let Found { partition, record, .. } = found;
         if self.form == Form::Csv {
             let row = Row {
@@ -116,17 +147,34 @@ impl Wanted {
                 value: found.value.as_ref().map_or(Cell::Null, Payload::cell),
                 headers: record.headers.iter().map(|one| (String::from_utf8_lossy(one.key), one.value)),
             };
-            return row.line().into();
+            return row.write_to(out);
         }
-        self.json(json!({
-            "partition": partition,
-            "offset": record.offset,
-            "timestamp_ms": record.timestamp,
-            "key": told(found.key.as_ref()),
-            "value": told(found.value.as_ref()),
-            "headers": Value::from_iter(headers),
-            "transaction": found.transaction.name(),
-        }))
+        let is_page = self.form == Form::Page;
+        let (offset, timestamp_ms) = (record.offset, record.timestamp);
+        out.write_all(if is_page { br#"{"message":"# } else { b"" })?;
+        write!(out, r#"{{"partition":{partition},"offset":{offset},"timestamp_ms":{timestamp_ms},"key":"#)?;
+        self.write_payload(found.key.as_ref(), out)?;
+        out.write_all(br#","value":"#)?;
+        self.write_payload(found.value.as_ref(), out)?;
+        out.write_all(br#","headers":["#)?;
+        let shown_headers = if is_page { PAGE_HEADERS_MAX } else { usize::MAX };
+        for (index, header) in record.headers.iter().take(shown_headers).enumerate() {
+            out.write_all(if index == 0 { br#"{"name":"# } else { br#",{"name":"# })?;
+            serde_json::to_writer(&mut *out, &Text::Lossy(header.key))?;
+            out.write_all(br#","value":"#)?;
+            self.write_payload(header.value.map(Payload::plain).as_ref(), out)?;
+            out.write_all(b"}")?;
+        }
+        out.write_all(b"]")?;
+        if record.headers.len() > shown_headers {
+            write!(out, r#","header_count":{}"#, record.headers.len())?;
+        }
+        write!(out, r#","transaction":{}}}"#, json!(found.transaction.name()))?;
+        out.write_all(if is_page { b"}\n" } else { b"\n" })
+    }
+
+    fn write_payload(&self, payload: Option<&Payload<'_>>, out: &mut impl Write) -> io::Result<()> {
+        Ok(serde_json::to_writer(out, &payload.map(|payload| payload.shown(self.view, self.shown_bytes)))?)
     }
 
     /// The end of a transaction, which readers never see.
@@ -164,10 +212,12 @@ mod tests {
         let batch = Batch::parse(&bytes).unwrap();
         let records = batch.records(1000).unwrap();
         let record = records.iter().next().unwrap().unwrap();
-        let found = Found::new(3, &record, Transaction::Aborted, &Decoder::new("t", None));
+        let found = Found::new(3, &record, Transaction::Aborted, &Decoder::new("t", None, 1000));
         let filter = filter.map(|text| Filter::parse(text).unwrap());
         let wanted = Wanted { contains: None, filter, form, view: View::Readable, shown_bytes: 4 };
-        wanted.has(&found).then(|| String::from_utf8(wanted.line(&found).to_vec()).unwrap())
+        let mut line = Vec::new();
+        wanted.write_line(&found, &mut line).unwrap();
+        wanted.has(&found).then(|| String::from_utf8(line).unwrap())
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Looking through the records of a topic, a few at a time.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,12 +18,15 @@ use super::asker::{Asker, LATEST};
 use super::messages::SORTED_MAX_BYTES;
 use super::record::{Form, Wanted, line};
 use crate::health::Phase;
+use crate::memory::{Memory, SpillBuffer};
 
 /// Offsets of a partition that are looked at before the other partitions have their turn: at first, and while little is found.
 const WINDOW: i64 = 500;
 const WINDOW_MAX: i64 = 100_000;
 /// So much is found before it is sent, when the order allows it. One record more may be there.
 const ROUND_MAX_BYTES: usize = 4 << 20;
+/// Lines are charged to the response budget in groups of this size.
+const UNCHARGED_MAX_BYTES: usize = 32 << 10;
 /// From one word of how far it is to the next.
 const PROGRESS: Duration = Duration::from_millis(200);
 /// Before it is looked whether there is more.
@@ -60,11 +64,22 @@ pub(super) struct Round {
     direction: Direction,
     /// Whether a record was left out for better ones.
     is_cut: bool,
+    /// The lines that have not been charged yet.
+    uncharged: Vec<Place>,
+    uncharged_bytes: usize,
 }
 
 impl Round {
     fn new(max: usize, direction: Direction) -> Round {
-        Round { found: BTreeMap::new(), bytes: 0, max, direction, is_cut: false }
+        Round {
+            found: BTreeMap::new(),
+            bytes: 0,
+            max,
+            direction,
+            is_cut: false,
+            uncharged: Vec::new(),
+            uncharged_bytes: 0,
+        }
     }
 
     /// Whether a record of that place would be told. If not, one is left out.
@@ -78,7 +93,29 @@ impl Round {
         is_taken
     }
 
-    pub(super) fn add(&mut self, place: Place, line: Bytes) {
+    /// Adds a line, and charges or spills the lines that have accumulated. Blocks.
+    pub(super) fn add_charged(&mut self, place: Place, line: SpillBuffer<'_>, memory: &Memory) -> io::Result<()> {
+        let is_spilled = line.is_spilled();
+        let line = line.finish()?;
+        if !is_spilled {
+            self.uncharged.push(place);
+            self.uncharged_bytes += line.len();
+        }
+        self.add(place, line);
+        if self.uncharged_bytes < UNCHARGED_MAX_BYTES {
+            return Ok(());
+        }
+        let mut together = Vec::with_capacity(std::mem::take(&mut self.uncharged_bytes));
+        let places = std::mem::take(&mut self.uncharged);
+        places.iter().filter_map(|place| self.found.get(place)).for_each(|line| together.extend_from_slice(line));
+        let mut held = memory.hold_buffer(together)?;
+        for place in places {
+            self.found.entry(place).and_modify(|line| *line = held.split_to(line.len()));
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, place: Place, line: Bytes) {
         self.bytes += line.len();
         self.found.insert(place, line);
         if self.found.len() > self.max {

@@ -1,0 +1,77 @@
+//! Charges the cluster image to the state budget, and refuses commands that would exceed it.
+//!
+//! The broker that receives a request decides, by its own limit, before it proposes the command. Applying a command never
+//! depends on memory, because all nodes must reach the same image.
+
+use std::sync::{Arc, Mutex};
+
+use protocol::ErrorCode;
+use state::cluster::{Applied, Command, Image, Refusal, SCHEMAS_TOPIC, is_internal};
+
+use crate::memory::{StateAccount, StateBudget, StateKind};
+use crate::mutex::lock;
+
+/// The estimated heap size of an open partition with one segment.
+const REPLICA_BYTES: usize = 2560;
+
+pub(super) struct MetadataBudget {
+    node_id: i32,
+    budget: Arc<StateBudget>,
+    account: StateAccount,
+    /// The image that `account` is for.
+    counted: Mutex<Image>,
+}
+
+impl MetadataBudget {
+    pub(super) fn new(node_id: i32, budget: &Arc<StateBudget>, image: &Image) -> MetadataBudget {
+        let account = budget.account(StateKind::Metadata);
+        let metadata = MetadataBudget { node_id, budget: Arc::clone(budget), account, counted: Mutex::default() };
+        metadata.follow(image);
+        metadata
+    }
+
+    pub(super) fn follow(&self, image: &Image) {
+        let mut counted = lock(&self.counted);
+        let growth_bytes = image.growth_bytes(&counted, self.node_id, REPLICA_BYTES);
+        self.account.set_bytes(self.account.bytes().saturating_add_signed(growth_bytes));
+        *counted = image.clone();
+    }
+
+    /// Reserves what a command adds to `image`, until the returned account is dropped.
+    ///
+    /// # Errors
+    /// The command's outcome if it does not fit: every item that was valid gets `POLICY_VIOLATION`.
+    pub(super) fn reserve(&self, image: &Image, command: &Command) -> Result<StateAccount, Applied> {
+        let reserved = self.budget.account(StateKind::Metadata);
+        let available_bytes = match command {
+            // Groups, transactions and schemas do not work without them.
+            Command::CreateTopics(topics)
+                if topics.iter().all(|topic| is_internal(&topic.name) || topic.name == SCHEMAS_TOPIC) =>
+            {
+                return Ok(reserved);
+            }
+            Command::CreateTopics(_) | Command::CreatePartitions(_) | Command::CreateAcls(_) => {
+                reserved.headroom().new_bytes
+            }
+            Command::AlterScramCredentials(_) | Command::CreateDelegationToken(_) => reserved.headroom().new_bytes,
+            // Operators need these to get a full broker under control.
+            Command::AlterConfigs(_) | Command::AlterClientQuotas(_) => reserved.headroom().existing_bytes,
+            _ => return Ok(reserved),
+        };
+        let mut after = image.clone();
+        let outcome = after.apply(command);
+        let growth_bytes = usize::try_from(after.growth_bytes(image, self.node_id, REPLICA_BYTES)).unwrap_or(0);
+        if growth_bytes <= available_bytes {
+            reserved.set_bytes(growth_bytes);
+            return Ok(reserved);
+        }
+        reserved.log_refusal();
+        let message = format!(
+            "The request needs {growth_bytes} bytes of memory on broker {}, which has {available_bytes} left for metadata. \
+             Delete unused topics, ACLs or users, or raise ottla.memory.limit.",
+            self.node_id
+        );
+        let refusal = Refusal::new(ErrorCode::POLICY_VIOLATION, message);
+        Err(Applied::Items(outcome.into_items().into_iter().map(|item| item.and(Err(refusal.clone()))).collect()))
+    }
+}

@@ -1,0 +1,166 @@
+//! Admission: a request is charged for the memory that it will need before it is decoded.
+//!
+//! The cost is estimated from the encoded request (`paging/layout.rs`) and the state that it reads (`costs.rs`). A cheap request
+//! runs at once. A more expensive one takes a permit first, and one that would take much of the work budget runs page by page.
+//! Expensive work runs outside the async workers, so it delays no other connection.
+
+use std::future::{Future, poll_fn};
+use std::pin::pin;
+
+use bytes::Bytes;
+use protocol::api::Request;
+use protocol::messages::ProduceRequest;
+use tracing::warn;
+
+use super::paging::{Cost, Layout, MeasureError, Merger, Pages};
+use super::{Route, Step, log_dropped_response, log_malformed};
+use crate::context::Context;
+use crate::memory::blocking;
+
+/// A request of this size cannot list enough to matter, so it is not measured.
+const UNMEASURED_BYTES: usize = 256;
+/// A request that costs no more is not charged.
+const FREE_BYTES: usize = 8 << 10;
+/// A request that costs no more never waits for the work budget.
+const NO_WAIT_BYTES: usize = 64 << 10;
+/// A request that costs more takes milliseconds, and leaves the async workers.
+const HEAVY_BYTES: usize = 256 << 10;
+/// A waiting request keeps about a quarter of what it needed to start.
+const RETAINED_PART: usize = 4;
+
+/// How a request runs.
+pub(super) enum Admission {
+    Free,
+    Charged(Cost),
+    /// It is paged if possible.
+    Large,
+    Malformed,
+}
+
+impl Admission {
+    pub(super) fn of(route: &Route, context: &Context, body: &[u8]) -> Admission {
+        if body.len() <= UNMEASURED_BYTES && route.profile.reads_little() {
+            return Admission::Free;
+        }
+        let limit_bytes = context.broker.memory().work.capacity_bytes() / 2;
+        match route.request_layout(context.version).measure(body, route.profile.prices(context), limit_bytes) {
+            Ok(mut cost) => {
+                // The batches of a spilled request are copied to memory to be appended.
+                if route.key == ProduceRequest::KEY && context.buffer_bytes == 0 {
+                    cost.state_bytes += body.len();
+                }
+                if cost.total_bytes() <= FREE_BYTES { Admission::Free } else { Admission::Charged(cost) }
+            }
+            Err(MeasureError::TooExpensive) => Admission::Large,
+            // The decoder logs what exactly is wrong.
+            Err(MeasureError::Malformed) if body.len() <= FREE_BYTES => Admission::Free,
+            Err(MeasureError::Malformed) => Admission::Malformed,
+        }
+    }
+
+    pub(super) async fn run(self, route: &Route, context: Context, body: Bytes) -> Step {
+        match self {
+            Admission::Free => route.start(context, body).await,
+            Admission::Charged(cost) => run_charged(route, context, body, cost).await,
+            Admission::Large => run_large(route, context, body).await,
+            Admission::Malformed => malformed(route, &context),
+        }
+    }
+}
+
+async fn run_charged(route: &Route, mut context: Context, body: Bytes, cost: Cost) -> Step {
+    let (broker, total_bytes) = (context.broker.clone(), cost.total_bytes());
+    let memory = broker.memory();
+    let retained_bytes =
+        if route.profile.waits_for_free { 0 } else { cost.request_bytes / RETAINED_PART + cost.state_bytes };
+    // Most requests fit into the pending budget whole, and never queue behind a large one.
+    let mut pending = memory.try_acquire(&memory.pending, total_bytes);
+    let mut work = None;
+    if pending.is_none() {
+        if total_bytes > NO_WAIT_BYTES {
+            work = Some(memory.work.acquire(total_bytes).await);
+        }
+        pending = memory.try_acquire(&memory.pending, retained_bytes);
+    }
+    context.may_wait = pending.is_some();
+    let is_heavy = total_bytes > HEAVY_BYTES;
+    match (run_on(is_heavy, route.start(context, body)).await, pending) {
+        (Step::Wait(response), Some(mut pending)) => {
+            drop(work);
+            pending.shrink_to(retained_bytes);
+            Step::wait(async move {
+                let _pending = pending;
+                run_on(retained_bytes > HEAVY_BYTES, response).await
+            })
+        }
+        // In the connection's queue it would keep the work permit for as long as the client does not read.
+        (Step::Wait(response), None) => Step::Now(run_on(is_heavy, response).await),
+        (step, _) => step,
+    }
+}
+
+async fn run_large(route: &Route, context: Context, body: Bytes) -> Step {
+    let (layout, prices) = (route.request_layout(context.version), route.profile.prices(&context));
+    let limit_bytes = context.broker.config().limits.shares.request_cost_bytes;
+    let page_bytes = context.broker.memory().work.capacity_bytes() / 4;
+    let cost = match blocking(|| layout.measure(&body, prices, usize::MAX)) {
+        Ok(cost) => cost,
+        Err(_) => return malformed(route, &context),
+    };
+    let Some(mut pages) = blocking(|| Pages::new(layout, &body, prices, page_bytes)) else {
+        if cost.request_bytes > limit_bytes {
+            return too_expensive(route, &context, cost);
+        }
+        return run_charged(route, context, body, cost).await;
+    };
+    let response_layout = Layout::response(&route.schema, context.version, route.profile.response_lists);
+    let memory = context.broker.memory();
+    let mut merger = Merger::new(&response_layout, memory);
+    while let Some(page) = blocking(|| pages.next()) {
+        if page.cost.request_bytes > limit_bytes {
+            return too_expensive(route, &context, page.cost);
+        }
+        let _work = memory.work.acquire(page.cost.total_bytes()).await;
+        let run = async {
+            let response = match route.start(context.clone(), page.body()).await {
+                Step::Now(response) => response,
+                Step::Wait(response) => response.await,
+                Step::Last(_) | Step::Silent | Step::Close => Vec::new(),
+            };
+            // The reason for an empty one has been logged.
+            !response.is_empty()
+                && merger
+                    .add(page.position, response)
+                    .inspect_err(|error| log_dropped_response(route.name, error))
+                    .is_ok()
+        };
+        if !run_on(true, run).await {
+            return Step::Close;
+        }
+    }
+    merger.finish().inspect_err(|error| log_dropped_response(route.name, error)).map_or(Step::Close, Step::Now)
+}
+
+/// Polls a heavy future outside the async workers.
+async fn run_on<F: Future>(is_heavy: bool, future: F) -> F::Output {
+    let mut future = pin!(future);
+    poll_fn(|context| match is_heavy {
+        true => blocking(|| future.as_mut().poll(context)),
+        false => future.as_mut().poll(context),
+    })
+    .await
+}
+
+fn malformed(route: &Route, context: &Context) -> Step {
+    log_malformed(context, route.name, &"a length or count runs past the end of the request");
+    Step::Close
+}
+
+/// The protocol has no error response that does not repeat the request's items, so the connection is closed, as Kafka does
+/// above `socket.request.max.bytes`.
+fn too_expensive(route: &Route, context: &Context, cost: Cost) -> Step {
+    let (client, client_id, api) = (context.connection.peer, &*context.client_id, route.name);
+    let (needed_bytes, limit_bytes) = (cost.request_bytes, context.broker.config().limits.shares.request_cost_bytes);
+    warn!(%client, client_id, api, needed_bytes, limit_bytes, "connection closed: a request lists more items than fit in memory; send smaller requests, or raise ottla.memory.limit");
+    Step::Close
+}

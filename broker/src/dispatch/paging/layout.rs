@@ -1,0 +1,352 @@
+//! Walks an encoded message without decoding it, and estimates the memory that handling it takes.
+
+use std::ops::Range;
+
+use protocol::field::{Kind, StructInfo};
+
+/// A listed struct or string: decoded, translated for a state machine, and answered with an error message.
+const ITEM_BYTES: usize = 512;
+/// A listed number, which is usually a partition that gets a result.
+const NUMBER_BYTES: usize = 256;
+/// How often a string is copied. Invalid UTF-8 triples when it is decoded.
+const TEXT_COPIES: usize = 6;
+/// Each item may repeat the strings of the structs around it, such as a group id in the key of each offset.
+const INHERITED_COPIES: usize = 2;
+
+/// The declarations of an API.
+pub(in crate::dispatch) struct Schema {
+    pub(in crate::dispatch) request: &'static StructInfo,
+    pub(in crate::dispatch) response: &'static StructInfo,
+    pub(in crate::dispatch) flexible_from: Option<i16>,
+}
+
+/// One version of a request or response.
+pub(in crate::dispatch) struct Layout {
+    pub(super) root: Shape,
+    pub(super) is_flexible: bool,
+}
+
+/// How a value is encoded.
+pub(super) enum Shape {
+    Fixed(usize),
+    ErrorCode,
+    Text,
+    Bytes,
+    /// Record batches, which are never copied while decoding.
+    Records,
+    List {
+        item: Box<Shape>,
+        is_paged: bool,
+    },
+    Struct {
+        fields: Vec<Shape>,
+        is_nullable: bool,
+    },
+}
+
+impl Shape {
+    /// `paged` names the lists that may be cut. Such a list counts only if every list around it is one too.
+    fn of(kind: &Kind, version: i16, paged: &[&str]) -> Shape {
+        match kind {
+            Kind::Primitive("bool" | "int8") => Shape::Fixed(1),
+            Kind::Primitive("int16" | "uint16") => Shape::Fixed(2),
+            Kind::Primitive("int32" | "uint32") => Shape::Fixed(4),
+            Kind::Primitive("int64" | "float64") => Shape::Fixed(8),
+            Kind::Primitive("uuid") => Shape::Fixed(16),
+            Kind::Primitive("string") => Shape::Text,
+            Kind::Primitive("records") => Shape::Records,
+            Kind::Primitive(_) => Shape::Bytes,
+            Kind::Array(item) => {
+                Shape::List { item: Box::new(Shape::of(item, version, paged)), is_paged: !paged.is_empty() }
+            }
+            Kind::Struct(info) => {
+                let fields = (info.fields)().into_iter().filter(|field| field.meta.is_plain_in(version)).map(|field| {
+                    let paged = if paged.contains(&field.name) { paged } else { &[] };
+                    match Shape::of(&field.kind, version, paged) {
+                        Shape::Fixed(2) if field.name == "error_code" => Shape::ErrorCode,
+                        Shape::Struct { fields, .. } => Shape::Struct {
+                            fields,
+                            is_nullable: field.optional && version >= field.meta.nullable_since,
+                        },
+                        shape => shape,
+                    }
+                });
+                Shape::Struct { fields: fields.collect(), is_nullable: false }
+            }
+        }
+    }
+
+    fn has_paged_list(&self) -> bool {
+        let is_paged = |field: &Shape| matches!(field, Shape::List { is_paged: true, .. });
+        matches!(self, Shape::Struct { fields, .. } if fields.iter().any(is_paged))
+    }
+}
+
+/// What the response adds to a request's cost.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::dispatch) struct Prices {
+    /// Once per request.
+    pub(in crate::dispatch) request_bytes: usize,
+    /// For each item of the innermost paged list.
+    pub(in crate::dispatch) item_bytes: usize,
+    /// For each paged list that is null, which selects everything.
+    pub(in crate::dispatch) null_bytes: usize,
+    /// How many more times the handler copies the whole request.
+    pub(in crate::dispatch) extra_copies: usize,
+}
+
+/// The estimated memory that a request needs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::dispatch) struct Cost {
+    /// The part that follows from the request, and that a client can lower by sending less.
+    pub(in crate::dispatch) request_bytes: usize,
+    /// The part that follows from the broker's state. It never causes a refusal.
+    pub(in crate::dispatch) state_bytes: usize,
+}
+
+impl Cost {
+    pub(in crate::dispatch) fn total_bytes(self) -> usize {
+        self.request_bytes.saturating_add(self.state_bytes)
+    }
+
+    pub(super) fn plus(self, other: Cost) -> Cost {
+        Cost {
+            request_bytes: self.request_bytes.saturating_add(other.request_bytes),
+            state_bytes: self.state_bytes.saturating_add(other.state_bytes),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::dispatch) enum MeasureError {
+    Malformed,
+    TooExpensive,
+}
+
+impl Layout {
+    pub(in crate::dispatch) fn request(schema: &Schema, version: i16, paged: &[&str]) -> Layout {
+        Layout::of(schema.request, schema, version, paged)
+    }
+
+    pub(in crate::dispatch) fn response(schema: &Schema, version: i16, paged: &[&str]) -> Layout {
+        Layout::of(schema.response, schema, version, paged)
+    }
+
+    fn of(info: &'static StructInfo, schema: &Schema, version: i16, paged: &[&str]) -> Layout {
+        let is_flexible = schema.flexible_from.is_some_and(|first| version >= first);
+        Layout { root: Shape::of(&Kind::Struct(info), version, paged), is_flexible }
+    }
+
+    /// The cost of a request.
+    ///
+    /// # Errors
+    /// When it is malformed, and as soon as it is known to cost more than `limit_bytes`.
+    pub(in crate::dispatch) fn measure(
+        &self,
+        body: &[u8],
+        prices: Prices,
+        limit_bytes: usize,
+    ) -> Result<Cost, MeasureError> {
+        let mut walker = Walker { limit_bytes, ..Walker::new(self, body, 0, prices) };
+        walker.cost.state_bytes = prices.request_bytes;
+        walker.value(&self.root, &mut 0)?;
+        Ok(walker.cost)
+    }
+
+    /// Appends the length of a list.
+    pub(super) fn put_count(&self, out: &mut Vec<u8>, count: usize) {
+        if !self.is_flexible {
+            return out.extend_from_slice(&(count as u32).to_be_bytes());
+        }
+        let mut value = count + 1;
+        while value >= 0x80 {
+            out.push(value as u8 | 0x80);
+            value >>= 7;
+        }
+        out.push(value as u8);
+    }
+}
+
+/// A struct, divided at its paged list.
+pub(super) struct Divided<'a> {
+    /// The fields before the list.
+    pub(super) head: Range<usize>,
+    pub(super) item: &'a Shape,
+    pub(super) count: usize,
+    pub(super) items: Range<usize>,
+    /// The fields after it.
+    pub(super) tail: Range<usize>,
+    /// The length of the strings in and around the struct that precede the list.
+    pub(super) inherited_bytes: usize,
+    /// The cost of head and tail.
+    pub(super) cost: Cost,
+    /// Whether head or tail have a list with items.
+    pub(super) has_other_items: bool,
+    /// Whether head or tail have an error code that is not zero.
+    pub(super) has_error: bool,
+}
+
+/// A position in a message, and the cost of what it has passed.
+pub(super) struct Walker<'a> {
+    bytes: &'a [u8],
+    pub(super) position: usize,
+    pub(super) cost: Cost,
+    is_flexible: bool,
+    prices: Prices,
+    limit_bytes: usize,
+    items: usize,
+}
+
+type Walked<T> = Result<T, MeasureError>;
+
+impl<'a> Walker<'a> {
+    pub(super) fn new(layout: &Layout, bytes: &'a [u8], position: usize, prices: Prices) -> Walker<'a> {
+        let (cost, is_flexible) = (Cost::default(), layout.is_flexible);
+        Walker { bytes, position, cost, is_flexible, prices, limit_bytes: usize::MAX, items: 0 }
+    }
+
+    /// Passes one item of a list.
+    pub(super) fn item(&mut self, shape: &Shape, is_paged: bool, mut inherited_bytes: usize) -> Walked<()> {
+        self.items += 1;
+        let own_bytes = if matches!(shape, Shape::Fixed(_)) { NUMBER_BYTES } else { ITEM_BYTES };
+        self.charge(own_bytes + INHERITED_COPIES * inherited_bytes);
+        if is_paged && !shape.has_paged_list() {
+            self.cost.state_bytes = self.cost.state_bytes.saturating_add(self.prices.item_bytes);
+        }
+        self.value(shape, &mut inherited_bytes)?;
+        self.check_limit()
+    }
+
+    /// Passes a struct, and returns where its paged list is. If it has several, the first one with items counts.
+    pub(super) fn divide<'s>(&mut self, shape: &'s Shape, mut inherited_bytes: usize) -> Walked<Option<Divided<'s>>> {
+        let Shape::Struct { fields, is_nullable: false } = shape else { return Ok(None) };
+        let (start, mut divided, mut has_error) = (self.position, None::<Divided<'s>>, false);
+        for field in fields {
+            let field_start = self.position;
+            match field {
+                Shape::List { item, is_paged: true } if divided.as_ref().is_none_or(|first| first.count == 0) => {
+                    let count = self.length(true)?.unwrap_or(0);
+                    let mut list = Walker { cost: Cost::default(), items: 0, ..*self };
+                    (0..count).try_for_each(|_| list.item(item, true, inherited_bytes))?;
+                    let (head, items) = (start..field_start, self.position..list.position);
+                    self.position = list.position;
+                    let (tail, cost, has_other_items) = (0..0, Cost::default(), false);
+                    divided = Some(Divided {
+                        head,
+                        item,
+                        count,
+                        items,
+                        tail,
+                        inherited_bytes,
+                        cost,
+                        has_other_items,
+                        has_error,
+                    });
+                }
+                field => self.value(field, &mut inherited_bytes)?,
+            }
+            has_error |= matches!(field, Shape::ErrorCode) && self.bytes[field_start..self.position] != [0, 0];
+        }
+        self.tagged_fields()?;
+        let (cost, has_other_items) = (self.cost, self.items > 0);
+        Ok(divided.map(|list| Divided {
+            tail: list.items.end..self.position,
+            cost,
+            has_other_items,
+            has_error,
+            ..list
+        }))
+    }
+
+    /// Passes a value. The length of a string is added to `inherited_bytes`, for the lists that follow it.
+    fn value(&mut self, shape: &Shape, inherited_bytes: &mut usize) -> Walked<()> {
+        match shape {
+            Shape::Fixed(bytes) => self.skip(*bytes),
+            Shape::ErrorCode => self.skip(2),
+            Shape::Text => {
+                let length = self.length(false)?.unwrap_or(0);
+                *inherited_bytes += length;
+                self.charge(TEXT_COPIES * length);
+                self.skip(length)?;
+                self.check_limit()
+            }
+            Shape::Bytes | Shape::Records => {
+                let length = self.length(true)?.unwrap_or(0);
+                self.charge(if matches!(shape, Shape::Bytes) { 2 * length } else { 0 });
+                self.skip(length)?;
+                self.check_limit()
+            }
+            Shape::List { item, is_paged } => match self.length(true)? {
+                Some(count) => (0..count).try_for_each(|_| self.item(item, *is_paged, *inherited_bytes)),
+                None => {
+                    let null_bytes = if *is_paged { self.prices.null_bytes } else { 0 };
+                    self.cost.state_bytes = self.cost.state_bytes.saturating_add(null_bytes);
+                    Ok(())
+                }
+            },
+            Shape::Struct { fields, is_nullable } => {
+                if *is_nullable && self.take::<1>()? != [1] {
+                    return Ok(());
+                }
+                fields.iter().try_for_each(|field| self.value(field, inherited_bytes))?;
+                self.tagged_fields()
+            }
+        }
+    }
+
+    /// The decoder takes at most 8 bytes of memory for each byte of a tagged field.
+    fn tagged_fields(&mut self) -> Walked<()> {
+        for _ in 0..if self.is_flexible { self.varint()? } else { 0 } {
+            self.varint()?;
+            let length = self.varint()?;
+            self.skip(length)?;
+            self.charge(8 * (length + 2));
+            self.check_limit()?;
+        }
+        Ok(())
+    }
+
+    fn charge(&mut self, bytes: usize) {
+        self.cost.request_bytes = self.cost.request_bytes.saturating_add(bytes * (1 + self.prices.extra_copies));
+    }
+
+    fn check_limit(&self) -> Walked<()> {
+        if self.cost.total_bytes() > self.limit_bytes { Err(MeasureError::TooExpensive) } else { Ok(()) }
+    }
+
+    /// The length of a string, or with `is_wide` that of bytes or a list. `None` is null.
+    fn length(&mut self, is_wide: bool) -> Walked<Option<usize>> {
+        let length = match (self.is_flexible, is_wide) {
+            (true, _) => self.varint()?.checked_sub(1),
+            (false, true) => usize::try_from(i32::from_be_bytes(self.take()?)).ok(),
+            (false, false) => usize::try_from(i16::from_be_bytes(self.take()?)).ok(),
+        };
+        if length > Some(self.bytes.len() - self.position) { Err(MeasureError::Malformed) } else { Ok(length) }
+    }
+
+    fn varint(&mut self) -> Walked<usize> {
+        let mut value = 0;
+        for shift in [0, 7, 14, 21, 28] {
+            let [byte] = self.take()?;
+            value |= usize::from(byte & 0x7f) << shift;
+            if byte & 0x80 == 0 {
+                return Ok(value);
+            }
+        }
+        Err(MeasureError::Malformed)
+    }
+
+    fn take<const N: usize>(&mut self) -> Walked<[u8; N]> {
+        let bytes = *self.bytes[self.position..].first_chunk().ok_or(MeasureError::Malformed)?;
+        self.position += N;
+        Ok(bytes)
+    }
+
+    fn skip(&mut self, bytes: usize) -> Walked<()> {
+        if bytes > self.bytes.len() - self.position {
+            return Err(MeasureError::Malformed);
+        }
+        self.position += bytes;
+        Ok(())
+    }
+}

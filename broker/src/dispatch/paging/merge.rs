@@ -1,0 +1,133 @@
+//! Joins the responses to the pages of a request.
+//!
+//! The items of the paged lists are concatenated. The other fields of a struct come from the first page on which it has an error,
+//! so that a partial result is never taken for a complete one, and otherwise from the last, which has the newest throttle time.
+
+use std::io;
+
+use bytes::Bytes;
+
+use super::layout::{Layout, Prices, Walker};
+use super::split::Position;
+use crate::memory::Memory;
+
+/// Items are collected up to this size before they are charged or spilled.
+const BUFFER_BYTES: usize = 32 << 10;
+const LENGTH_BYTES: usize = 4;
+const CORRELATION_ID_BYTES: usize = 4;
+
+/// A struct whose list may get more items.
+struct Open {
+    /// The chunk that gets its head and the length of its list.
+    chunk: usize,
+    head: Vec<u8>,
+    tail: Vec<u8>,
+    count: usize,
+    has_error: bool,
+}
+
+/// The response so far.
+pub(in crate::dispatch) struct Merger<'a> {
+    layout: &'a Layout,
+    memory: &'a Memory,
+    /// The first is for the frame's length and the response header.
+    chunks: Vec<Bytes>,
+    header: Vec<u8>,
+    buffer: Vec<u8>,
+    /// The outermost first.
+    open: Vec<Open>,
+}
+
+impl<'a> Merger<'a> {
+    pub(in crate::dispatch) fn new(layout: &'a Layout, memory: &'a Memory) -> Merger<'a> {
+        Merger { layout, memory, chunks: vec![Bytes::new()], header: Vec::new(), buffer: Vec::new(), open: Vec::new() }
+    }
+
+    /// Adds the response to the next page, as a whole frame.
+    ///
+    /// # Errors
+    /// When there is room neither in memory nor in a spill file.
+    pub(in crate::dispatch) fn add(&mut self, page: Position, frame: Vec<Bytes>) -> io::Result<()> {
+        let frame = <[Bytes; 1]>::try_from(frame).map_or_else(|chunks| chunks.concat().into(), |[whole]| whole);
+        let mut position = LENGTH_BYTES + CORRELATION_ID_BYTES + usize::from(self.layout.is_flexible);
+        self.header = frame[LENGTH_BYTES..position].to_vec();
+        self.close_to(page.continued)?;
+        let mut shape = &self.layout.root;
+        for level in 0..page.depth {
+            let divided = Walker::new(self.layout, &frame, position, Prices::default()).divide(shape, 0);
+            let divided = divided.ok().flatten().ok_or_else(|| io::Error::other("the response has no list to join"))?;
+            if level == self.open.len() {
+                self.open_struct()?;
+            }
+            let open = &mut self.open[level];
+            if !open.has_error {
+                (open.head, open.tail) = (frame[divided.head].to_vec(), frame[divided.tail].to_vec());
+                open.has_error = divided.has_error;
+            }
+            if level + 1 < page.depth && divided.count == 1 {
+                (shape, position) = (divided.item, divided.items.start);
+                continue;
+            }
+            if divided.count > 0 {
+                self.close_to(level + 1)?;
+                self.open[level].count += divided.count;
+                self.write(&frame[divided.items])?;
+            }
+            break;
+        }
+        Ok(())
+    }
+
+    /// Returns the whole frame.
+    ///
+    /// # Errors
+    /// As [`Merger::add`], and when it is larger than the protocol allows.
+    pub(in crate::dispatch) fn finish(mut self) -> io::Result<Vec<Bytes>> {
+        self.close_to(0)?;
+        self.flush()?;
+        let length = i32::try_from(self.header.len() + self.chunks.iter().map(Bytes::len).sum::<usize>());
+        let length = length.map_err(|_| io::Error::other("it has more than 2 GiB"))?;
+        self.chunks[0] = [&length.to_be_bytes(), &self.header[..]].concat().into();
+        Ok(self.chunks)
+    }
+
+    fn open_struct(&mut self) -> io::Result<()> {
+        self.flush()?;
+        if let Some(parent) = self.open.last_mut() {
+            parent.count += 1;
+        }
+        self.open.push(Open {
+            chunk: self.chunks.len(),
+            head: Vec::new(),
+            tail: Vec::new(),
+            count: 0,
+            has_error: false,
+        });
+        self.chunks.push(Bytes::new());
+        Ok(())
+    }
+
+    /// Ends all structs but the `depth` outermost.
+    fn close_to(&mut self, depth: usize) -> io::Result<()> {
+        for Open { chunk, mut head, tail, count, .. } in
+            self.open.split_off(depth.min(self.open.len())).into_iter().rev()
+        {
+            self.layout.put_count(&mut head, count);
+            self.chunks[chunk] = self.memory.hold_buffer(head)?;
+            self.write(&tail)?;
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.buffer.extend_from_slice(bytes);
+        if self.buffer.len() >= BUFFER_BYTES { self.flush() } else { Ok(()) }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        if !self.buffer.is_empty() {
+            self.chunks.push(self.memory.hold_buffer(std::mem::take(&mut self.buffer))?);
+        }
+        Ok(())
+    }
+}

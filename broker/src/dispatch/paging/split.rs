@@ -1,0 +1,121 @@
+//! Cuts a request into pages.
+//!
+//! A page has consecutive items of one list. An item that is too large for a page is entered, and its own list is cut: each of
+//! those pages then has that item alone in the outer list.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use super::layout::{Cost, Divided, Layout, Prices, Shape, Walker};
+
+/// Where a page stands in the request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::dispatch) struct Position {
+    /// How many lists are around its items; 1 for those of the outermost.
+    pub(super) depth: usize,
+    /// How many of these lists the previous page was in too.
+    pub(super) continued: usize,
+}
+
+/// A request of its own, not yet copied together.
+pub(in crate::dispatch) struct Page<'a> {
+    pub(in crate::dispatch) position: Position,
+    pub(in crate::dispatch) cost: Cost,
+    layout: &'a Layout,
+    request: &'a [u8],
+    /// The head and tail of each struct around the items, the outermost first.
+    around: Vec<(Range<usize>, Range<usize>)>,
+    count: usize,
+    items: Range<usize>,
+}
+
+impl Page<'_> {
+    /// The encoded request.
+    pub(in crate::dispatch) fn body(&self) -> Bytes {
+        let mut body = Vec::with_capacity(self.items.len() + 64);
+        for (depth, (head, _)) in (1..).zip(&self.around) {
+            body.extend_from_slice(&self.request[head.clone()]);
+            self.layout.put_count(&mut body, if depth == self.around.len() { self.count } else { 1 });
+        }
+        body.extend_from_slice(&self.request[self.items.clone()]);
+        self.around.iter().rev().for_each(|(_, tail)| body.extend_from_slice(&self.request[tail.clone()]));
+        body.into()
+    }
+}
+
+/// The pages of a request, in order.
+pub(in crate::dispatch) struct Pages<'a> {
+    layout: &'a Layout,
+    request: &'a [u8],
+    prices: Prices,
+    page_bytes: usize,
+    /// The structs that have been entered. `count` and `items` of each are what is left of its list.
+    entered: Vec<Divided<'a>>,
+    continued: usize,
+}
+
+impl<'a> Pages<'a> {
+    /// `None` if the request has no list that can be cut. It must have been measured without an error.
+    pub(in crate::dispatch) fn new(
+        layout: &'a Layout,
+        request: &'a [u8],
+        prices: Prices,
+        page_bytes: usize,
+    ) -> Option<Pages<'a>> {
+        let mut pages = Pages { layout, request, prices, page_bytes, entered: Vec::new(), continued: 0 };
+        let root = pages.divide(&layout.root, 0, 0)?;
+        pages.entered.push(root);
+        Some(pages)
+    }
+
+    fn divide(&self, shape: &'a Shape, position: usize, inherited_bytes: usize) -> Option<Divided<'a>> {
+        let divided = Walker::new(self.layout, self.request, position, self.prices).divide(shape, inherited_bytes);
+        // The items of another list would be handled again with every page.
+        divided.ok().flatten().filter(|divided| divided.count > 0 && !divided.has_other_items)
+    }
+
+    /// Takes as many items of the innermost list as fit, and at least one.
+    fn take_items(&mut self, mut cost: Cost) -> Option<(usize, Range<usize>, Cost)> {
+        let list = self.entered.last_mut()?;
+        let (start, mut count) = (list.items.start, 0);
+        while list.count > 0 {
+            let mut walker = Walker::new(self.layout, self.request, list.items.start, self.prices);
+            walker.item(list.item, true, list.inherited_bytes).ok()?;
+            if count > 0 && cost.plus(walker.cost).total_bytes() > self.page_bytes {
+                break;
+            }
+            (list.items.start, list.count) = (walker.position, list.count - 1);
+            (cost, count) = (cost.plus(walker.cost), count + 1);
+        }
+        Some((count, start..list.items.start, cost))
+    }
+}
+
+impl<'a> Iterator for Pages<'a> {
+    type Item = Page<'a>;
+
+    fn next(&mut self) -> Option<Page<'a>> {
+        loop {
+            let list = self.entered.last()?;
+            if list.count == 0 {
+                self.entered.pop();
+                self.continued = self.continued.min(self.entered.len());
+                continue;
+            }
+            let (item, inherited_bytes) = (list.item, list.inherited_bytes);
+            let around_cost = self.entered.iter().fold(Cost::default(), |sum, list| sum.plus(list.cost));
+            let (count, items, cost) = self.take_items(around_cost)?;
+            if cost.total_bytes() > self.page_bytes
+                && let Some(inner) = self.divide(item, items.start, inherited_bytes)
+            {
+                self.entered.push(inner);
+                continue;
+            }
+            let position = Position { depth: self.entered.len(), continued: self.continued };
+            self.continued = self.entered.len();
+            let around = self.entered.iter().map(|list| (list.head.clone(), list.tail.clone())).collect();
+            return Some(Page { position, cost, layout: self.layout, request: self.request, around, count, items });
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! Memory accounting: everything that a client can make grow is charged to a budget here.
+//!
+//! What happens when a budget is used up depends on what it holds:
+//! * Bytes in transit (requests, responses, decompressed batches) move to a spill file, so a client that is slow or asks for
+//!   much never makes another one wait.
+//! * Work (decoded requests and the responses being built) waits for its turn; `dispatch/admission.rs` cuts it into pages.
+//! * State (metadata, groups, transactions, producers, schemas) is refused; see `state.rs`.
+
+mod budget;
+mod spill_buffer;
+mod state;
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use protocol::records::{Batch, RecordSet};
+use storage::spill::{self, DecompressError, SpillFile};
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::Semaphore;
+
+pub(crate) use budget::{ByteBudget, BytePermit};
+pub(crate) use spill_buffer::SpillBuffer;
+pub(crate) use state::{StateAccount, StateBudget, StateKind};
+
+/// Charges up to this size may use the last quarter of a budget, so that large ones cannot starve them.
+const SMALL_BYTES: usize = 64 << 10;
+/// A request waits this long for memory before it is spilled: under load, other requests release theirs within milliseconds.
+const REQUEST_RETRIES: usize = 12;
+const REQUEST_RETRY_BACKOFF: Duration = Duration::from_millis(2);
+/// Threads that may write spill files at the same time. A stalled disk blocks them all.
+const REQUEST_SPILL_THREADS: usize = 4;
+const RESPONSE_SPILL_THREADS: usize = 16;
+
+/// The size of each budget.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BudgetSizes {
+    /// Requests that are arriving or starting.
+    pub(crate) request_bytes: usize,
+    /// Records in fetch responses that have not been sent.
+    pub(crate) fetch_bytes: usize,
+    /// Other responses that have not been sent.
+    pub(crate) response_bytes: usize,
+    /// Requests that have started and wait for something, such as a long poll.
+    pub(crate) pending_bytes: usize,
+    /// Large requests while they are handled.
+    pub(crate) work_bytes: usize,
+    pub(crate) state_bytes: usize,
+    /// When all budgets together hold this much, large requests and responses are spilled even if theirs has room.
+    pub(crate) total_bytes: usize,
+    /// A batch that decompresses to more goes to a spill file.
+    pub(crate) decompress_bytes: usize,
+}
+
+/// The budgets of one broker.
+pub(crate) struct Memory {
+    pub(crate) requests: Arc<ByteBudget>,
+    pub(crate) fetches: Arc<ByteBudget>,
+    pub(crate) responses: Arc<ByteBudget>,
+    pub(crate) pending: Arc<ByteBudget>,
+    pub(crate) work: Arc<ByteBudget>,
+    pub(crate) state: Arc<StateBudget>,
+    pub(crate) request_spills: Semaphore,
+    response_spills: Semaphore,
+    /// The last wait for the request budget timed out, so stalled connections hold it and waiting is pointless.
+    is_request_budget_stuck: AtomicBool,
+    sizes: BudgetSizes,
+    spill_dir: PathBuf,
+}
+
+impl Memory {
+    pub(crate) fn new(sizes: BudgetSizes, spill_dir: &Path) -> Arc<Memory> {
+        Arc::new(Memory {
+            requests: ByteBudget::new(sizes.request_bytes),
+            fetches: ByteBudget::new(sizes.fetch_bytes),
+            responses: ByteBudget::new(sizes.response_bytes),
+            pending: ByteBudget::new(sizes.pending_bytes),
+            work: ByteBudget::new(sizes.work_bytes),
+            state: StateBudget::new(sizes.state_bytes),
+            request_spills: Semaphore::new(REQUEST_SPILL_THREADS),
+            response_spills: Semaphore::new(RESPONSE_SPILL_THREADS),
+            is_request_budget_stuck: AtomicBool::new(false),
+            sizes,
+            spill_dir: spill_dir.to_owned(),
+        })
+    }
+
+    /// Whether `bytes` more would take all budgets together past their common limit.
+    pub(crate) fn is_tight(&self, bytes: usize) -> bool {
+        let budgets = [&self.requests, &self.fetches, &self.responses, &self.pending, &self.work];
+        let transient_bytes: usize = budgets.iter().map(|budget| budget.used_bytes()).sum();
+        // State that was loaded from disk may exceed its budget. That must not force everything else through spill files.
+        let state_bytes = self.state.total_bytes().min(self.sizes.state_bytes);
+        transient_bytes + state_bytes + bytes > self.sizes.total_bytes
+    }
+
+    /// Makes a permit cover `bytes` in total, if that is possible without waiting.
+    pub(crate) fn try_grow(&self, permit: &mut BytePermit, bytes: usize) -> bool {
+        let (budget, more_bytes) = (permit.budget(), bytes.saturating_sub(permit.held_bytes()));
+        let leaves_reserve = || budget.used_bytes() + more_bytes <= budget.capacity_bytes() / 4 * 3;
+        let is_allowed = bytes <= SMALL_BYTES || more_bytes == 0 || (leaves_reserve() && !self.is_tight(more_bytes));
+        is_allowed && permit.try_grow_to(bytes)
+    }
+
+    /// A permit for `bytes` of a budget, if that is possible without waiting.
+    pub(crate) fn try_acquire(&self, budget: &Arc<ByteBudget>, bytes: usize) -> Option<BytePermit> {
+        let mut permit = BytePermit::empty(Arc::clone(budget));
+        self.try_grow(&mut permit, bytes).then_some(permit)
+    }
+
+    /// Makes a permit cover the first `bytes` of a request of `frame_bytes`. False if the request should be spilled.
+    pub(crate) async fn grow_request(&self, permit: &mut BytePermit, bytes: usize, frame_bytes: usize) -> bool {
+        if frame_bytes > self.requests.capacity_bytes() / 4 {
+            return false;
+        }
+        let is_stuck = self.is_request_budget_stuck.load(Ordering::Relaxed);
+        for _ in 0..REQUEST_RETRIES {
+            if self.try_grow(permit, bytes) {
+                if is_stuck && bytes == frame_bytes && bytes > SMALL_BYTES {
+                    self.is_request_budget_stuck.store(false, Ordering::Relaxed);
+                }
+                return true;
+            }
+            if is_stuck {
+                return false;
+            }
+            tokio::time::sleep(REQUEST_RETRY_BACKOFF).await;
+        }
+        self.is_request_budget_stuck.store(true, Ordering::Relaxed);
+        false
+    }
+
+    /// Charges `heap_bytes` to the response budget until the last chunk is dropped. If the budget has no room, returns the
+    /// same bytes in a spill file, and blocks while it writes them.
+    ///
+    /// # Errors
+    /// When there is room in neither.
+    pub(crate) fn hold(&self, mut chunks: Vec<Bytes>, heap_bytes: usize) -> io::Result<Vec<Bytes>> {
+        if let Some(permit) = self.try_acquire(&self.responses, heap_bytes) {
+            if let Some(last) = chunks.pop() {
+                chunks.push(permit.keep_with(last));
+            }
+            return Ok(chunks);
+        }
+        let _thread = self.response_spills.try_acquire().map_err(|_| io::Error::other("the disk is too slow"))?;
+        blocking(|| {
+            let mut file = self.spill_file()?;
+            chunks.into_iter().try_for_each(|chunk| file.write_all(&chunk))?;
+            Ok(vec![file.finish()?])
+        })
+    }
+
+    /// [`Memory::hold`] for one buffer.
+    ///
+    /// # Errors
+    /// As [`Memory::hold`].
+    pub(crate) fn hold_buffer(&self, mut buffer: Vec<u8>) -> io::Result<Bytes> {
+        buffer.shrink_to_fit();
+        let heap_bytes = buffer.len();
+        Ok(self.hold(vec![buffer.into()], heap_bytes)?.pop().unwrap_or_default())
+    }
+
+    /// Creates a spill file. Blocks.
+    ///
+    /// # Errors
+    /// The operating system's.
+    pub(crate) fn spill_file(&self) -> io::Result<SpillFile> {
+        SpillFile::create(&self.spill_dir)
+    }
+
+    /// The most that one decompressed batch, or one record in another form, may take in memory.
+    pub(crate) fn decompress_bytes(&self) -> usize {
+        self.sizes.decompress_bytes
+    }
+
+    /// The records of a batch, in a spill file if they are large. Blocks.
+    ///
+    /// # Errors
+    /// [`DecompressError`].
+    pub(crate) fn decompress<'a>(&self, batch: &Batch<'a>) -> Result<RecordSet<'a>, DecompressError> {
+        spill::decompress(batch, self.sizes.decompress_bytes, &self.spill_dir)
+    }
+}
+
+/// Runs `work` on this thread after moving the worker's other tasks to another one.
+pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
+        _ => work(),
+    }
+}
+
+/// One request: the bytes after the length, and the budget they occupy.
+pub(crate) struct Frame {
+    pub(crate) bytes: Bytes,
+    /// The size of the heap buffer that it lies in, which any slice of it keeps alive. Zero if it is in a spill file.
+    pub(crate) buffer_bytes: usize,
+    /// Released when the request has been handled.
+    pub(crate) permit: Option<BytePermit>,
+}
+
+#[cfg(test)]
+impl Memory {
+    /// Every budget has `bytes`.
+    pub(crate) fn for_tests(bytes: usize, spill_dir: &Path) -> Arc<Memory> {
+        let sizes = BudgetSizes {
+            request_bytes: bytes,
+            fetch_bytes: bytes,
+            response_bytes: bytes,
+            pending_bytes: bytes,
+            work_bytes: bytes,
+            state_bytes: bytes,
+            total_bytes: usize::MAX,
+            decompress_bytes: bytes,
+        };
+        Memory::new(sizes, spill_dir)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn large_responses_are_spilled_and_leave_room_for_small_ones() {
+        let dir = tempfile::tempdir().unwrap();
+        let memory = Memory::for_tests(1 << 20, dir.path());
+        let held: Vec<Bytes> = (0..4).map(|byte| memory.hold_buffer(vec![byte; 300 << 10]).unwrap()).collect();
+        assert_eq!(memory.responses.used_bytes(), 600 << 10);
+        assert!((0..).zip(&held).all(|(byte, bytes)| *bytes == vec![byte; 300 << 10]));
+
+        let small = memory.hold_buffer(vec![9; SMALL_BYTES]).unwrap();
+        assert_eq!(memory.responses.used_bytes(), (600 << 10) + SMALL_BYTES);
+        drop((held, small));
+        assert_eq!(memory.responses.used_bytes(), 0);
+    }
+
+    #[test]
+    fn a_response_that_fits_neither_in_memory_nor_on_disk_is_an_error() {
+        let dir = tempfile::tempdir().unwrap();
+        let memory = Memory::for_tests(1 << 20, &dir.path().join("missing"));
+        assert!(memory.hold_buffer(vec![0; 2 << 20]).is_err());
+    }
+}

@@ -1,0 +1,166 @@
+//! The budget of long-lived state.
+//!
+//! Each owner reports an estimate of what it holds and asks for the headroom before it grows. What is already on disk is always
+//! loaded, so the total may exceed the budget; then everything that would add to it is refused.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use state::machine::{Footprint, Headroom};
+use tracing::warn;
+
+/// The estimated heap size of one producer's state in one partition.
+const PRODUCER_BYTES: usize = 448;
+
+/// What the state consists of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StateKind {
+    /// Topics, partitions, configurations, ACLs, users, quotas and delegation tokens.
+    Metadata,
+    Groups,
+    Transactions,
+    /// The sequence numbers of idempotent producers, which `storage` counts.
+    Producers,
+    Schemas,
+}
+
+impl StateKind {
+    const ALL: [StateKind; 5] =
+        [StateKind::Metadata, StateKind::Groups, StateKind::Transactions, StateKind::Producers, StateKind::Schemas];
+
+    fn name(self) -> &'static str {
+        match self {
+            StateKind::Metadata => "topics, partitions, configs, ACLs and users",
+            StateKind::Groups => "group members and offsets",
+            StateKind::Transactions => "transactional ids",
+            StateKind::Producers => "idempotent producers",
+            StateKind::Schemas => "schemas",
+        }
+    }
+}
+
+/// One budget for all kinds of state.
+pub(crate) struct StateBudget {
+    limit_bytes: usize,
+    used_bytes: [AtomicUsize; StateKind::ALL.len()],
+    largest_bytes: [AtomicUsize; StateKind::ALL.len()],
+}
+
+impl StateBudget {
+    pub(super) fn new(limit_bytes: usize) -> Arc<StateBudget> {
+        Arc::new(StateBudget { limit_bytes, used_bytes: Default::default(), largest_bytes: Default::default() })
+    }
+
+    /// An empty account.
+    pub(crate) fn account(self: &Arc<Self>, kind: StateKind) -> StateAccount {
+        StateAccount { budget: Arc::clone(self), kind, bytes: AtomicUsize::new(0) }
+    }
+
+    pub(crate) fn used_bytes(&self, kind: StateKind) -> usize {
+        match kind {
+            StateKind::Producers => storage::producer_count() * PRODUCER_BYTES,
+            kind => self.used_bytes[kind as usize].load(Ordering::Relaxed),
+        }
+    }
+
+    pub(crate) fn total_bytes(&self) -> usize {
+        StateKind::ALL.into_iter().map(|kind| self.used_bytes(kind)).sum()
+    }
+
+    /// The largest that a single group or transaction has been.
+    pub(crate) fn largest_bytes(&self, kind: StateKind) -> usize {
+        self.largest_bytes[kind as usize].load(Ordering::Relaxed)
+    }
+
+    /// How much a kind may grow. The last eighth of the budget is kept for what already exists, and each kind may have a
+    /// sixteenth whatever the others hold, so that filling one does not disable the rest.
+    pub(crate) fn headroom(&self, kind: StateKind) -> Headroom {
+        let total_bytes = self.total_bytes();
+        let guaranteed_bytes = (self.limit_bytes / 16).saturating_sub(self.used_bytes(kind));
+        let up_to = |limit_bytes: usize| limit_bytes.saturating_sub(total_bytes).max(guaranteed_bytes);
+        Headroom {
+            new_bytes: up_to(self.limit_bytes / 8 * 7),
+            existing_bytes: up_to(self.limit_bytes),
+            group_max_bytes: self.limit_bytes / 3,
+        }
+    }
+
+    pub(crate) fn has_room_for_producer(&self) -> bool {
+        self.headroom(StateKind::Producers).new_bytes >= PRODUCER_BYTES
+    }
+
+    pub(crate) fn log_refusal(&self, kind: StateKind) {
+        let (kind_bytes, state_bytes, budget_bytes) = (self.used_bytes(kind), self.total_bytes(), self.limit_bytes);
+        warn!(
+            kind_bytes,
+            state_bytes,
+            budget_bytes,
+            "request refused: no memory for more {}; delete unused ones, or raise ottla.memory.limit",
+            kind.name()
+        );
+    }
+}
+
+/// What one owner holds. It is released on drop.
+pub(crate) struct StateAccount {
+    budget: Arc<StateBudget>,
+    kind: StateKind,
+    bytes: AtomicUsize,
+}
+
+impl StateAccount {
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_bytes(&self, bytes: usize) {
+        let old_bytes = self.bytes.swap(bytes, Ordering::Relaxed);
+        if old_bytes != bytes {
+            self.budget.used_bytes[self.kind as usize].fetch_add(bytes.wrapping_sub(old_bytes), Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn set_footprint(&self, footprint: Footprint) {
+        self.set_bytes(footprint.total_bytes);
+        if footprint.largest_bytes > self.budget.largest_bytes(self.kind) {
+            self.budget.largest_bytes[self.kind as usize].fetch_max(footprint.largest_bytes, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn headroom(&self) -> Headroom {
+        self.budget.headroom(self.kind)
+    }
+
+    pub(crate) fn log_refusal(&self) {
+        self.budget.log_refusal(self.kind);
+    }
+}
+
+impl Drop for StateAccount {
+    fn drop(&mut self) {
+        self.set_bytes(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Large enough that the producers of other tests in this process do not matter.
+    const LIMIT_BYTES: usize = 1 << 40;
+
+    #[test]
+    fn a_full_budget_leaves_room_for_existing_state_and_for_other_kinds() {
+        let budget = StateBudget::new(LIMIT_BYTES);
+        let groups = budget.account(StateKind::Groups);
+        groups.set_bytes(LIMIT_BYTES / 8 * 7);
+        assert_eq!(groups.headroom().new_bytes, 0);
+        assert!(groups.headroom().existing_bytes > LIMIT_BYTES / 9);
+        assert_eq!(budget.headroom(StateKind::Metadata).new_bytes, LIMIT_BYTES / 16);
+
+        groups.set_bytes(2 * LIMIT_BYTES);
+        assert_eq!(groups.headroom().existing_bytes, 0);
+        drop(groups);
+        assert_eq!(budget.used_bytes(StateKind::Groups), 0);
+    }
+}
