@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use security::{
-    ClientTls, Get, HttpLimits, HttpPlace, HttpRequest, Secret, TlsSettings, ask, basic_authorization, parse_jaas,
-    percent_encoded,
+    ClientTls, Get, HttpLimits, HttpPlace, HttpProxy, HttpRequest, Secret, TlsSettings, ask, basic_authorization,
+    parse_jaas, percent_encoded,
 };
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -65,11 +65,13 @@ impl Registry {
         let is_named = named.is_some();
         let (key, urls) = named.unwrap_or_else(|| ("--bootstrap-server".to_owned(), beside(bootstrap)));
         let places = urls.split(',').map(|url| HttpPlace::parse(&key, url)).collect::<Result<Vec<_>, _>>();
-        let places = places.map_err(Failure::Input)?;
+        let mut places = places.map_err(Failure::Input)?;
         let get = |key: &str| {
             let own = properties.get(&format!("schema.registry.{key}"));
             own.or_else(|| properties.get(key)).map(str::to_owned)
         };
+        let proxy = HttpProxy::of_registry_client(&get).map_err(Failure::Input)?.map(Box::new);
+        places.iter_mut().for_each(|place| place.proxy.clone_from(&proxy));
         let has_tls = places.iter().any(|place| place.is_tls);
         let tls = if has_tls { Some(TlsSettings::of_client(&get).and_then(|tls| ClientTls::load(&tls))) } else { None };
         let tls = tls.transpose().map_err(Failure::Input)?;

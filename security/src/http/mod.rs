@@ -1,26 +1,34 @@
-//! One request over HTTP: to whoever has keys and tokens, and to a Schema Registry. The answer has a bounded size and comes
-//! within a bounded time.
+//! A blocking HTTP/1.1 client for JWKS and token endpoints, Schema Registries and Kafka Connect. It makes one connection per
+//! request, and bounds the size of the response and the total time.
 //!
-//! It waits for the network, so it belongs on a thread that may block. This is the only file of the crate that knows
-//! sockets and a clock: what it talks to is slow, and somebody else's.
+//! This is the only file of the crate that opens sockets and reads a clock. Call it from a thread that may block.
 
+mod blocking;
 mod place;
+mod proxy;
+#[cfg(test)]
+mod tests;
 
+pub(crate) use place::percent_decoded;
 pub use place::{HttpPlace, percent_encoded};
+pub use proxy::HttpProxy;
 
 use crate::exchange::shown;
 use crate::{Secret, base64, explain_tls};
+use hyper::header::{self, HeaderValue};
+use hyper::{Request, Response};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How often something may have moved.
-const MOVES_MAX: usize = 3;
+const REDIRECTS_MAX: usize = 3;
 /// A name may stand for hosts that are gone.
 const ADDRESSES_MAX: usize = 4;
+/// Limit for a proxy's response to CONNECT.
+const TUNNEL_RESPONSE_MAX_BYTES: u64 = 64 << 10;
 
 /// What is asked.
 #[derive(Clone, Copy, Debug)]
@@ -63,30 +71,49 @@ impl HttpLimits {
     pub(crate) const SMALL: HttpLimits = HttpLimits { timeout: Duration::from_secs(10), answer_max_bytes: 1 << 20 };
 }
 
-/// What was heard.
-enum Heard {
-    Answer(HttpAnswer),
-    /// The answer is to be had there.
-    Elsewhere(String),
-}
-
-/// Asks `place`.
+/// Sends a request to `place` and follows redirects.
+///
+/// A redirect never downgrades https to http. Only GET requests follow one to another origin, and without their
+/// `Authorization` header. Other methods are repeated after 307 and 308, and become GET after 303.
 ///
 /// # Errors
-/// One sentence that begins with its URL.
+/// One sentence that begins with the URL.
 pub fn ask(
     place: &HttpPlace,
     tls: Option<Arc<ClientConfig>>,
-    request: HttpRequest<'_>,
+    mut request: HttpRequest<'_>,
     limits: HttpLimits,
 ) -> Result<HttpAnswer, String> {
-    match hear(place, tls, request, limits)? {
-        Heard::Answer(answer) => Ok(answer),
-        Heard::Elsewhere(url) => Err(format!("{}: it has moved to {}: set that URL", place.url, shown(&url))),
+    let client = Client { tls, deadline: Instant::now() + limits.timeout, max_bytes: limits.answer_max_bytes };
+    let mut place = HttpPlace { target: request.target.to_owned(), ..place.clone() };
+    let mut redirects = 0;
+    loop {
+        let (head, body) = client.send(&place, request)?.into_parts();
+        let status = head.status.as_u16();
+        let Some(location) = head.headers.get(header::LOCATION).filter(|_| head.status.is_redirection()) else {
+            return Ok(HttpAnswer { status, body });
+        };
+        if status == 303 {
+            request = HttpRequest { method: "GET", body: None, ..request };
+        }
+        let can_follow = |next: &HttpPlace| {
+            let is_repeatable =
+                request.method == "GET" || matches!(status, 307 | 308) && next.origin() == place.origin();
+            redirects < REDIRECTS_MAX && is_repeatable && (client.tls.is_some() || !next.is_tls)
+        };
+        let Some(next) = place.resolve(location.as_bytes()).filter(can_follow) else {
+            let location = shown(&String::from_utf8_lossy(location.as_bytes()));
+            return Err(format!("{}: it has moved to {location}: set that URL", place.url));
+        };
+        if next.origin() != place.origin() {
+            request.authorization = None;
+        }
+        place = next;
+        redirects += 1;
     }
 }
 
-/// Gets what everybody may read from `place`, or from where it has moved to, as Java does: not from TLS to none, or back.
+/// Gets the URL of `place` without credentials.
 ///
 /// # Errors
 /// As those of [`ask`].
@@ -95,43 +122,48 @@ pub(crate) fn get_public(
     tls: Option<&Arc<ClientConfig>>,
     limits: HttpLimits,
 ) -> Result<HttpAnswer, String> {
-    fn request(place: &HttpPlace) -> HttpRequest<'_> {
-        HttpRequest { method: "GET", target: &place.target, authorization: None, body: None }
-    }
-    let (begun, mut place) = (Instant::now(), place.clone());
-    let left = || HttpLimits { timeout: limits.timeout.saturating_sub(begun.elapsed()), ..limits };
-    for _ in 0..MOVES_MAX {
-        match hear(&place, tls.cloned(), request(&place), left())? {
-            Heard::Answer(answer) => return Ok(answer),
-            Heard::Elsewhere(url) => match place.moved_to(&url) {
-                Some(next) => place = next,
-                None => break,
-            },
-        }
-    }
-    ask(&place, tls.cloned(), request(&place), left())
+    let request = HttpRequest { method: "GET", target: &place.target, authorization: None, body: None };
+    ask(place, tls.cloned(), request, limits)
 }
 
-fn hear(
-    place: &HttpPlace,
+/// What a request shares with its redirects.
+struct Client {
     tls: Option<Arc<ClientConfig>>,
-    request: HttpRequest<'_>,
-    limits: HttpLimits,
-) -> Result<Heard, String> {
-    let told = |error: io::Error| format!("{}: {}", place.url, explained(&error));
-    let socket = connect(place, limits.timeout).map_err(told)?;
-    let (request, answer_max_bytes) = (text(place, request), limits.answer_max_bytes);
-    let answer = match tls.filter(|_| place.is_tls) {
-        None if place.is_tls => return Err(format!("{}: no TLS is set up for it", place.url)),
-        None => exchange(socket, &request, answer_max_bytes),
-        Some(config) => {
-            let name =
-                ServerName::try_from(place.host.clone()).map_err(|_| format!("{}: that is no host", place.url))?;
-            let session = ClientConnection::new(config, name).map_err(|error| format!("{}: {error}", place.url))?;
-            exchange(StreamOwned::new(session, socket), &request, answer_max_bytes)
+    deadline: Instant,
+    max_bytes: u64,
+}
+
+impl Client {
+    /// One request on a new connection. The target is that of `place`.
+    fn send(&self, place: &HttpPlace, request: HttpRequest<'_>) -> Result<Response<Vec<u8>>, String> {
+        let proxy = HttpProxy::of(place, &|name| std::env::var(name).ok());
+        let proxy = proxy.map_err(|problem| format!("{}: {problem}", place.url))?;
+        self.exchange(place, proxy.as_ref(), request).map_err(|error| match &proxy {
+            None => format!("{}: {}", place.url, explained(&error)),
+            Some(proxy) => format!("{}: {} (through the proxy {proxy})", place.url, explained(&error)),
+        })
+    }
+
+    fn exchange(
+        &self,
+        place: &HttpPlace,
+        proxy: Option<&HttpProxy>,
+        request: HttpRequest<'_>,
+    ) -> io::Result<Response<Vec<u8>>> {
+        let address = proxy.map_or((place.host.as_str(), place.port), |proxy| (proxy.host.as_str(), proxy.port));
+        if !place.is_tls {
+            let request = build(place, proxy, request)?;
+            return blocking::exchange(&mut connect(address, self.deadline)?, request, self.max_bytes);
         }
-    };
-    answer.map_err(told)
+        let config = self.tls.clone().ok_or_else(|| io::Error::other("no TLS is set up for it"))?;
+        let name = ServerName::try_from(place.host.clone()).map_err(|_| io::Error::other("that is no host"))?;
+        let session = ClientConnection::new(config, name).map_err(io::Error::other)?;
+        let mut socket = connect(address, self.deadline)?;
+        if let Some(proxy) = proxy {
+            open_tunnel(&mut socket, place, proxy)?;
+        }
+        blocking::exchange(&mut StreamOwned::new(session, socket), build(place, None, request)?, self.max_bytes)
+    }
 }
 
 /// What TLS refuses comes as an error of the socket.
@@ -142,101 +174,53 @@ fn explained(error: &io::Error) -> String {
     refused.map_or_else(|| error.to_string(), told)
 }
 
-fn text(place: &HttpPlace, request: HttpRequest<'_>) -> Secret {
-    let HttpRequest { method, target, authorization, body } = request;
-    let host = place.authority();
-    let authorization = authorization.map(|value| format!("Authorization: {}\r\n", value.reveal()));
-    let (headers, body) = match body {
-        None => (String::new(), ""),
-        Some((media_type, body)) => (format!("Content-Type: {media_type}\r\nContent-Length: {}\r\n", body.len()), body),
-    };
-    Secret::new(format!(
-        "{method} {target} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: ottla\r\nAccept: application/json\r\nCache-Control: no-cache\r\n\
-         Connection: close\r\n{}{headers}\r\n{body}",
-        authorization.unwrap_or_default()
-    ))
+/// With a `proxy`, builds the form that a forward proxy expects: an absolute URL, and the proxy's credentials.
+fn build(place: &HttpPlace, proxy: Option<&HttpProxy>, request: HttpRequest<'_>) -> io::Result<Request<String>> {
+    let origin = proxy.map(|_| place.origin()).unwrap_or_default();
+    let mut builder = Request::builder()
+        .method(request.method)
+        .uri(format!("{origin}{}", place.target))
+        .header(header::HOST, place.authority())
+        .header(header::USER_AGENT, "ottla")
+        .header(header::ACCEPT, "application/json")
+        .header(header::CACHE_CONTROL, "no-cache")
+        .header(header::CONNECTION, "close");
+    if let Some(credentials) = request.authorization {
+        builder = builder.header(header::AUTHORIZATION, credentials.reveal());
+    }
+    if let Some(credentials) = proxy.and_then(|proxy| proxy.authorization.as_ref()) {
+        builder = builder.header(header::PROXY_AUTHORIZATION, credentials.reveal());
+    }
+    if let Some((media_type, body)) = request.body {
+        builder = builder.header(header::CONTENT_TYPE, media_type);
+        builder = builder.header(header::CONTENT_LENGTH, HeaderValue::from(body.len()));
+    }
+    builder.body(request.body.map(|(_, body)| body.to_owned()).unwrap_or_default()).map_err(io::Error::other)
 }
 
-fn connect(place: &HttpPlace, timeout: Duration) -> io::Result<Timed> {
-    let deadline = Instant::now() + timeout;
+/// Asks the proxy at the other end of `socket` to connect it to `place`.
+fn open_tunnel(socket: &mut Timed, place: &HttpPlace, proxy: &HttpProxy) -> io::Result<()> {
+    let authority = format!("{}:{}", place.url_host(), place.port);
+    let mut builder = Request::connect(authority.as_str()).header(header::HOST, authority.as_str());
+    if let Some(credentials) = &proxy.authorization {
+        builder = builder.header(header::PROXY_AUTHORIZATION, credentials.reveal());
+    }
+    let request = builder.body(String::new()).map_err(io::Error::other)?;
+    match blocking::exchange(socket, request, TUNNEL_RESPONSE_MAX_BYTES)?.status() {
+        status if status.is_success() => Ok(()),
+        status => Err(io::Error::other(format!("CONNECT was refused with status {status}"))),
+    }
+}
+
+fn connect(address: (&str, u16), deadline: Instant) -> io::Result<Timed> {
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
-    for address in (place.host.as_str(), place.port).to_socket_addrs()?.take(ADDRESSES_MAX) {
+    for address in address.to_socket_addrs()?.take(ADDRESSES_MAX) {
         match TcpStream::connect_timeout(&address, left(deadline)? / 2) {
             Ok(socket) => return Ok(Timed { socket, deadline }),
             Err(error) => last = error,
         }
     }
     Err(last)
-}
-
-fn exchange(mut stream: impl Read + Write, request: &Secret, answer_max_bytes: u64) -> io::Result<Heard> {
-    stream.write_all(request.reveal().as_bytes())?;
-    stream.flush()?;
-    let mut answer = BufReader::new(stream.take(answer_max_bytes));
-    let status = line(&mut answer)?;
-    let status = status.strip_prefix("HTTP/1.").and_then(|rest| rest.get(2..5)?.parse().ok());
-    let status: u16 = status.ok_or_else(|| invalid("that does not speak HTTP"))?;
-    let (mut length, mut is_chunked) = (None, false);
-    loop {
-        let header = line(&mut answer)?;
-        let Some((name, value)) = header.split_once(':') else { break };
-        match name.to_ascii_lowercase().as_str() {
-            "content-length" => length = value.trim().parse::<u64>().ok(),
-            "transfer-encoding" => is_chunked = value.to_ascii_lowercase().contains("chunked"),
-            "location" if (300..400).contains(&status) => {
-                return Ok(Heard::Elsewhere(value.trim().to_owned()));
-            }
-            _ => {}
-        }
-    }
-    let mut body = Vec::new();
-    match length {
-        _ if is_chunked => read_chunks(&mut answer, &mut body)?,
-        Some(length) => read_exactly(&mut answer, length, &mut body)?,
-        None if status == 204 => {}
-        None => {
-            answer.read_to_end(&mut body)?;
-            if answer.get_ref().limit() == 0 {
-                return Err(cut_off());
-            }
-        }
-    }
-    Ok(Heard::Answer(HttpAnswer { status, body }))
-}
-
-fn read_chunks(answer: &mut impl BufRead, body: &mut Vec<u8>) -> io::Result<()> {
-    loop {
-        let size = line(answer)?;
-        let size = size.split(';').next().unwrap_or_default().trim();
-        match u64::from_str_radix(size, 16).map_err(|_| invalid("a piece of its answer has no length"))? {
-            0 => return Ok(()),
-            size => read_exactly(answer, size, body)?,
-        }
-        line(answer)?;
-    }
-}
-
-fn read_exactly(answer: &mut impl Read, length: u64, body: &mut Vec<u8>) -> io::Result<()> {
-    // The buffer grows with what arrives, whatever the length says.
-    if answer.take(length).read_to_end(body)? as u64 == length {
-        return Ok(());
-    }
-    Err(cut_off())
-}
-
-fn cut_off() -> io::Error {
-    invalid("its answer is cut off, or longer than it may be")
-}
-
-/// Without its end; an empty one when there is nothing more.
-fn line(answer: &mut impl BufRead) -> io::Result<String> {
-    let mut line = Vec::new();
-    answer.read_until(b'\n', &mut line)?;
-    Ok(String::from_utf8_lossy(&line).trim_end().to_owned())
-}
-
-fn invalid(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
 fn left(deadline: Instant) -> io::Result<Duration> {

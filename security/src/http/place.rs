@@ -1,5 +1,7 @@
 //! A URL of http or https, taken apart once.
 
+use super::proxy::HttpProxy;
+
 /// Whom to ask, and what he is asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpPlace {
@@ -13,6 +15,8 @@ pub struct HttpPlace {
     pub target: String,
     /// As it was written, for messages.
     pub url: String,
+    /// A configured proxy, which takes precedence over the proxy environment variables.
+    pub proxy: Option<Box<HttpProxy>>,
 }
 
 impl HttpPlace {
@@ -47,7 +51,7 @@ impl HttpPlace {
             return Err(wrong("it names no host"));
         }
         let target = if target.starts_with('/') { target.to_owned() } else { format!("/{target}") };
-        Ok(HttpPlace { is_tls, host, port, target, url: url.to_owned() })
+        Ok(HttpPlace { is_tls, host, port, target, url: url.to_owned(), proxy: None })
     }
 
     /// What is asked for below its own path.
@@ -55,20 +59,69 @@ impl HttpPlace {
         format!("{}{target}", self.target.trim_end_matches('/'))
     }
 
-    /// The place that an answer from here names as the one to ask, if it speaks the same.
-    pub(super) fn moved_to(&self, url: &str) -> Option<HttpPlace> {
-        let scheme = if self.is_tls { "https" } else { "http" };
-        let is_path = url.starts_with('/') && !url.starts_with("//");
-        let url = if is_path { format!("{scheme}://{}{url}", self.authority()) } else { url.to_owned() };
-        HttpPlace::parse("Location", &url).ok().filter(|place| place.is_tls == self.is_tls)
+    /// Resolves a `Location` header against this URL (RFC 3986, section 5). `None` if the result is not an HTTP URL, or
+    /// would downgrade from https to http.
+    pub(super) fn resolve(&self, location: &[u8]) -> Option<HttpPlace> {
+        // Some servers send spaces and UTF-8 unencoded.
+        let encode = |byte: &u8| match byte.is_ascii_graphic() {
+            true => char::from(*byte).to_string(),
+            false => format!("%{byte:02X}"),
+        };
+        let reference: String = location.iter().take_while(|byte| **byte != b'#').map(encode).collect();
+        let (origin, path) = (self.origin(), self.target.split('?').next().unwrap_or_default());
+        let has_scheme = reference.split(['/', '?']).next().is_some_and(|first| first.contains(':'));
+        let url = match reference.as_bytes() {
+            _ if has_scheme => reference,
+            [] => format!("{origin}{}", self.target),
+            [b'/', b'/', ..] => format!("{}:{reference}", self.scheme()),
+            [b'/', ..] => format!("{origin}{reference}"),
+            [b'?', ..] => format!("{origin}{path}{reference}"),
+            _ => format!("{origin}{}/{reference}", path.rsplit_once('/').map_or("", |(directory, _)| directory)),
+        };
+        let mut next = HttpPlace::parse("Location", &url).ok().filter(|next| next.is_tls || !self.is_tls)?;
+        next.target = without_dot_segments(&next.target);
+        next.url = format!("{}{}", next.origin(), next.target);
+        next.proxy.clone_from(&self.proxy);
+        Some(next)
+    }
+
+    /// Scheme, host and port. Credentials are valid for one origin only.
+    pub(super) fn origin(&self) -> String {
+        format!("{}://{}", self.scheme(), self.authority().to_ascii_lowercase())
+    }
+
+    fn scheme(&self) -> &'static str {
+        if self.is_tls { "https" } else { "http" }
+    }
+
+    /// The host as URLs write it, with brackets around an IPv6 address.
+    pub(super) fn url_host(&self) -> String {
+        if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() }
     }
 
     /// The value of the header Host.
     pub(crate) fn authority(&self) -> String {
-        let host = if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() };
+        let host = self.url_host();
         let is_usual = self.port == if self.is_tls { 443 } else { 80 };
         if is_usual { host } else { format!("{host}:{}", self.port) }
     }
+}
+
+/// Applies the `.` and `..` segments of an absolute path. The query stays as it is.
+fn without_dot_segments(target: &str) -> String {
+    let (path, query) = target.split_at(target.find('?').unwrap_or(target.len()));
+    let mut kept = Vec::new();
+    for segment in path.split('/').skip(1) {
+        match segment {
+            "." => {}
+            ".." => drop(kept.pop()),
+            _ => kept.push(segment),
+        }
+    }
+    if path.ends_with("/.") || path.ends_with("/..") {
+        kept.push("");
+    }
+    format!("/{}{query}", kept.join("/"))
 }
 
 /// A name as a part of a path or a query.
@@ -83,6 +136,27 @@ pub fn percent_encoded(name: &str) -> String {
     text
 }
 
+/// Decodes the `%XX` escapes of a part of a URL.
+pub(crate) fn percent_decoded(text: &str) -> String {
+    let mut bytes = Vec::with_capacity(text.len());
+    let mut rest = text.as_bytes();
+    while let Some((first, behind)) = rest.split_first() {
+        let hex = behind.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
+        let hex = hex.filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
+        match hex.and_then(|digits| u8::from_str_radix(digits, 16).ok()).filter(|_| *first == b'%') {
+            Some(byte) => {
+                bytes.push(byte);
+                rest = &behind[2..];
+            }
+            None => {
+                bytes.push(*first);
+                rest = behind;
+            }
+        }
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -95,12 +169,24 @@ mod tests {
     }
 
     #[test]
-    fn a_place_may_have_moved() {
-        let place = HttpPlace::parse("k", "https://a:8443/b").unwrap();
-        let moved = |url: &str| place.moved_to(url).map(|place| place.url);
-        assert_eq!(moved("/c?d").as_deref(), Some("https://a:8443/c?d"));
-        assert_eq!(moved("https://e/f").as_deref(), Some("https://e/f"));
-        assert_eq!([moved("http://e/f"), moved("//e/f"), moved("file:///f")], [None, None, None]);
+    fn redirects_resolve_against_the_current_url() {
+        let place = HttpPlace::parse("k", "https://a:8443/b/c?q").unwrap();
+        let resolve = |location: &str| place.resolve(location.as_bytes()).map(|place| place.url);
+        for (location, expected) in [
+            ("/c?d", "https://a:8443/c?d"),
+            ("https://e/f", "https://e/f"),
+            ("//e/f", "https://e/f"),
+            ("d", "https://a:8443/b/d"),
+            ("./d/?u=http://x/../y#z", "https://a:8443/b/d/?u=http://x/../y"),
+            ("../../../d", "https://a:8443/d"),
+            ("..", "https://a:8443/"),
+            ("?r", "https://a:8443/b/c?r"),
+            ("", "https://a:8443/b/c?q"),
+            ("d é", "https://a:8443/b/d%20%C3%A9"),
+        ] {
+            assert_eq!(resolve(location).as_deref(), Some(expected), "{location}");
+        }
+        assert_eq!([resolve("http://e/f"), resolve("file:///f"), resolve("https://u:p@e/")], [None, None, None]);
     }
 
     #[test]

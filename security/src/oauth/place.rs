@@ -1,6 +1,6 @@
 //! Where keys and tokens come from: a URL of https, http or file.
 
-use crate::http::HttpPlace;
+use crate::http::{HttpPlace, percent_decoded};
 use std::path::PathBuf;
 
 /// A URL, taken apart once.
@@ -49,23 +49,7 @@ impl std::fmt::Display for Place {
 
 /// A path with its `%20` and others as what they stand for.
 fn decoded(path: &str) -> PathBuf {
-    let mut bytes = Vec::with_capacity(path.len());
-    let mut rest = path.as_bytes();
-    while let Some((first, behind)) = rest.split_first() {
-        let hex = behind.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
-        let hex = hex.filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
-        match hex.and_then(|digits| u8::from_str_radix(digits, 16).ok()).filter(|_| *first == b'%') {
-            Some(byte) => {
-                bytes.push(byte);
-                rest = &behind[2..];
-            }
-            None => {
-                bytes.push(*first);
-                rest = behind;
-            }
-        }
-    }
-    PathBuf::from(String::from_utf8_lossy(&bytes).into_owned())
+    PathBuf::from(percent_decoded(path))
 }
 
 #[cfg(test)]

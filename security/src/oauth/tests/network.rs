@@ -116,10 +116,7 @@ fn answers_of_all_shapes_are_read_and_endless_ones_are_not() {
         ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2;x=y\r\nab\r\n1\r\nc\r\n0\r\n\r\n".into(), Ok("abc")),
         ("HTTP/1.0 404 No\ncontent-length: 1\n\nabc".into(), Ok("a")),
         ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nabc".into(), Err("its answer is cut off")),
-        (
-            "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n".into(),
-            Err("a piece of its answer has no length"),
-        ),
+        ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n".into(), Err("invalid chunked encoding")),
         (
             "HTTP/1.1 302 Found\r\nLocation: https://elsewhere/\r\n\r\n".into(),
             Err("it has moved to https://elsewhere/"),
