@@ -27,6 +27,7 @@ pub static MALLOC_CONF: &[u8; 86] =
     b"narenas:2,tcache_max:4096,background_thread:true,dirty_decay_ms:1000,muzzy_decay_ms:0\0";
 
 fn main() -> ExitCode {
+    broker::abort_on_panic();
     match cli::parse() {
         Invocation::Broker { config, set } => broker::run(ConfigInput::of_process(set, config)),
         Invocation::Healthcheck { address, config } => {

@@ -26,6 +26,7 @@ mod login;
 mod memory;
 mod metrics;
 mod mutex;
+mod panics;
 mod partition;
 mod principal;
 mod quota;
@@ -39,5 +40,6 @@ mod start;
 mod telemetry;
 
 pub use healthcheck::healthcheck;
+pub use panics::abort_on_panic;
 pub use run::run;
 pub use start::{BrokerError, RunningBroker, start};

@@ -135,8 +135,9 @@ pub(crate) async fn start_unless(
     let bind_controllers = |membership| bind_controllers(&config, membership, &certificates);
     let members = membership.as_deref().map(bind_controllers).transpose()?;
     let health = Health::new();
-    let http = serve(config.http.as_ref(), |listener| Pages::new(&health, listener), &health, &certificates)?;
-    let registry = serve(config.registry.as_ref(), |_| Schemas::new(&health), &health, &certificates)?;
+    let memory_bytes = config.limits.memory_bytes;
+    let http = serve(config.http.as_ref(), |http| Pages::new(&health, http), &health, &certificates, memory_bytes)?;
+    let registry = serve(config.registry.as_ref(), |_| Schemas::new(&health), &health, &certificates, memory_bytes)?;
     let entering = enter(source, (&config, certificates), members, &listeners, &health);
     let Entered { broker, session, flusher, flusher_thread, stop } = match membership {
         None => entering.await?,
@@ -302,13 +303,11 @@ fn serve<R: Routes>(
     routes: impl Fn(&HttpListener) -> R,
     health: &Arc<Health>,
     certificates: &[Arc<Certificates>],
+    memory_bytes: u64,
 ) -> Result<Option<HttpServer>, BrokerError> {
     let Some(listener) = listener else { return Ok(None) };
-    http::serve(listener, routes(listener), health, certificates).map_err(|source| BrokerError::ListenHttp {
-        key: listener.service.key,
-        address: listener.to_string(),
-        source,
-    })
+    http::serve(listener, routes(listener), health, certificates, memory_bytes)
+        .map_err(|source| BrokerError::ListenHttp { key: listener.service.key, address: listener.to_string(), source })
 }
 
 /// Makes the certificates that the configuration asks for, and reads those of all listeners.

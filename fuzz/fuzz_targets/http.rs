@@ -8,9 +8,6 @@ use libfuzzer_sys::fuzz_target;
 #[path = "../../broker/src/http/framing.rs"]
 mod framing;
 #[allow(dead_code)]
-#[path = "../../broker/src/http/head.rs"]
-mod head;
-#[allow(dead_code)]
 #[path = "../src/http.rs"]
 mod http;
 

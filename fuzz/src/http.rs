@@ -1,8 +1,18 @@
-//! What must hold of whatever a client of HTTP sends. The files of the broker that read it stand beside this one, here and
-//! there.
+//! Runs arbitrary bytes through hyper's server and the broker's framing check, which is the sibling module `framing`.
 
-use super::framing::{Piece, Pieces};
-use super::head::{self, Head};
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::io;
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, Waker};
+
+use hyper::body::{Body, Incoming};
+use hyper::rt::ReadBufCursor;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Request, Response};
+
+use super::framing::FramingCheck;
 
 /// Inputs to start from.
 pub(super) fn seeds() -> Vec<Vec<u8>> {
@@ -11,32 +21,68 @@ pub(super) fn seeds() -> Vec<Vec<u8>> {
         "HEAD http://a:1/livez HTTP/1.0\n\n",
         "POST /a HTTP/1.1\r\nContent-Length: 3\r\nExpect: 100-continue\r\n\r\nabcGET / HTTP/1.1\r\n\r\n",
         "POST /a HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3;a=\"b\"\r\nabc\r\n0\r\nA: b\r\n\r\nGET / HTTP/1.1\r\n\r\n",
+        "PUT /a HTTP/1.1\r\nContent-Length: 1\r\n\r\naPUT /b HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\nb",
     ];
     texts.map(|text| text.as_bytes().to_vec()).into()
 }
 
-/// Reads one request after the other. Says how many there are.
-pub(super) fn check(mut bytes: &[u8]) -> usize {
-    let mut count = 0;
-    while let Some(length) = head::length(bytes, 0) {
-        for seen in [length / 2, length - 1] {
-            assert_eq!(head::length(bytes, seen), Some(length), "a head ends in one place");
-        }
-        let Ok(head) = Head::parse(&bytes[..length]) else { break };
-        let known = ["host", "content-length", "accept"].into_iter().filter_map(|name| head.field(name));
-        for text in known.chain([head.method(), head.path(), head.query()]).chain(head.host()) {
-            assert!(text.chars().all(|c| c == '\t' || !c.is_ascii_control()), "{text:?}");
-        }
-        bytes = &bytes[length..];
-        let mut pieces = Pieces::of(head.framing);
-        while !pieces.is_whole() {
-            match pieces.next(bytes) {
-                Ok(piece) if piece != Piece::default() => bytes = &bytes[piece.skipped + piece.data..],
-                Ok(_) if pieces.is_whole() => {}
-                _ => return count,
+/// Returns how many requests are accepted. They must be the same however the input is divided into reads.
+pub(super) fn check(bytes: &[u8]) -> usize {
+    let requests = serve(bytes, usize::MAX);
+    assert_eq!(requests, serve(bytes, 1), "{}", bytes.escape_ascii());
+    requests.len()
+}
+
+/// The accepted requests, each as its method, target and body.
+fn serve(input: &[u8], read_bytes: usize) -> Vec<String> {
+    let (framing, requests) = (&RefCell::<FramingCheck>::default(), &RefCell::new(Vec::new()));
+    let service = service_fn(|mut request: Request<Incoming>| {
+        let accepted = framing.borrow_mut().accept(&request);
+        async move {
+            accepted.map_err(|refusal| io::Error::other(refusal.why))?;
+            let mut text = format!("{} {} ", request.method(), request.uri());
+            while let Some(frame) = poll_fn(|context| Pin::new(request.body_mut()).poll_frame(context)).await {
+                let data = frame.map_err(io::Error::other)?.into_data().unwrap_or_default();
+                text += &data.escape_ascii().to_string();
             }
+            requests.borrow_mut().push(text);
+            io::Result::Ok(Response::new(String::new()))
         }
-        count += 1;
+    });
+    let transport = Transport { input, read_bytes, framing };
+    let mut connection = pin!(http1::Builder::new().half_close(true).serve_connection(transport, service));
+    // The transport never blocks, so each poll consumes input or finishes a request.
+    let mut polls = 0..2 * input.len() + 16;
+    assert!(polls.any(|_| connection.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready()), "it hangs");
+    requests.take()
+}
+
+struct Transport<'a> {
+    input: &'a [u8],
+    read_bytes: usize,
+    framing: &'a RefCell<FramingCheck>,
+}
+
+impl hyper::rt::Read for Transport<'_> {
+    fn poll_read(mut self: Pin<&mut Self>, _: &mut Context<'_>, mut cursor: ReadBufCursor<'_>) -> Poll<io::Result<()>> {
+        let offered = self.input.len().min(self.read_bytes).min(cursor.remaining());
+        let (passed, rest) = self.input.split_at(self.framing.borrow_mut().scan(&self.input[..offered]));
+        cursor.put_slice(passed);
+        self.input = rest;
+        Poll::Ready(Ok(()))
     }
-    count
+}
+
+impl hyper::rt::Write for Transport<'_> {
+    fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Poll::Ready(Ok(bytes.len()))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
 }

@@ -50,6 +50,12 @@ use schema_cache::SchemaCache;
 use store::Store;
 use subject::normalized;
 
+/// Whether `request` sets or deletes a mode.
+pub fn changes_mode(request: &Request<'_>) -> bool {
+    let is_mode_change = |call: Call| matches!(call.route, Route::PutMode { .. } | Route::DeleteMode { .. });
+    ["PUT", "DELETE"].contains(&request.method) && Call::parse(request).is_ok_and(is_mode_change)
+}
+
 /// What the operator may choose.
 #[derive(Clone, Debug)]
 pub struct Settings {

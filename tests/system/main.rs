@@ -17,6 +17,7 @@ mod full_disk;
 mod groups;
 mod http;
 mod http_client;
+mod http_guards;
 mod listening;
 mod logs;
 mod many_consumers;

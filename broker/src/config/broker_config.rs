@@ -249,7 +249,7 @@ impl BrokerConfig {
     /// Everything to warn about at startup.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let [_, of_security] = self.strays();
-        self.doubts().into_iter().chain(of_security).collect()
+        self.doubts().into_iter().chain(of_security).chain(self.cleartext_password_warnings()).collect()
     }
 
     /// What is allowed and probably not meant; one sentence each.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::certificates::MadeCertificates;
 use super::listeners::{Listener, split_address};
+use super::registry_keys::CorsConfig;
 
 pub(super) use security::HttpWish;
 
@@ -53,6 +54,9 @@ pub(crate) struct HttpListener {
     login: HttpLogin,
     /// Names by which browsers may come, besides those that are advertised.
     pub(crate) hosts: Vec<String>,
+    pub(crate) cors: CorsConfig,
+    /// Client certificates are trusted only on behalf of loopback-only Kafka listeners, so remote clients cannot use them.
+    pub(crate) has_loopback_only_certificates: bool,
     /// To be made before it is opened, where no store is configured.
     certificates: Option<MadeCertificates>,
 }
@@ -107,6 +111,8 @@ impl HttpListener {
             is_explicit,
             login: HttpLogin::Nothing,
             hosts: Vec::new(),
+            cors: CorsConfig::default(),
+            has_loopback_only_certificates: false,
             certificates: None,
         }
     }

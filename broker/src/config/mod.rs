@@ -85,6 +85,7 @@ pub(crate) use membership::Membership;
 pub(crate) use peer_security::PeerSecurity;
 pub(crate) use quota_windows::{QuotaWindows, Windows};
 pub(crate) use reference::reference;
+pub(crate) use registry_keys::CorsConfig;
 pub(crate) use roles::{Layout, Roles};
 pub use source::ConfigSource;
 pub(crate) use topic_config::{SchemaValidation, SubjectNames, TopicConfig};

@@ -56,9 +56,9 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
         "ottla.http.hosts",
         List,
         "",
-        "Names by which browsers may come to `ottla.http.listener`, besides localhost, addresses, and what \
-         `advertised.listeners` has: those of a proxy before it, for example. Others may have been made to lead here by \
-         somebody else.",
+        "Host names by which browsers may reach the console and the Schema Registry, such as that of a proxy; `*.example.org` \
+         and `*` are patterns. Addresses, localhost and the names in `advertised.listeners` always work. The check prevents DNS \
+         rebinding.",
     ),
     Key::unset(
         "ottla.http.listener",

@@ -9,6 +9,7 @@ use state::cluster::SecurityProtocol::{self, Plaintext, SaslPlaintext, SaslSsl, 
 
 use super::access_config::AUTHORIZER;
 use super::broker_config::BrokerConfig;
+use super::http_listener::HttpListener;
 use super::listeners::Listener;
 use super::one_listener::{OneListener, listener_of, own_key};
 use super::roles::Roles;
@@ -66,6 +67,7 @@ impl BrokerConfig {
                 "there are users with passwords, and no listener has SASL, where they could log in; {cure}"
             ));
         }
+        refused.extend(self.client_auth_without_https());
         if self.roles() == Roles::Controller {
             // It has no clients to protect, and often shares its settings with the brokers.
             told.append(&mut refused);
@@ -102,9 +104,34 @@ impl BrokerConfig {
         });
         let names = names.join(", ");
         let told = |(name, setting): (&String, &Setting)| {
-            format!("{name} ({}) has no effect: no listener is called so; there are {names}", setting.origin)
+            let why = match self.cleartext_http_listener_of(name) {
+                Some(http) => format!("{} is not an https:// address", http.service.key),
+                None => format!("no listener is called so; there are {names}"),
+            };
+            format!("{name} ({}) has no effect: {why}", setting.origin)
         };
         of_nobody.map(told).collect()
+    }
+
+    /// Settings that require client certificates on an HTTP listener without TLS, which would stay open to every client.
+    fn client_auth_without_https(&self) -> Vec<String> {
+        let requires = |(name, setting): &(&String, &Setting)| {
+            name.ends_with(CLIENT_AUTH) && setting.value.trim().eq_ignore_ascii_case("required")
+        };
+        let refusal = |(name, setting): (&String, &Setting)| {
+            let (key, origin) = (self.cleartext_http_listener_of(name)?.service.key, &setting.origin);
+            Some(format!("{name} ({origin}) requires TLS; set {key} to an https:// address, or remove it"))
+        };
+        self.layers.source().of_listeners.iter().filter(requires).filter_map(refusal).collect()
+    }
+
+    /// The HTTP listener without TLS that the setting `listener.name.<listener>.<key>` is meant for, if any.
+    fn cleartext_http_listener_of(&self, setting: &str) -> Option<&HttpListener> {
+        // A Kafka listener may have the same name.
+        let is_kafka = |name: &&str| self.listeners.iter().any(|kafka| kafka.name.eq_ignore_ascii_case(name));
+        let name = listener_of(setting).filter(|name| !is_kafka(name))?;
+        let mut cleartext = self.http_listeners().filter(|http| http.listener.security.tls.is_none());
+        cleartext.find(|http| http.listener.name.eq_ignore_ascii_case(name))
     }
 
     fn over_https(&self) -> impl Iterator<Item = &Listener> {

@@ -18,6 +18,7 @@ use crate::broker::Broker;
 use crate::context::{ConnectionInfo, Context, Later};
 use crate::handlers;
 use crate::memory::{Frame, Memory, blocking};
+use crate::panics::uncontained;
 use crate::principal::Principal;
 
 const CLIENT_ID: &str = "ottla-console";
@@ -53,9 +54,9 @@ fn version_of<R: Request>() -> i16 {
 /// Answers a request as if it had come over `connection`. Nothing if a client would have been cut off.
 pub(crate) async fn answer(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>, request: Bytes) -> Option<Bytes> {
     let frame = Frame { buffer_bytes: request.len(), bytes: request, permit: None };
-    let chunks = match start(broker, connection, frame).await {
+    let chunks = match uncontained(start(broker, connection, frame)).await {
         Step::Now(chunks) | Step::Last(chunks) => chunks,
-        Step::Wait(chunks) => chunks.await,
+        Step::Wait(chunks) => uncontained(chunks).await,
         Step::Silent | Step::Close => return None,
     };
     // The caller may keep it for a while, so it stays charged.

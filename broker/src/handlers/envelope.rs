@@ -9,8 +9,9 @@ use protocol::messages::{EnvelopeRequest, EnvelopeResponse};
 
 use crate::access::Caller;
 use crate::context::{Context, Later};
+use crate::panics::contained;
 use crate::principal::Principal;
-use crate::schema_registry::{Asked, response_data};
+use crate::schema_registry::{Asked, internal_error, response_data};
 
 /// Whether it is a request of the Schema Registry: an object of JSON, as which no request of Kafka begins.
 pub(crate) fn is_for_registry(envelope: &EnvelopeRequest) -> bool {
@@ -38,7 +39,8 @@ pub(crate) fn handle(context: Context, envelope: &EnvelopeRequest) -> Later<Enve
     };
     Later::begin(async move {
         let caller = Caller { principal: &principal, host, api_key: context.api_key };
-        match context.broker.schema_registry().answer_as_leader(&asked, caller).await {
+        let answered = contained(context.broker.schema_registry().answer_as_leader(&asked, caller)).await;
+        match answered.unwrap_or_else(|_| Ok(internal_error())) {
             Ok(response) => {
                 EnvelopeResponse { error_code: ErrorCode::NONE, response_data: Some(response_data(&response)) }
             }

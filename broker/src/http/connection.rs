@@ -1,209 +1,140 @@
-//! One HTTP connection: a request, its answer, and the next.
+//! One connection: the TLS handshake, hyper's request loop, and the close.
 
+use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::time::Duration;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
 
-use bytes::Bytes;
-use tokio::io::AsyncWriteExt;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use security::explain_tls;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::SemaphorePermit;
-use tokio::time::timeout;
-use tracing::debug;
+use tokio_rustls::LazyConfigAcceptor;
+use tokio_rustls::rustls::server::Acceptor;
+use tokio_rustls::server::TlsStream;
+use tracing::info;
 
 use super::Site;
-use super::head::{Head, Refusal};
-use super::response::{Form, Response};
-use super::routes::{Client, Request, Terms};
-use super::wire::{End, Stream, Wire};
-use crate::login::principal_by_certificate;
-use crate::memory::BytePermit;
+use super::exchange::Exchange;
+use super::framing::FramingCheck;
+use super::response::ResponseBody;
+use super::routes::Client;
+use super::slots::{Phase, Slot};
+use super::transport::{Stream, Transport};
+use crate::login::{Certificates, calculate, principal_by_certificate};
+use crate::mutex::lock;
 use crate::principal::Principal;
-use crate::server::{Refused, Shaken, Stranger, shake_hands};
 
-/// For the first byte of a connection, and for a TLS handshake.
-const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two requests; longer than the interval of most scrapers.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
+/// Limit for the request line and headers, and for hyper's buffers. Browsers send the cookies of every service on a host.
+const HEAD_MAX_BYTES: usize = 16 << 10;
+/// Limit for encrypted output that the client has not read.
+const TLS_BUFFER_BYTES: usize = 16 << 10;
+/// Input that is discarded after the last response.
+const DISCARDED_MAX_BYTES: u64 = 8 << 20;
 
-/// For others to be done who keep the broker busy.
-const TURN_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// What somebody sees who speaks plain HTTP to a port with TLS.
+/// The response to plain HTTP on a TLS port.
 const USE_TLS: &[u8] =
     b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\nContent-Length: 34\r\n\r\n\
                          this port speaks https, not http\r\n";
 
-/// Serves until either side is done. Whatever goes wrong ends the connection, and nobody needs to know.
-pub(super) async fn serve(site: &Site, stream: TcpStream, peer: SocketAddr) {
-    // Answers are written whole, so waiting for more to send only adds latency.
-    let _ = stream.set_nodelay(true);
-    let (stream, principal): (Box<dyn Stream>, Principal) = match &site.certificates {
-        None => (Box::new(stream), Principal::anonymous()),
-        Some(_) => {
-            let shaken = tokio::select! {
-                shaken = timeout(FIRST_TIMEOUT, open_tls(site, stream, peer)) => shaken,
-                () = site.places.needed() => return,
-            };
-            let Ok(Some(opened)) = shaken else { return };
-            opened
+/// Serves requests until either side closes the connection. An I/O error only ends the connection.
+pub(super) async fn serve(site: Arc<Site>, slot: Arc<Slot>, socket: TcpStream, peer: SocketAddr) {
+    // Responses are written whole, so Nagle's algorithm would only add latency.
+    let _ = socket.set_nodelay(true);
+    let Some(certificates) = &site.certificates else {
+        // hyper allocates its buffers at once, which a connection that sends nothing does not need.
+        if socket.readable().await.is_ok() {
+            serve_requests(site, slot, Box::new(socket), Client { principal: Principal::anonymous(), peer }).await;
         }
+        return;
     };
-    converse(site, Wire::new(stream), Client { principal, peer }).await;
-}
-
-/// Shakes hands, and finds out who it is if the client shows a certificate.
-async fn open_tls(site: &Site, stream: TcpStream, peer: SocketAddr) -> Option<(Box<dyn Stream>, Principal)> {
-    let tls = site.certificates.as_ref()?.tls();
-    let Shaken { stream, certificate, .. } = match shake_hands(&tls, stream).await {
-        Ok(shaken) => shaken,
-        Err(Refused::Stranger(Stranger::Http, mut stream)) => {
-            let _ = stream.write_all(USE_TLS).await;
-            return None;
+    // Boxed, since the TLS state would otherwise enlarge the task of every plain connection.
+    let authenticated = match Box::pin(handshake(certificates, &slot, socket)).await {
+        Ok(stream) => {
+            let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+            let principal = principal_by_certificate(&site.config.listener, certificate.map(|der| &der[..]));
+            principal.map(|principal| (stream, principal))
         }
-        Err(Refused::Stranger(..) | Refused::Gone(_)) => return None,
-        Err(Refused::Failed(reason)) => {
-            site.note_refusal(peer, &reason);
-            return None;
-        }
+        Err(error) => match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+            Some(error) => Err(explain_tls(error)),
+            None => return,
+        },
     };
-    let principal = match principal_by_certificate(&site.listener, certificate.as_deref()) {
-        Ok(principal) => principal,
-        Err(reason) => {
-            site.note_refusal(peer, &reason);
-            return None;
-        }
-    };
-    Some((Box::new(stream), principal))
-}
-
-async fn converse(site: &Site, mut wire: Wire, client: Client) {
-    let mut patience = FIRST_TIMEOUT;
-    loop {
-        let head = tokio::select! {
-            biased;
-            head = wire.head(patience) => head,
-            () = site.places.needed() => return,
-        };
-        let head = match head {
-            Ok(head) => head,
-            Err(End::Gone) => return,
-            Err(End::Refused(refusal)) => {
-                // The connection ends in any case.
-                let _ = site.refuse(refusal).send(&mut wire, Form { is_head: false, is_1_1: true, close: true }).await;
-                return site.part(wire, true).await;
-            }
-        };
-        match exchange(site, &mut wire, head, &client).await {
-            Ok(Next::Request) => patience = IDLE_TIMEOUT,
-            Ok(Next::End { is_sending }) => return site.part(wire, is_sending).await,
-            Err(_) => return,
-        }
+    match authenticated {
+        Ok((stream, principal)) => serve_requests(site, slot, stream, Client { principal, peer }).await,
+        Err(reason) => match site.login() {
+            Some(login) => drop(login.refuse(peer, &reason)),
+            None => info!(client = %peer, listener = site.config.listener.name, "failed authentication: {reason}"),
+        },
     }
 }
 
-/// What comes after an answer.
-enum Next {
-    Request,
-    End { is_sending: bool },
+async fn handshake(
+    certificates: &Certificates,
+    slot: &Arc<Slot>,
+    mut socket: TcpStream,
+) -> io::Result<Box<TlsStream<TcpStream>>> {
+    let mut first = [0];
+    socket.peek(&mut first).await?;
+    if first[0].is_ascii_uppercase() {
+        socket.write_all(USE_TLS).await?;
+        socket.shutdown().await?;
+        discard_input(slot, &mut socket).await;
+        return Err(io::ErrorKind::InvalidData.into());
+    }
+    let started = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
+    let config = certificates.tls().config_for(&started.client_hello());
+    // `into_stream_with` computes the signature, so it runs on the limited threads. Waiting for one is not the client's delay.
+    slot.enter(Phase::Working);
+    let slot = Arc::clone(slot);
+    let finish = calculate(async move {
+        let accept = started.into_stream_with(config, |session| session.set_buffer_limit(Some(TLS_BUFFER_BYTES)));
+        slot.resume_handshake();
+        drop(slot);
+        accept.await
+    });
+    finish.await.map_err(io::Error::other)?.map(Box::new)
 }
 
-/// Answers one request.
-async fn exchange(site: &Site, wire: &mut Wire, head: Head, client: &Client) -> io::Result<Next> {
-    let mut form = Form { is_head: head.method() == "HEAD", is_1_1: head.is_1_1, close: head.wants_close };
-    let (mut is_sending, terms) = (head.has_body(), site.routes.terms(head.method(), head.path()));
-    // Kept until the answer is sent.
-    let mut turn = None;
-    let response = match site.admit(&head, &terms, client).await {
-        Ok(client) => {
-            let body = tokio::select! {
-                biased;
-                body = body(site, wire, &head, &terms, &client) => body,
-                () = site.places.needed_after_all() => return Err(io::ErrorKind::TimedOut.into()),
-            };
-            match body {
-                Ok(body) => {
-                    is_sending = false;
-                    match site.turn(&terms).await {
-                        Ok(given) => {
-                            turn = given;
-                            site.routes.answer(Request { head, body, client }).await
-                        }
-                        Err(busy) => site.refuse(busy).ending(),
-                    }
-                }
-                Err(End::Refused(refusal)) => site.refuse(refusal),
-                Err(End::Gone) => site.refuse(Refusal { status: 408, why: "the body did not come in time" }),
-            }
-        }
-        Err(refusal) => refusal,
-    };
-    if response.is_stream() {
-        // It may go on for an hour, and leaves when somebody needs its place.
-        turn = None;
+async fn serve_requests(site: Arc<Site>, slot: Arc<Slot>, stream: Box<dyn Stream>, client: Client) {
+    let framing = Arc::<Mutex<FramingCheck>>::default();
+    let transport = Transport::new(stream, Arc::clone(&slot), Arc::clone(&framing));
+    let service = Service { exchange: Exchange { site, slot: Arc::clone(&slot), client }, framing };
+    let mut builder = http1::Builder::new();
+    // The slot enforces all timeouts.
+    builder.header_read_timeout(None).max_buf_size(HEAD_MAX_BYTES).max_header_size(HEAD_MAX_BYTES);
+    let mut connection = builder.title_case_headers(true).auto_date_header(false).serve_connection(transport, service);
+    // hyper has responded to a parse error. After any other error, an abrupt close tells the client that data is missing.
+    if (&mut connection).await.err().is_none_or(|error| error.is_parse()) {
+        let mut stream = connection.into_parts().io.into_stream();
+        discard_input(&slot, &mut stream).await;
     }
-    // What is left of a body nobody wanted would be taken for the next request.
-    form.close |= is_sending || response.ends_connection(form.is_1_1);
-    tokio::select! {
-        biased;
-        sent = response.send(wire, form) => sent?,
-        () = site.places.needed_after_all() => return Err(io::ErrorKind::TimedOut.into()),
-    }
-    drop(turn);
-    Ok(if form.close { Next::End { is_sending } } else { Next::Request })
 }
 
-async fn body(site: &Site, wire: &mut Wire, head: &Head, terms: &Terms, client: &Client) -> Result<Bytes, End> {
-    if !head.has_body() {
-        return Ok(Bytes::new());
-    }
-    if terms.body_max_bytes == 0 {
-        return Err(Refusal { status: 413, why: "no body is taken here" }.into());
-    }
-    let starting = Refusal { status: 503, why: "the broker is starting or stopping" };
-    let broker = site.health.broker().ok_or(starting)?;
-    let is_stranger = site.listener.security.sasl.is_some() && client.principal.is_anonymous();
-    let budget = if is_stranger { broker.stranger_budget() } else { broker.request_budget() };
-    let permit = BytePermit::empty(Arc::clone(budget));
-    drop(broker);
-    wire.body(head, terms.body_max_bytes, permit).await
+/// Reads until the client closes its side. Closing with unread input would reset the connection and could destroy the response.
+async fn discard_input(slot: &Slot, stream: &mut impl Stream) {
+    slot.enter(Phase::Closing);
+    let _ = tokio::io::copy(&mut stream.take(DISCARDED_MAX_BYTES), &mut tokio::io::sink()).await;
 }
 
-impl Site {
-    pub(super) fn refuse(&self, refusal: Refusal) -> Response {
-        self.routes.refusal(refusal.status, refusal.why)
-    }
+struct Service {
+    exchange: Exchange,
+    framing: Arc<Mutex<FramingCheck>>,
+}
 
-    /// Waits until there is room for an answer that may take long. Whoever waits leaves when somebody else needs the place.
-    async fn turn(&self, terms: &Terms) -> Result<Option<SemaphorePermit<'_>>, Refusal> {
-        const BUSY: Refusal = Refusal { status: 503, why: "too many are asking at the same time; try again" };
-        if !terms.may_take_long {
-            return Ok(None);
-        }
-        tokio::select! {
-            turn = timeout(TURN_TIMEOUT, self.long_answers.acquire()) => Ok(turn.map_err(|_| BUSY)?.ok()),
-            () = self.places.needed() => Err(BUSY),
-        }
-    }
+impl hyper::service::Service<hyper::Request<Incoming>> for Service {
+    type Response = hyper::Response<ResponseBody>;
+    type Error = Infallible;
+    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Infallible>> + Send>>;
 
-    /// Ends a connection, at once if somebody else needs its place.
-    async fn part(&self, wire: Wire, is_sending: bool) {
-        tokio::select! {
-            biased;
-            () = wire.part(is_sending) => {}
-            () = self.places.needed() => {}
-        }
-    }
-
-    /// Somebody could not come in at all, and why.
-    fn note_refusal(&self, peer: SocketAddr, reason: &str) {
-        match self.login() {
-            Some(login) => {
-                login.refuse(peer, reason);
-            }
-            None => debug!(client = %peer, listener = self.listener.name, "{reason}"),
-        }
+    fn call(&self, request: hyper::Request<Incoming>) -> Self::Future {
+        // Both must happen before hyper reads again, so they cannot wait for the future's first poll.
+        let framing = lock(&self.framing).accept(&request);
+        self.exchange.slot.enter(Phase::Working);
+        let exchange = self.exchange.clone();
+        Box::pin(async move { Ok(exchange.respond(request, framing).await) })
     }
 }
 

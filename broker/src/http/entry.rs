@@ -1,31 +1,55 @@
 //! Who asks, and whether it may.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use state::acl::{Operation, Resource};
 use tokio::time::sleep;
 
-use super::Site;
-use super::head::{Head, Refusal};
+use super::exchange::Exchange;
+use super::framing::Refusal;
+use super::guard::{Circumstances, matches_pattern};
+use super::head::Head;
 use super::response::Response;
-use super::routes::{Client, Right, Terms};
-use crate::login::HttpDoor;
+use super::routes::{Client, Pool, Right, Terms};
+use super::{Site, cors};
+use crate::login::{HttpDoor, Reachability};
 use crate::principal::Principal;
 
 /// What browsers, curl and Prometheus answer with a name and a password.
 const CHALLENGE: &str = "Basic realm=\"Ottla\", charset=\"UTF-8\"";
 
 impl Site {
-    /// Lets somebody in who asks on these terms, or answers why not. `known` is who it is by its connection alone.
-    pub(super) async fn admit(&self, head: &Head, terms: &Terms, known: &Client) -> Result<Client, Response> {
-        terms.guard.check(head, |name| self.is_ours(name)).map_err(|refusal| self.refuse(refusal))?;
-        let client = match terms.right {
-            Right::Open => return Ok(known.clone()),
-            Right::Login | Right::Cluster(_) => self.identify(head, known).await?,
-        };
+    /// Whether `name` is a configured name of this broker.
+    fn is_known_host(&self, name: &str) -> bool {
+        let is_it = |host: &str| !host.is_empty() && host.eq_ignore_ascii_case(name);
+        self.config.hosts.iter().any(|pattern| matches_pattern(pattern, name))
+            || is_it(&self.config.listener.host)
+            || rustix::system::uname().nodename().to_str().is_ok_and(|own| own.contains('.') && is_it(own))
+            || self.health.broker().is_some_and(|broker| {
+                let config = broker.config();
+                config.listeners.iter().filter_map(|listener| listener.advertised.as_ref()).any(|(host, _)| is_it(host))
+            })
+    }
+
+    /// How clients log in, once the broker is there.
+    pub(super) fn login(&self) -> Option<Arc<HttpDoor>> {
+        self.health.broker()?.logins().by_http(&self.config.listener.name).cloned()
+    }
+}
+
+impl Exchange {
+    /// Authenticates and authorizes the request as `terms` require, or returns the refusal.
+    pub(super) async fn admit(&self, head: &Head, terms: &Terms) -> Result<Client, Response> {
+        let site = &self.site;
+        let is_local = self.client.peer.ip().to_canonical().is_loopback() && !head.is_forwarded();
+        self.check_guard(head, terms, is_local).map_err(|refusal| self.refuse(refusal))?;
+        if terms.right == Right::Open {
+            return Ok(self.client.clone());
+        }
+        let from = if is_local { Reachability::Loopback } else { Reachability::Network };
+        let client = Client { principal: self.authenticate(head, from).await?, peer: self.client.peer };
         let Right::Cluster(operation) = terms.right else { return Ok(client) };
-        match self.health.broker() {
+        match site.health.broker() {
             Some(broker) if !client.may(broker.access(), operation, Resource::CLUSTER) => {
                 Err(self.forbid(&client, operation))
             }
@@ -34,51 +58,36 @@ impl Site {
         }
     }
 
-    /// Whether browsers may come by that name.
-    fn is_ours(&self, name: &str) -> bool {
-        let is_it = |host: &str| host.eq_ignore_ascii_case(name);
-        self.hosts.iter().any(|host| is_it(host))
-            || self.health.broker().is_some_and(|broker| {
-                let config = broker.config();
-                config.listeners.iter().filter_map(|listener| listener.advertised.as_ref()).any(|(host, _)| is_it(host))
-            })
+    fn check_guard(&self, head: &Head, terms: &Terms, is_local: bool) -> Result<(), Refusal> {
+        let circumstances = Circumstances {
+            is_known_host: &|name| self.site.is_known_host(name),
+            is_local_and_open: is_local && !self.site.config.asks_for_pages(),
+            is_cors_allowed: cors::allows(&self.site.config.cors, head),
+        };
+        terms.guard.check(head, circumstances)
     }
 
-    /// Finds out who it is, where clients have to log in.
-    async fn identify(&self, head: &Head, known: &Client) -> Result<Client, Response> {
-        if self.listener.security.sasl.is_none() {
-            return Ok(known.clone());
+    async fn authenticate(&self, head: &Head, from: Reachability) -> Result<Principal, Response> {
+        let config = &self.site.config;
+        let is_certificate_valid = from == Reachability::Loopback || !config.has_loopback_only_certificates;
+        let by_certificate = if is_certificate_valid { self.client.principal.clone() } else { Principal::anonymous() };
+        if config.listener.security.sasl.is_none() {
+            return Ok(by_certificate);
         }
         let Some(shown) = head.field("authorization") else {
-            let is_known = !known.principal.is_anonymous();
-            return if is_known { Ok(known.clone()) } else { Err(self.ask("a name and a password are needed")) };
+            let is_known = !by_certificate.is_anonymous();
+            return if is_known { Ok(by_certificate) } else { Err(self.ask("a name and a password are needed")) };
         };
-        let Some(login) = self.login() else {
-            return Err(self.refuse(Refusal { status: 503, why: "nobody can log in before the broker has started" }));
+        let login = || {
+            let starting = Refusal { status: 503, why: "authentication is unavailable until the broker has started" };
+            self.site.login().ok_or(starting)
         };
-        let principal = match login.recall(shown) {
-            Some(principal) => principal,
-            None => self.check(login, shown, known.peer).await?,
-        };
-        Ok(Client { principal, ..known.clone() })
-    }
-
-    /// How clients log in, once the broker is there.
-    pub(super) fn login(&self) -> Option<Arc<HttpDoor>> {
-        self.health.broker()?.logins().by_http(&self.listener.name).cloned()
-    }
-
-    async fn check(&self, login: Arc<HttpDoor>, shown: &str, peer: SocketAddr) -> Result<Principal, Response> {
-        let _turn = tokio::select! {
-            turn = self.logins.acquire() => turn,
-            () = self.places.needed() => {
-                let busy = Refusal { status: 503, why: "too many log in at the same time; try again" };
-                return Err(self.refuse(busy).ending());
-            }
-        };
-        let checked = login.check(peer, shown).await;
-        // It has the broker's partitions, which must not stay open for somebody who waits.
-        drop(login);
+        if let Some(principal) = login().map_err(|refusal| self.refuse(refusal))?.recall(shown, from) {
+            return Ok(principal);
+        }
+        let _permit = self.acquire(Pool::Logins).await?;
+        // The authenticator keeps the broker's partitions open, so it is not held across either wait.
+        let checked = login().map_err(|refusal| self.refuse(refusal))?.check(self.client.peer, shown, from).await;
         match checked {
             Ok(principal) => Ok(principal),
             Err(wait) => {
@@ -98,6 +107,6 @@ impl Site {
         let why = format!(
             "{principal} lacks the right {operation} on the cluster; the broker's log has the command that gives it"
         );
-        self.routes.refusal(403, &why)
+        self.site.routes.refusal(403, &why)
     }
 }

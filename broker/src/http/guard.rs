@@ -5,26 +5,48 @@
 
 use std::net::IpAddr;
 
-use super::head::{Head, Refusal};
-use super::routes::Guard;
+use super::framing::Refusal;
+use super::head::Head;
+use super::routes::{Guard, HostCheck};
+
+/// Suffixes that cannot be registered in the public DNS. `.svc` ends the short names of Kubernetes services.
+const PRIVATE_SUFFIXES: [&str; 5] = [".local", ".internal", ".svc", ".localdomain", ".home.arpa"];
 
 const fn foreign(why: &'static str) -> Refusal {
     Refusal { status: 403, why }
 }
 
+/// What the listener knows about a request beyond its head.
+#[derive(Clone, Copy)]
+pub(super) struct Circumstances<'a> {
+    /// Whether a name is configured as one of the broker's.
+    pub(super) is_known_host: &'a dyn Fn(&str) -> bool,
+    /// The request comes directly from this machine and needs no credentials: the usual target of DNS rebinding.
+    pub(super) is_local_and_open: bool,
+    /// The CORS settings allow its origin and method.
+    pub(super) is_cors_allowed: bool,
+}
+
 impl Guard {
-    /// Looks at a head. `is_ours` knows the names under which the broker may be reached, besides localhost.
-    ///
     /// # Errors
-    /// Why it is refused.
-    pub(super) fn check(self, head: &Head, is_ours: impl Fn(&str) -> bool) -> Result<(), Refusal> {
+    /// Why the request is refused.
+    pub(super) fn check(self, head: &Head, circumstances: Circumstances<'_>) -> Result<(), Refusal> {
+        if circumstances.is_cors_allowed {
+            return Ok(());
+        }
         let host = head.host().unwrap_or_default();
-        if self.names && !is_address(name_of(host)) && !is_localhost(name_of(host)) && !is_ours(name_of(host)) {
+        let name = name_of(host).trim_end_matches('.');
+        let is_exempt = match self.hosts {
+            HostCheck::Any => true,
+            HostCheck::Configured => false,
+            HostCheck::Api => is_private(name) || !(circumstances.is_local_and_open || is_from_browser(head)),
+        };
+        if !(is_exempt || is_address(name) || is_localhost(name) || (circumstances.is_known_host)(name)) {
             return Err(foreign(
                 "the name in the address is not known to be this broker's; if it is, add it to ottla.http.hosts",
             ));
         }
-        if ["GET", "HEAD"].contains(&head.method()) {
+        if head.is_read_only() {
             return Ok(());
         }
         if self.origins && !is_same_site(head, host) {
@@ -55,6 +77,30 @@ fn is_localhost(name: &str) -> bool {
     name == "localhost" || name.ends_with(".localhost")
 }
 
+/// Whether an attacker on the internet cannot own the name: a single label, such as a Compose service, or a private suffix.
+fn is_private(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    !name.contains('.') || PRIVATE_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
+}
+
+/// A script can suppress `Referer` and replace `User-Agent` or `Accept-Language`, but cannot remove the latter.
+fn is_from_browser(head: &Head) -> bool {
+    let has = |name: &str| head.field(name).is_some();
+    // Node.js's fetch sends Accept-Language and Sec-Fetch-Mode. A browser sends the latter only together with Sec-Fetch-Site.
+    let has_language = has("accept-language") && !has("sec-fetch-mode");
+    let has_agent = head.field("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"));
+    has("origin") || has("referer") || has("sec-fetch-site") || has_language || has_agent
+}
+
+/// Compares without regard to case. One `*` in `pattern` matches any text.
+pub(super) fn matches_pattern(pattern: &str, text: &str) -> bool {
+    let (pattern, text) = (pattern.to_ascii_lowercase(), text.to_ascii_lowercase());
+    match pattern.split_once('*') {
+        Some((prefix, suffix)) => text.strip_prefix(prefix).is_some_and(|rest| rest.ends_with(suffix)),
+        None => pattern == text,
+    }
+}
+
 /// What browsers say of the page that asks. What no browser sends has neither header.
 fn is_same_site(head: &Head, host: &str) -> bool {
     match (head.field("sec-fetch-site"), head.field("origin")) {
@@ -65,7 +111,7 @@ fn is_same_site(head: &Head, host: &str) -> bool {
 }
 
 /// `application/json`, and those that end with `+json`.
-fn is_json(content_type: &str) -> bool {
+pub(super) fn is_json(content_type: &str) -> bool {
     let kind = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
     kind == "application/json" || (kind.starts_with("application/") && kind.ends_with("+json"))
 }
@@ -74,22 +120,50 @@ fn is_json(content_type: &str) -> bool {
 mod tests {
     use super::*;
 
+    fn status_with(guard: Guard, request: &str, is_local_and_open: bool) -> u16 {
+        let is_known_host = |name: &str| matches_pattern("*.example.org", name);
+        let circumstances = Circumstances { is_known_host: &is_known_host, is_local_and_open, is_cors_allowed: false };
+        guard.check(&Head::of(request), circumstances).map_or_else(|refusal| refusal.status, |()| 200)
+    }
+
     fn status(request: &str) -> u16 {
-        let head = Head::parse(format!("{request}\r\n\r\n").replace("; ", "\r\n").as_bytes()).unwrap();
-        let checked = Guard::ALL.check(&head, |name| name == "kafka.example.org");
-        checked.map_or_else(|refusal| refusal.status, |()| 200)
+        status_with(Guard::ALL, request, false)
+    }
+
+    #[test]
+    fn an_api_refuses_public_names_from_browsers_and_from_this_machine() {
+        let status =
+            |request: &str, is_local| status_with(Guard { hosts: HostCheck::Api, ..Guard::NONE }, request, is_local);
+        for host in
+            ["schema-registry:8081", "a.b.svc", "a.b.svc.cluster.local.", "host.docker.internal", "a.example.org"]
+        {
+            assert_eq!(status(&format!("GET; Host: {host}; Accept-Language: en"), true), 200, "{host}");
+        }
+        for host in ["evil.example", "evil.example.:8081", "svc.evil.example", "evilexample.org"] {
+            assert_eq!(status(&format!("GET; Host: {host}"), true), 403, "{host}");
+        }
+        for (fields, expected) in [
+            ("User-Agent: Java/21", 200),
+            ("User-Agent: node; Accept-Language: *; Sec-Fetch-Mode: cors", 200),
+            ("User-Agent: Java/21; Accept-Language: *", 403),
+            ("User-Agent: Mozilla/5.0", 403),
+            ("Origin: http://registry.team:8081", 403),
+            ("Sec-Fetch-Mode: cors; Sec-Fetch-Site: same-origin", 403),
+        ] {
+            assert_eq!(status(&format!("GET; Host: registry.team:8081; {fields}"), false), expected, "{fields}");
+        }
     }
 
     #[test]
     fn only_names_of_ours_lead_here() {
         for host in ["127.0.0.1", "10.0.0.1:8080", "[::1]:8080", "localhost:8080", "a.LocalHost", "kafka.example.org:1"]
         {
-            assert_eq!(status(&format!("GET / HTTP/1.1; Host: {host}")), 200, "{host}");
+            assert_eq!(status(&format!("GET; Host: {host}")), 200, "{host}");
         }
         for host in ["evil.example", "localhost.evil.example:8080", "127.0.0.1.evil.example", "", "notlocalhost"] {
-            assert_eq!(status(&format!("GET / HTTP/1.1; Host: {host}")), 403, "{host}");
+            assert_eq!(status(&format!("GET; Host: {host}")), 403, "{host}");
         }
-        assert_eq!(status("GET / HTTP/1.1"), 403);
+        assert_eq!(status("GET"), 403);
     }
 
     #[test]
@@ -109,8 +183,8 @@ mod tests {
             ("; Content-Length: 2; Content-Type: Application/JSON;charset=utf-8", 200),
             ("; Content-Length: 2; Content-Type: application/vnd.schemaregistry.v1+json", 200),
         ] {
-            assert_eq!(status(&format!("POST / HTTP/1.1; Host: localhost:8080{fields}")), expected, "{fields}");
+            assert_eq!(status(&format!("POST; Host: localhost:8080{fields}")), expected, "{fields}");
         }
-        assert_eq!(status("GET / HTTP/1.1; Host: localhost:8080; Sec-Fetch-Site: cross-site"), 200);
+        assert_eq!(status("GET; Host: localhost:8080; Sec-Fetch-Site: cross-site"), 200);
     }
 }

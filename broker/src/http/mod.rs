@@ -1,12 +1,14 @@
 //! HTTP/1.1: health and metrics for probes, Prometheus and people with curl, and whatever else is served by it.
 //!
-//! A listener is its settings and its [`Routes`]: [`serve`] opens one. `routes.rs` is what its pages see; `connection.rs` is
-//! the way of a request. Heads and bodies have a bounded size, every wait an end, and connections a number, and none of it
-//! takes memory while nobody asks. It serves from before recovery to the end of shutdown, since that is when probes ask.
+//! A listener is its settings and its [`Routes`]: [`serve`] opens one. hyper parses and frames the messages (`connection.rs`),
+//! `exchange.rs` takes a request to its route, and `slots.rs` enforces the connection limit and the timeouts. An idle listener
+//! holds no buffers. It serves from before recovery to the end of shutdown, since that is when probes ask.
 
 mod connection;
 mod console;
+mod cors;
 mod entry;
+mod exchange;
 mod framing;
 #[cfg(test)]
 #[path = "../../../fuzz/src/http.rs"]
@@ -14,16 +16,17 @@ mod fuzzed;
 mod guard;
 mod head;
 mod pages;
-mod places;
 mod response;
 mod routes;
 mod schemas;
+mod slots;
 #[cfg(test)]
 mod tests;
-mod wire;
+mod transport;
 
 use std::io;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,23 +35,28 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
-use crate::config::{HttpListener, HttpService, Listener};
+use crate::config::{HttpListener, HttpService};
 use crate::health::Health;
 use crate::login::Certificates;
+use crate::memory::ByteBudget;
 use crate::server;
 
-use places::Places;
+use routes::Pool;
+use slots::Slots;
 
 pub(crate) use pages::Pages;
 pub(crate) use routes::Routes;
 pub(crate) use schemas::Schemas;
 
-/// Connections at a time. When there are more, those that are silent leave.
-const CONNECTIONS_MAX: usize = 64;
-/// Of those, the most that log in at a time, or wait to hear that they could not: guessing must not keep probes out.
-const LOGINS_MAX: usize = CONNECTIONS_MAX / 4;
-/// Answers at a time that may take long. The other places are for probes and scrapes.
-const LONG_ANSWERS_MAX: usize = CONNECTIONS_MAX / 2;
+/// A listener accepts one connection per this much of the memory limit, within [`CONNECTIONS_RANGE`]. A connection takes
+/// about 20 KB, and up to 100 KB with TLS and full buffers.
+const MEMORY_PER_CONNECTION_BYTES: u64 = 512 << 10;
+const CONNECTIONS_RANGE: RangeInclusive<usize> = 64..=1024;
+/// A listener's request bodies may take the memory limit divided by this, and so may its buffered responses.
+const BODY_MEMORY_DIVISOR: u64 = 32;
+/// The same as the limit in `metrics`, where waiting requests could not be evicted.
+const SCRAPES_MAX: usize = 2;
+const LOGINS_MAX: usize = 16;
 /// Before accepting again after an error such as "too many open files".
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -56,20 +64,54 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) struct HttpServer {
     address: SocketAddr,
     accepting: Vec<JoinHandle<()>>,
+    #[cfg(test)]
+    site: Arc<Site>,
 }
 
 /// What all connections of a listener share.
 struct Site {
-    listener: Arc<Listener>,
-    /// Names by which browsers may come.
-    hosts: Vec<String>,
+    config: HttpListener,
     routes: Box<dyn Routes>,
     health: Arc<Health>,
     /// If it has TLS.
     certificates: Option<Arc<Certificates>>,
-    places: Places,
-    logins: Semaphore,
-    long_answers: Semaphore,
+    slots: Slots,
+    permits: Permits,
+    /// Separate from the budgets of the Kafka listeners, so that neither protocol's clients can stall the other's.
+    request_budget: Arc<ByteBudget>,
+    response_budget: Arc<ByteBudget>,
+}
+
+/// The pools that count requests.
+struct Permits {
+    logins: Arc<Semaphore>,
+    console: Arc<Semaphore>,
+    tails: Arc<Semaphore>,
+    searches: Arc<Semaphore>,
+    scrapes: Arc<Semaphore>,
+}
+
+impl Permits {
+    fn new(connections_max: usize) -> Permits {
+        let permits = |count| Arc::new(Semaphore::new(count));
+        Permits {
+            logins: permits(LOGINS_MAX.min(connections_max / 8)),
+            console: permits(connections_max / 4),
+            tails: permits(connections_max / 4),
+            searches: permits(connections_max / 4),
+            scrapes: permits(SCRAPES_MAX),
+        }
+    }
+
+    fn of(&self, pool: Pool) -> &Arc<Semaphore> {
+        match pool {
+            Pool::Logins => &self.logins,
+            Pool::Console => &self.console,
+            Pool::Tails => &self.tails,
+            Pool::Searches => &self.searches,
+            Pool::Scrapes => &self.scrapes,
+        }
+    }
 }
 
 /// Takes the port and starts answering. A port that nobody asked for may be taken: then there is no server.
@@ -81,6 +123,7 @@ pub(crate) fn serve(
     routes: impl Routes,
     health: &Arc<Health>,
     certificates: &[Arc<Certificates>],
+    memory_bytes: u64,
 ) -> io::Result<Option<HttpServer>> {
     let listener = &config.listener;
     let (address, sockets) = match server::bind_tcp(listener) {
@@ -92,20 +135,28 @@ pub(crate) fn serve(
         }
         Err(error) => return Err(error),
     };
+    let share = |divisor| usize::try_from(memory_bytes / divisor).unwrap_or(usize::MAX);
+    let connections_max =
+        share(MEMORY_PER_CONNECTION_BYTES).clamp(*CONNECTIONS_RANGE.start(), *CONNECTIONS_RANGE.end());
     let site = Arc::new(Site {
-        listener: Arc::clone(listener),
-        hosts: config.hosts.clone(),
+        config: config.clone(),
         routes: Box::new(routes),
         health: Arc::clone(health),
         certificates: certificates.iter().find(|known| known.listener() == listener.name).cloned(),
-        places: Places::new(CONNECTIONS_MAX),
-        logins: Semaphore::new(LOGINS_MAX),
-        long_answers: Semaphore::new(LONG_ANSWERS_MAX),
+        slots: Slots::new(connections_max),
+        permits: Permits::new(connections_max),
+        request_budget: ByteBudget::new(share(BODY_MEMORY_DIVISOR)),
+        response_budget: ByteBudget::new(share(BODY_MEMORY_DIVISOR)),
     });
     let scheme = if site.certificates.is_some() { "HTTPS" } else { "HTTP" };
     info!(%address, "{} over {scheme}", config.service.offers);
     let accepting = sockets.into_iter().map(|socket| tokio::spawn(accept(socket, Arc::clone(&site))));
-    Ok(Some(HttpServer { address, accepting: accepting.collect() }))
+    Ok(Some(HttpServer {
+        address,
+        accepting: accepting.collect(),
+        #[cfg(test)]
+        site,
+    }))
 }
 
 impl HttpServer {
@@ -131,11 +182,7 @@ async fn accept(socket: TcpListener, site: Arc<Site>) {
                 continue;
             }
         };
-        let place = site.places.take().await;
-        let site = Arc::clone(&site);
-        tokio::spawn(async move {
-            let _place = place;
-            connection::serve(&site, stream, peer).await;
-        });
+        let (slot, site) = (site.slots.admit().await, Arc::clone(&site));
+        tokio::spawn(async move { slot.supervise(connection::serve(site, Arc::clone(&slot), stream, peer)).await });
     }
 }

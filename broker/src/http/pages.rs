@@ -11,10 +11,10 @@ use tokio::sync::mpsc;
 
 use super::console;
 use super::response::Response;
-use super::routes::{Answering, Guard, Request, Right, Routes, Terms};
+use super::routes::{Answering, Guard, Pool, Request, Right, Routes, Terms};
 use crate::config::{HttpListener, Listener, Roles};
 use crate::health::Health;
-use crate::metrics;
+use crate::{metrics, panics};
 
 const INDEX: &str = "/livez\n/readyz\n/metrics\n/public_metrics\n/version\n";
 
@@ -100,7 +100,7 @@ impl Pages {
         let chunks = match request.method() {
             // Nobody would read them.
             "HEAD" => mpsc::channel::<Bytes>(1).1,
-            _ => metrics::scrape(&self.health, set).await,
+            _ => panics::uncontained(metrics::scrape(&self.health, set)).await,
         };
         Response::stream(metrics::CONTENT_TYPE, chunks)
     }
@@ -119,7 +119,7 @@ impl Pages {
 }
 
 impl Routes for Pages {
-    fn terms(&self, _method: &str, path: &str) -> Terms {
+    fn terms(&self, method: &str, path: &str, query: &str) -> Terms {
         let is_closed = match path {
             // The kubelet knows no password.
             "/livez" | "/healthz" | "/readyz" => false,
@@ -134,11 +134,12 @@ impl Routes for Pages {
                 right: Right::Login,
                 body_max_bytes: console::BODY_MAX_BYTES,
                 guard: Guard::ALL,
-                may_take_long: true,
+                pool: Some(console::pool(method, path, query)),
             };
         }
         let right = if is_closed { Right::Cluster(Operation::Describe) } else { Right::Open };
-        Terms { right, ..Terms::OPEN }
+        let pool = ["/metrics", "/public_metrics"].contains(&path).then_some(Pool::Scrapes);
+        Terms { right, pool, ..Terms::OPEN }
     }
 
     fn answer(&self, request: Request) -> Answering<'_> {
@@ -150,7 +151,7 @@ impl Routes for Pages {
 fn is_here(request: &Request) -> bool {
     let ip = request.client.peer.ip().to_canonical();
     let is_own = ip == IpAddr::V4(Ipv4Addr::LOCALHOST) || ip == IpAddr::V6(Ipv6Addr::LOCALHOST);
-    is_own && ["Forwarded", "X-Forwarded-For", "X-Real-IP"].iter().all(|name| request.header(name).is_none())
+    is_own && !request.head.is_forwarded()
 }
 
 /// A file of the console, which may load what lies beside it and nothing else. Browsers keep it, and ask whether it is another.

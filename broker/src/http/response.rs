@@ -1,12 +1,17 @@
-//! What a route answers, and how that is written.
+//! What a route answers, and its conversion for hyper.
 
-use std::fmt::Write;
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
+use hyper::StatusCode;
+use hyper::body::{Frame, SizeHint};
+use hyper::header::{self, HeaderName, HeaderValue};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep_until};
 
-use super::wire::{WRITE_TIMEOUT, Wire};
+use super::slots::Slot;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
@@ -27,17 +32,6 @@ pub(crate) enum Body {
     Whole(Bytes),
     /// Sent as it comes, until there is no sender any more. A client that goes away drops the receiver.
     Stream(mpsc::Receiver<Bytes>, Option<oneshot::Receiver<()>>),
-}
-
-/// How the client wants it.
-#[derive(Clone, Copy)]
-pub(super) struct Form {
-    /// Whether it wants the head alone.
-    pub(super) is_head: bool,
-    /// Whether it understands chunks.
-    pub(super) is_1_1: bool,
-    /// Whether the connection ends with the answer.
-    pub(super) close: bool,
 }
 
 impl Response {
@@ -73,14 +67,9 @@ impl Response {
         self
     }
 
-    /// The same, and the connection ends: somebody else needs its place.
+    /// Closes the connection after this response.
     pub(super) fn ending(self) -> Response {
         Response { is_last: true, ..self }
-    }
-
-    /// Whether the connection ends with it, since that is how its end is seen, or for another reason.
-    pub(super) fn ends_connection(&self, is_1_1: bool) -> bool {
-        self.is_last || (matches!(self.body, Body::Stream(..)) && !is_1_1)
     }
 
     /// Whether it is sent as it comes.
@@ -88,116 +77,79 @@ impl Response {
         matches!(self.body, Body::Stream(..))
     }
 
-    fn head(&self, form: Form) -> String {
-        let mut head =
-            format!("HTTP/1.1 {} {}\r\nContent-Type: {}\r\n", self.status, reason(self.status), self.content_type);
-        if !self.headers.iter().any(|(name, _)| *name == "Cache-Control") {
-            head.push_str("Cache-Control: no-store\r\n");
-        }
-        for (name, value) in &self.headers {
-            head.push_str(name);
-            head.push_str(": ");
-            head.extend(value.chars().filter(|c| !c.is_control()));
-            head.push_str("\r\n");
-        }
-        if form.close {
-            head.push_str("Connection: close\r\n");
-        }
-        match &self.body {
-            // Neither has a body, and a length would be another answer's.
-            _ if matches!(self.status, 204 | 304) => {}
-            // A text takes whatever is written to it.
-            Body::Whole(body) => drop(write!(head, "Content-Length: {}\r\n", body.len())),
-            Body::Stream(..) if form.is_1_1 => head.push_str("Transfer-Encoding: chunked\r\n"),
-            Body::Stream(..) => {}
-        }
-        head.push_str("\r\n");
-        head
+    /// The memory that the body holds until the client has read it.
+    pub(super) fn buffered_bytes(&self) -> usize {
+        if let Body::Whole(bytes) = &self.body { bytes.len() } else { 0 }
     }
 
-    /// Sends it.
-    ///
-    /// # Errors
-    /// When the client does not take it.
-    pub(super) async fn send(self, wire: &mut Wire, form: Form) -> std::io::Result<()> {
-        let head = Bytes::from(self.head(form));
-        match self.body {
-            _ if form.is_head => wire.send(head).await,
-            Body::Whole(body) => wire.send(head.chain(body)).await,
-            Body::Stream(chunks, is_whole) => {
-                wire.send(head).await?;
-                send_chunks(chunks, wire, form.is_1_1).await?;
-                if let Some(is_whole) = is_whole
-                    && is_whole.await.is_err()
-                {
-                    return Err(std::io::ErrorKind::UnexpectedEof.into());
-                }
-                if form.is_1_1 { wire.send(&b"0\r\n\r\n"[..]).await } else { Ok(()) }
+    pub(super) fn into_hyper(self, slot: Arc<Slot>) -> hyper::Response<ResponseBody> {
+        let mut response = hyper::Response::new(ResponseBody { body: self.body, slot, is_broken: false });
+        *response.status_mut() = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let headers = response.headers_mut();
+        if !self.content_type.is_empty() {
+            headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(self.content_type));
+        }
+        headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        for (name, value) in self.headers {
+            let value = HeaderValue::from_bytes(value.replace(char::is_control, "").as_bytes());
+            if let (Ok(name), Ok(value)) = (HeaderName::from_bytes(name.as_bytes()), value) {
+                headers.insert(name, value);
             }
         }
+        if self.is_last {
+            headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
+        response
     }
 }
 
-/// Sends chunks as they come, in HTTP's chunks to those who know them. The last one is still to be sent.
-async fn send_chunks(mut chunks: mpsc::Receiver<Bytes>, wire: &mut Wire, is_1_1: bool) -> std::io::Result<()> {
-    // Some close their side when they have asked, and wait for the answer; most are gone. So long streams end soon then.
-    let mut end = None;
-    loop {
-        let chunk = tokio::select! {
-            biased;
-            chunk = chunks.recv() => chunk,
-            () = wire.closed(), if end.is_none() => {
-                end = Some(Instant::now() + WRITE_TIMEOUT);
-                continue;
-            }
-            () = sleep_until(end.unwrap_or_else(Instant::now)), if end.is_some() => {
-                return Err(std::io::ErrorKind::BrokenPipe.into());
+/// A [`Body`] as hyper polls it.
+pub(super) struct ResponseBody {
+    body: Body,
+    slot: Arc<Slot>,
+    /// The stream has ended without confirming that it is complete.
+    is_broken: bool,
+}
+
+impl hyper::body::Body for ResponseBody {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        let this = self.get_mut();
+        let chunk = match &mut this.body {
+            _ if this.is_broken => return Poll::Ready(Some(Err(io::ErrorKind::UnexpectedEof.into()))),
+            Body::Whole(bytes) => Some(std::mem::take(bytes)).filter(|bytes| !bytes.is_empty()),
+            Body::Stream(chunks, is_whole) => {
+                let chunk = ready!(chunks.poll_recv(context));
+                if let (None, Some(is_whole)) = (&chunk, is_whole)
+                    && ready!(Pin::new(is_whole).poll(context)).is_err()
+                {
+                    // hyper discards its buffer on an error, so let it flush first.
+                    this.is_broken = true;
+                    context.waker().wake_by_ref();
+                    return Poll::Pending;
+                }
+                chunk
             }
         };
-        match chunk {
-            // It would be the last one.
-            Some(chunk) if chunk.is_empty() => {}
-            Some(chunk) if is_1_1 => {
-                let size = Bytes::from(format!("{:x}\r\n", chunk.len()));
-                wire.send(size.chain(chunk).chain(&b"\r\n"[..])).await?;
-            }
-            Some(chunk) => wire.send(chunk).await?,
-            None => return Ok(()),
+        Poll::Ready(chunk.map(|chunk| Ok(Frame::data(chunk))))
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match &self.body {
+            Body::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
+            Body::Stream(..) => SizeHint::default(),
         }
+    }
+
+    fn is_end_stream(&self) -> bool {
+        matches!(&self.body, Body::Whole(bytes) if bytes.is_empty())
     }
 }
 
-/// What stands behind the status. Nobody reads it but people.
-fn reason(status: u16) -> &'static str {
-    match status {
-        200 => "OK",
-        201 => "Created",
-        202 => "Accepted",
-        204 => "No Content",
-        301 => "Moved Permanently",
-        302 => "Found",
-        303 => "See Other",
-        304 => "Not Modified",
-        307 => "Temporary Redirect",
-        308 => "Permanent Redirect",
-        400 => "Bad Request",
-        401 => "Unauthorized",
-        403 => "Forbidden",
-        404 => "Not Found",
-        405 => "Method Not Allowed",
-        406 => "Not Acceptable",
-        408 => "Request Timeout",
-        409 => "Conflict",
-        413 => "Content Too Large",
-        415 => "Unsupported Media Type",
-        417 => "Expectation Failed",
-        422 => "Unprocessable Content",
-        429 => "Too Many Requests",
-        431 => "Request Header Fields Too Large",
-        500 => "Internal Server Error",
-        501 => "Not Implemented",
-        503 => "Service Unavailable",
-        504 => "Gateway Timeout",
-        _ => "Other",
+impl Drop for ResponseBody {
+    fn drop(&mut self) {
+        self.slot.on_response_end();
     }
 }

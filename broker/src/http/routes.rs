@@ -6,6 +6,7 @@
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use state::acl::{Operation, Resource};
@@ -20,11 +21,13 @@ pub(crate) type Answering<'a> = Pin<Box<dyn Future<Output = Response> + Send + '
 
 /// The pages of a listener.
 pub(crate) trait Routes: Send + Sync + 'static {
-    /// What holds for a method and a path, which is as sent, still percent-encoded.
-    fn terms(&self, method: &str, path: &str) -> Terms;
+    /// What holds for a request. Path and query are as sent, still percent-encoded.
+    fn terms(&self, method: &str, path: &str, query: &str) -> Terms;
 
     /// Answers a request, whoever sent it had to be let in. It takes what time it needs; whoever must not wait for ever has
     /// a deadline of its own. `async` blocks are boxed: `Box::pin(async move { … })`.
+    ///
+    /// It runs as a contained section (`panics.rs`). A GET or HEAD request may be answered twice.
     fn answer(&self, request: Request) -> Answering<'_>;
 
     /// Says why the server does not even ask: a wrong body, no login, no right. Clients of some services want it in a form of
@@ -41,14 +44,27 @@ pub(crate) struct Terms {
     /// A longer body is refused, and any if that is 0.
     pub(crate) body_max_bytes: usize,
     pub(crate) guard: Guard,
-    /// Whether others are asked first, or much is read. So many of these at a time leave places for whatever is quick.
-    pub(crate) may_take_long: bool,
+    /// The limit on concurrent requests that applies, if any.
+    pub(crate) pool: Option<Pool>,
+}
+
+/// Each kind of slow request has its own limit on concurrency. Together the limits leave connections free for probes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pool {
+    /// Password checks, including the delay after a failed one.
+    Logins,
+    /// Console requests, which may wait for other brokers.
+    Console,
+    /// Streams of new records, which have no end.
+    Tails,
+    /// Streams of existing records: pages, searches and downloads.
+    Searches,
+    Scrapes,
 }
 
 impl Terms {
     /// Of pages for everybody, which take no body.
-    pub(crate) const OPEN: Terms =
-        Terms { right: Right::Open, body_max_bytes: 0, guard: Guard::NONE, may_take_long: false };
+    pub(crate) const OPEN: Terms = Terms { right: Right::Open, body_max_bytes: 0, guard: Guard::NONE, pool: None };
 }
 
 /// Who may ask.
@@ -65,24 +81,35 @@ pub(crate) enum Right {
 /// What keeps pages of other sites, open in the browser of somebody who may, from asking in his name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Guard {
-    /// The client has to come by an address or a name that is known to be ours: others may be made to lead here.
-    pub(crate) names: bool,
+    pub(crate) hosts: HostCheck,
     /// Browsers must not ask for anything but GET and HEAD from pages of other sites.
     pub(crate) origins: bool,
     /// Bodies have to be JSON, which browsers send to other sites only when those agree.
     pub(crate) json: bool,
 }
 
+/// Protection against DNS rebinding: which values of `Host` are accepted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum HostCheck {
+    Any,
+    /// Addresses, localhost and configured names.
+    Configured,
+    /// Also private names, and any name from a remote client that is not a browser. For APIs that applications reach by
+    /// whatever name their network provides.
+    Api,
+}
+
 impl Guard {
-    pub(crate) const NONE: Guard = Guard { names: false, origins: false, json: false };
+    pub(crate) const NONE: Guard = Guard { hosts: HostCheck::Any, origins: false, json: false };
     /// For whatever changes something, or shows data.
-    pub(crate) const ALL: Guard = Guard { names: true, origins: true, json: true };
+    pub(crate) const ALL: Guard = Guard { hosts: HostCheck::Configured, origins: true, json: true };
 }
 
 /// A request, as a route gets it.
+#[derive(Clone)]
 pub(crate) struct Request {
-    pub(super) head: Head,
-    /// Whole. It counts in the broker's memory for requests as long as anybody holds a part of it.
+    pub(super) head: Arc<Head>,
+    /// Whole. It counts in the listener's budget for request bodies as long as anybody holds a part of it.
     pub(crate) body: Bytes,
     pub(crate) client: Client,
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use registry::Response as Answer;
 
 use super::response::Response;
-use super::routes::{Answering, Guard, Request, Right, Routes, Terms};
+use super::routes::{Answering, Guard, HostCheck, Request, Right, Routes, Terms};
 use crate::health::Health;
 use crate::schema_registry::Asked;
 
@@ -48,10 +48,10 @@ impl Schemas {
 }
 
 impl Routes for Schemas {
-    fn terms(&self, _method: &str, _path: &str) -> Terms {
+    fn terms(&self, _method: &str, _path: &str, _query: &str) -> Terms {
         // Each subject has rights of its own. Clients come by whatever names their networks have.
-        let guard = Guard { origins: true, ..Guard::NONE };
-        Terms { right: Right::Login, body_max_bytes: BODY_MAX_BYTES, guard, may_take_long: false }
+        let guard = Guard { hosts: HostCheck::Api, origins: true, ..Guard::NONE };
+        Terms { right: Right::Login, body_max_bytes: BODY_MAX_BYTES, guard, pool: None }
     }
 
     fn answer(&self, request: Request) -> Answering<'_> {
@@ -69,5 +69,5 @@ impl Routes for Schemas {
 }
 
 fn response(answer: Answer) -> Response {
-    Response::new(answer.status, answer.content_type, answer.body)
+    Response::new(answer.status, answer.content_type, answer.body).with("X-Content-Type-Options", "nosniff")
 }

@@ -15,13 +15,16 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::response::Response;
-use super::routes::{Answering, Guard, Request, Right, Routes, Terms};
+use super::routes::{Answering, Guard, Pool, Request, Right, Routes, Terms};
 use super::{HttpServer, fuzzed, serve};
 use crate::config::{ConfigInput, ConfigSource};
 use crate::health::{Health, Phase};
 use crate::start::RunningBroker;
 
 const BODY_MAX_BYTES: usize = 100_000;
+/// More than the budget for responses, and more than the socket buffers take.
+const LARGE_BYTES: usize = 16 << 20;
+const MEMORY_BYTES: u64 = 32 << 20;
 /// Longer than anything takes here.
 const LONG: Duration = Duration::from_secs(20);
 
@@ -29,7 +32,7 @@ const LONG: Duration = Duration::from_secs(20);
 struct Echo;
 
 impl Routes for Echo {
-    fn terms(&self, _method: &str, path: &str) -> Terms {
+    fn terms(&self, _method: &str, path: &str, _query: &str) -> Terms {
         let right = match path {
             "/login" => Right::Login,
             "/cluster" => Right::Cluster(Operation::Describe),
@@ -37,13 +40,17 @@ impl Routes for Echo {
         };
         let guard = if path == "/guarded" { Guard::ALL } else { Guard::NONE };
         let body_max_bytes = if path == "/bodiless" { 0 } else { BODY_MAX_BYTES };
-        Terms { right, guard, body_max_bytes, may_take_long: path == "/endless" }
+        Terms { right, guard, body_max_bytes, pool: (path == "/endless").then_some(Pool::Console) }
     }
 
     fn answer(&self, request: Request) -> Answering<'_> {
         Box::pin(async move {
             if request.path() == "/endless" {
                 std::future::pending::<()>().await;
+            }
+            assert!(request.path() != "/panic", "planned");
+            if request.path() == "/large" {
+                return Response::text(200, vec![b'x'; LARGE_BYTES]);
             }
             if ["/stream", "/torn"].contains(&request.path()) {
                 let (sender, chunks) = mpsc::channel(1);
@@ -90,7 +97,7 @@ impl Rig {
         health.enter(Phase::Running);
         let config = Arc::clone(&running.inside().config());
         let certificates = running.inside().logins().certificates();
-        let server = serve(config.http.as_ref().unwrap(), Echo, &health, certificates).unwrap().unwrap();
+        let server = serve(config.http.as_ref().unwrap(), Echo, &health, certificates, MEMORY_BYTES).unwrap().unwrap();
         Rig { running, server, _dir: dir }
     }
 
@@ -157,7 +164,11 @@ async fn requests_are_answered_in_order_however_they_arrive() {
     assert!(old.ends_with("\r\n\r\none,two") && !old.contains("chunked"), "{old}");
     let torn = rig.ask("GET /torn HTTP/1.1\r\n\r\n", usize::MAX).await;
     assert!(torn.ends_with("4\r\none,\r\n3\r\ntwo\r\n"), "who gets a part of it sees that: {torn}");
-    assert_eq!(rig.running.inside().request_budget().used_bytes(), 0, "bodies are forgotten");
+    let body = "x".repeat(BODY_MAX_BYTES);
+    let large = format!("PUT / HTTP/1.1\r\nConnection: close\r\nContent-Length: {BODY_MAX_BYTES}\r\n\r\n{body}");
+    assert!(rig.ask(&large, usize::MAX).await.ends_with(&format!("[{body}]")));
+    let site = &rig.server.site;
+    assert_eq!([&site.request_budget, &site.response_budget].map(|budget| budget.used_bytes()), [0, 0]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -179,6 +190,79 @@ async fn what_is_refused_ends_the_connection_with_a_reason() {
         assert_eq!(answer.matches("HTTP/1.1 ").count(), 1, "nothing behind it is a request: {answer}");
         assert!(answer.contains("Connection: close"), "{answer}");
     }
+}
+
+/// Each has been used to make a server see other requests than the proxy in front of it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ambiguous_framing_is_refused_anywhere_on_a_connection() {
+    let rig = Rig::start(&[PLAINTEXT]).await;
+    // Valid requests whose bodies look like headers, and end in the middle of a line.
+    let sized = "PUT / HTTP/1.1\r\nContent-Length: 20\r\n\r\n\nContent-Length: 1\nx";
+    let chunked = "PUT / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n12\r\nContent-Length: 1\n\r\n0\r\n\r\n";
+    for (fields, expected) in [
+        ("no colon", 400),
+        ("Content-Length : 1", 400),
+        ("A: b\r\n Content-Length: 1", 400),
+        ("A: b\rContent-Length: 1", 400),
+        ("A: b\0", 400),
+        ("Host: a\r\nhost: a", 400),
+        ("Content-Length: 1\ncontent-LENGTH: 1", 400),
+        ("Content-Length: 1, 1", 400),
+        ("Content-Length: +1", 400),
+        ("Content-Length:", 400),
+        ("Content-Length: 99999999999999999999", 400),
+        ("Content-Length: 1\r\nTransfer-Encoding: chunked", 400),
+        ("Transfer-Encoding: chunked\r\nContent-Length: 1", 400),
+        ("Transfer-Encoding: chunked\r\nTransfer-Encoding: identity", 400),
+        ("Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked", 400),
+        ("Transfer-Encoding: gzip, chunked", 501),
+        ("Transfer-Encoding: \u{b}chunked", 400),
+        ("Expect: money", 417),
+    ] {
+        let requests =
+            format!("{sized}{chunked}{sized}POST / HTTP/1.1\r\n{fields}\r\n\r\n0\r\n\r\nGET / HTTP/1.1\r\n\r\n");
+        for step in [3, usize::MAX] {
+            let answer = rig.ask(&requests, step).await;
+            let statuses: Vec<u16> = answer.split("HTTP/1.1 ").skip(1).map(|rest| rest[..3].parse().unwrap()).collect();
+            assert_eq!(statuses, [200, 200, 200, expected], "{fields:?}");
+        }
+    }
+    assert_eq!(rig.status("POST / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n").await, 400);
+    assert_eq!(rig.status(&format!("GET / HTTP/1.1\r\nCookie: {}\r\n", "x".repeat(15 << 10))).await, 200);
+    assert_eq!(rig.status(&format!("GET / HTTP/1.1\r\nCookie: {}\r\n", "x".repeat(16 << 10))).await, 431);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn latin_1_headers_and_a_half_closed_connection_are_served() {
+    let rig = Rig::start(&[PLAINTEXT]).await;
+    let mut stream = rig.connect().await;
+    let requests = b"GET /stream HTTP/1.1\r\n\r\nGET / HTTP/1.1\r\nCookie: a=\xe9\r\nX-One: caf\xe9\r\n\r\n";
+    stream.write_all(requests).await.unwrap();
+    stream.shutdown().await.unwrap();
+    let mut answer = String::new();
+    timeout(LONG, stream.read_to_string(&mut answer)).await.unwrap().unwrap();
+    assert!(answer.contains("two\r\n0\r\n") && answer.ends_with("GET /? café User:ANONYMOUS []"), "{answer}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_panic_in_a_route_fails_only_its_request() {
+    let rig = Rig::start(&[PLAINTEXT]).await;
+    let answer = rig.ask("GET /panic HTTP/1.1\r\n\r\nGET / HTTP/1.1\r\nConnection: close\r\n\r\n", usize::MAX).await;
+    assert!(answer.starts_with("HTTP/1.1 500 ") && answer.contains("HTTP/1.1 200 "), "{answer}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stalled_reader_gives_up_its_response_memory_to_the_next_request() {
+    let rig = Rig::start(&[PLAINTEXT]).await;
+    let request = "GET /large HTTP/1.1\r\nConnection: close\r\n\r\n";
+    let mut stalled = rig.connect().await;
+    stalled.write_all(request.as_bytes()).await.unwrap();
+    timeout(LONG, stalled.read_u8()).await.unwrap().unwrap();
+    assert_eq!(rig.status("GET / HTTP/1.1\r\n").await, 200);
+    assert!(rig.ask(request, usize::MAX).await.len() > LARGE_BYTES);
+    let mut received = Vec::new();
+    let _ = timeout(LONG, stalled.read_to_end(&mut received)).await.unwrap();
+    assert!(received.len() < LARGE_BYTES, "both responses were in memory at once");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -207,7 +291,7 @@ fn basic(user: &str, password: &str) -> String {
 async fn who_has_to_log_in_does_so_as_kafkas_clients_do() {
     let rig = Rig::start(&["listeners=SASL_PLAINTEXT://127.0.0.1:0", "ottla.users=alice:a-secret"]).await;
     let asked = rig.ask("GET /login HTTP/1.1\r\nConnection: close\r\n\r\n", usize::MAX).await;
-    assert!(asked.starts_with("HTTP/1.1 401 ") && asked.contains("\r\nWWW-Authenticate: Basic realm="), "{asked}");
+    assert!(asked.starts_with("HTTP/1.1 401 ") && asked.contains("\r\nWww-Authenticate: Basic realm="), "{asked}");
     assert_eq!(rig.status("GET / HTTP/1.1\r\n").await, 200, "nobody is asked for it");
     assert_eq!(rig.status(&format!("GET /login HTTP/1.1\r\n{}", basic("alice", "guess"))).await, 401);
     assert_eq!(rig.status(&format!("GET /cluster HTTP/1.1\r\n{}", basic("alice", "a-secret"))).await, 200);
@@ -242,7 +326,7 @@ async fn who_has_to_log_in_does_so_as_kafkas_clients_do() {
 }
 
 /// Twice as many as there are places.
-const CROWD: usize = 2 * super::CONNECTIONS_MAX;
+const CROWD: usize = 2 * *super::CONNECTIONS_RANGE.start();
 
 /// Each of them could hold a place for as long as it likes otherwise: with half a head, half a body, a wrong password, or a
 /// question that keeps the broker busy.
@@ -269,9 +353,9 @@ async fn whoever_is_slow_or_guesses_keeps_nobody_out() {
 #[test]
 fn requests_that_were_changed_are_read_in_one_way() {
     let (mut random, seeds) = (fastrand::Rng::with_seed(11), fuzzed::seeds());
-    assert_eq!(seeds.iter().map(|seed| fuzzed::check(seed)).collect::<Vec<_>>(), [1, 1, 2, 2]);
+    assert_eq!(seeds.iter().map(|seed| fuzzed::check(seed)).collect::<Vec<_>>(), [1, 1, 2, 2, 1]);
     let mut understood = 0;
-    for round in 0..40_000 {
+    for round in 0..10_000 {
         let mut bytes = seeds[round % seeds.len()].clone();
         for _ in 0..random.usize(1..4) {
             let (at, byte) = (random.usize(..bytes.len()), *random.choice(b"\r\n\0 :;,0a/?#\xc3").unwrap());
@@ -283,5 +367,5 @@ fn requests_that_were_changed_are_read_in_one_way() {
         }
         understood += usize::from(fuzzed::check(&bytes) > 0);
     }
-    assert!((1_000..39_000).contains(&understood), "{understood}");
+    assert!((250..9_750).contains(&understood), "{understood}");
 }

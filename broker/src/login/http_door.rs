@@ -9,12 +9,13 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use security::{Accounts as _, Exchange, KeyedHash, Mechanism, Secret, Step, base64};
+use security::{Exchange, KeyedHash, Mechanism, Secret, Step, base64};
 use state::cluster::ScramCredentials;
 
-use super::accounts::Accounts;
+use super::accounts::{Accounts, CommonAccounts};
 use super::arithmetic::calculate;
 use super::door::Door;
+use crate::config::SaslSettings;
 use crate::mutex::lock;
 use crate::principal::Principal;
 
@@ -25,11 +26,35 @@ const KEY_BYTES: usize = 32;
 /// How one HTTP listener lets clients in that have to log in.
 pub(crate) struct HttpDoor {
     door: Arc<Door>,
-    accounts: Arc<Accounts>,
-    /// Those of the listener for Kafka's clients that takes tokens.
-    token_accounts: Option<Arc<Accounts>>,
+    for_loopback: HttpAccounts,
+    /// Excludes the accounts of Kafka listeners that only this machine can reach.
+    for_network: HttpAccounts,
     key: OnceLock<Secret>,
     known: Mutex<VecDeque<Known>>,
+}
+
+/// Where a request comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reachability {
+    /// Directly from this machine.
+    Loopback,
+    Network,
+}
+
+struct HttpAccounts {
+    passwords: Arc<Accounts>,
+    /// Those of the first Kafka listener that accepts tokens; otherwise the same as `passwords`, which refuses every token.
+    tokens: Arc<Accounts>,
+}
+
+impl HttpAccounts {
+    /// The broker-wide accounts, and those of the Kafka listeners in `doors`.
+    fn of(common: &Arc<CommonAccounts>, doors: &[&Arc<Door>]) -> HttpAccounts {
+        let settings = SaslSettings::for_http(doors.iter().map(|door| &*door.listener));
+        let passwords = Arc::new(Accounts::new(common, &settings));
+        let tokens = doors.iter().find_map(|door| door.accounts.clone().filter(|accounts| accounts.bearer.is_some()));
+        HttpAccounts { tokens: tokens.unwrap_or_else(|| Arc::clone(&passwords)), passwords }
+    }
 }
 
 /// Somebody whose password was right.
@@ -51,10 +76,16 @@ enum Shown {
 impl HttpDoor {
     /// None where nobody has to log in. `others` are the doors for Kafka's clients.
     pub(super) fn new(door: Arc<Door>, others: &[Arc<Door>]) -> Option<HttpDoor> {
-        let accounts = Arc::clone(door.accounts.as_ref()?);
-        let with_tokens = |other: &Arc<Door>| other.accounts.clone().filter(|accounts| accounts.bearer.is_some());
-        let token_accounts = others.iter().find_map(with_tokens);
-        Some(HttpDoor { door, accounts, token_accounts, key: OnceLock::new(), known: Mutex::default() })
+        let common = &door.accounts.as_ref()?.common;
+        let mut doors: Vec<&Arc<Door>> = others.iter().filter(|other| other.accounts.is_some()).collect();
+        let for_loopback = HttpAccounts::of(common, &doors);
+        doors.retain(|other| !other.listener.is_loopback_only());
+        let for_network = HttpAccounts::of(common, &doors);
+        Some(HttpDoor { door, for_loopback, for_network, key: OnceLock::new(), known: Mutex::default() })
+    }
+
+    fn accounts(&self, from: Reachability) -> &HttpAccounts {
+        if from == Reachability::Loopback { &self.for_loopback } else { &self.for_network }
     }
 
     pub(super) fn listener(&self) -> &str {
@@ -62,42 +93,48 @@ impl HttpDoor {
     }
 
     /// Who it is that says this in the header `Authorization`, if it was right a while ago.
-    pub(crate) fn recall(&self, shown: &str) -> Option<Principal> {
-        let hash = self.hash(shown)?;
+    pub(crate) fn recall(&self, shown: &str, from: Reachability) -> Option<Principal> {
+        let hash = self.hash(shown, from)?;
         let known = lock(&self.known);
         let known = known.iter().find(|known| known.hash == hash)?;
-        (self.stored(&known.principal) == known.stored).then(|| known.principal.clone())
+        (self.stored(&known.principal, from) == known.stored).then(|| known.principal.clone())
     }
 
     /// The same of somebody who is not known yet.
     ///
     /// # Errors
     /// After which time the client may be told that it is nobody.
-    pub(crate) async fn check(&self, peer: SocketAddr, shown: &str) -> Result<Principal, Duration> {
-        let (accounts, token_accounts) = (Arc::clone(&self.accounts), self.token_accounts.clone());
-        let parsed = Shown::parse(shown);
-        let is_password = matches!(parsed, Some(Shown::Password(_)));
+    pub(crate) async fn check(&self, peer: SocketAddr, shown: &str, from: Reachability) -> Result<Principal, Duration> {
+        let HttpAccounts { passwords, tokens } = self.accounts(from);
+        let (mechanism, message, accounts) = match Shown::parse(shown) {
+            Some(Shown::Password(message)) => (Mechanism::Plain, message, Arc::clone(passwords)),
+            Some(Shown::Token(token)) => {
+                (Mechanism::OAuthBearer, format!("n,,\x01auth=Bearer {token}\x01\x01").into(), Arc::clone(tokens))
+            }
+            None => return Err(self.refuse(peer, "the client shows neither a name with a password nor a token")),
+        };
+        // The Kafka listeners run the same exchange, so HTTP cannot accept a principal that they refuse.
         let checked = calculate(async move {
-            match parsed {
-                Some(Shown::Password(message)) => match Exchange::new(Mechanism::Plain).next(&message, &*accounts) {
-                    Step::Done { user, .. } => Ok(user),
-                    Step::Failed { reason, .. } => Err(reason),
-                    Step::Challenge(_) => Err("the login did not come to an end".to_owned()),
-                },
-                Some(Shown::Token(token)) => {
-                    token_accounts.unwrap_or(accounts).bearer(&token).map(|bearer| bearer.user)
-                }
-                None => Err("the client shows neither a name with a password nor a token".to_owned()),
+            let mut exchange = Exchange::new(mechanism);
+            let mut step = exchange.next(&message, &*accounts);
+            if matches!(step, Step::Challenge(_)) {
+                // OAUTHBEARER reports a failure only after the client has acknowledged the error challenge.
+                step = exchange.next(b"\x01", &*accounts);
+            }
+            match step {
+                Step::Done { user, .. } => Ok(user),
+                Step::Failed { reason, .. } => Err(reason),
+                Step::Challenge(_) => Err("the login did not come to an end".to_owned()),
             }
         });
         // A panic in it was reported by the panic hook already.
         let checked = checked.await.unwrap_or_else(|_| Err("the broker could not check it".to_owned()));
         let user = checked.map_err(|reason| self.refuse(peer, &reason))?;
         self.door.count_entry();
-        let principal = self.accounts.principal(Mechanism::Plain, &user, false);
+        let principal = passwords.principal(mechanism, &user, false);
         // Tokens end, and are checked in no time.
-        if is_password {
-            self.remember(shown, &principal);
+        if mechanism == Mechanism::Plain {
+            self.remember(shown, from, &principal);
         }
         Ok(principal)
     }
@@ -108,28 +145,29 @@ impl HttpDoor {
         self.door.note_refusal(peer, reason)
     }
 
-    fn remember(&self, shown: &str, principal: &Principal) {
-        let Some(hash) = self.hash(shown) else { return };
-        let stored = self.stored(principal);
+    fn remember(&self, shown: &str, from: Reachability, principal: &Principal) {
+        let Some(hash) = self.hash(shown, from) else { return };
+        let stored = self.stored(principal, from);
         let mut known = lock(&self.known);
         known.retain(|known| known.hash != hash);
         known.truncate(KNOWN_MAX - 1);
         known.push_front(Known { hash, principal: principal.clone(), stored });
     }
 
-    fn stored(&self, principal: &Principal) -> Option<ScramCredentials> {
-        let is_stored = self.accounts.is_stored(Mechanism::Plain, principal.name());
-        is_stored.then(|| self.accounts.common.stored(principal.name())).flatten()
+    fn stored(&self, principal: &Principal, from: Reachability) -> Option<ScramCredentials> {
+        let accounts = &self.accounts(from).passwords;
+        let is_stored = accounts.is_stored(Mechanism::Plain, principal.name());
+        is_stored.then(|| accounts.common.stored(principal.name())).flatten()
     }
 
     /// None if the system has no random bytes: then nothing is remembered.
-    fn hash(&self, shown: &str) -> Option<Vec<u8>> {
+    fn hash(&self, shown: &str, from: Reachability) -> Option<Vec<u8>> {
         if self.key.get().is_none() {
             let mut key = [0; KEY_BYTES];
             getrandom::fill(&mut key).ok()?;
             let _ = self.key.set(Secret::new(base64::encode(&key)));
         }
-        Some(KeyedHash::Sha512.of(self.key.get()?, shown.as_bytes()))
+        Some(KeyedHash::Sha512.of(self.key.get()?, &[&[from as u8], shown.as_bytes()].concat()))
     }
 }
 

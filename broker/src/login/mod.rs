@@ -27,7 +27,7 @@ use crate::partition::Partitions;
 pub(crate) use arithmetic::calculate;
 pub(crate) use certificates::Certificates;
 pub(crate) use door::{Door, principal_by_certificate};
-pub(crate) use http_door::HttpDoor;
+pub(crate) use http_door::{HttpDoor, Reachability};
 pub(crate) use renewal::{fetch_keys, renew};
 pub(crate) use session::{Choice, Reply, Session, Standing};
 

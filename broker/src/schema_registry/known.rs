@@ -11,6 +11,7 @@ use tokio::sync::Mutex;
 use tracing::warn;
 
 use crate::error::PartitionError;
+use crate::panics;
 use crate::partition::Partition;
 
 /// How much of the log is read at a time, bytes.
@@ -46,6 +47,16 @@ impl Known {
         self.registry.read().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Whether [`Known::registry`] would return without blocking.
+    pub(super) fn is_readable(&self) -> bool {
+        self.registry.try_read().is_ok()
+    }
+
+    /// Whether a panic interrupted the application of a record. The state must then be reloaded from the topic.
+    pub(super) fn is_broken(&self) -> bool {
+        self.registry.is_poisoned()
+    }
+
     pub(super) fn next_offset(&self) -> i64 {
         self.next_offset.load(Ordering::Acquire)
     }
@@ -77,10 +88,11 @@ impl Known {
             if next >= end {
                 return Ok(());
             }
-            let records = partition.read_all(next.max(partition.log_start_offset()), READ_BYTES).await?;
+            let records =
+                panics::uncontained(partition.read_all(next.max(partition.log_start_offset()), READ_BYTES)).await?;
             let (known, log) = (Arc::clone(self), Arc::clone(partition));
             // Many schemas take long, and a worker has others to serve.
-            let taken = tokio::task::spawn_blocking(move || known.take(&records, end, &log));
+            let taken = panics::spawn_blocking(move || known.take(&records, end, &log));
             let read_to = taken.await.unwrap_or(Err(PartitionError::Closed))?;
             if read_to <= next {
                 // Compaction has left nothing up to there.
@@ -91,7 +103,7 @@ impl Known {
 
     /// Answers up to where it came.
     fn take(&self, records: &Records, end: i64, partition: &Partition) -> Result<i64, PartitionError> {
-        let mut registry = self.registry.write().unwrap_or_else(PoisonError::into_inner);
+        let mut registry = self.registry.write().map_err(|_| PartitionError::Closed)?;
         for chunk in records.chunks() {
             for batch in records::batches(chunk) {
                 let offset = self.next_offset.load(Ordering::Acquire);
@@ -126,5 +138,49 @@ fn take_batch(registry: &mut Registry, batch: &Batch<'_>, partition: &Partition)
         if let Some(key) = record.key {
             registry.apply(record.offset, record.timestamp, key, record.value);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use registry::Outcome;
+
+    use super::*;
+    use crate::access::{BY_HTTP, Caller};
+    use crate::config::{ConfigInput, ConfigSource};
+    use crate::mutex::lock;
+    use crate::principal::Principal;
+    use crate::schema_registry::Asked;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_panic_fails_one_request_and_a_half_applied_state_is_reloaded() {
+        let dir = tempfile::tempdir().unwrap();
+        let set = vec!["listeners=PLAINTEXT://127.0.0.1:0".to_owned(), format!("log.dirs={}", dir.path().display())];
+        let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
+        let running = crate::start::start(source).await.unwrap();
+        let registry = running.inside().schema_registry();
+        let caller = Caller { principal: Principal::nobody(), host: [127, 0, 0, 1].into(), api_key: BY_HTTP };
+        let register = |name: &str| Asked {
+            method: "POST".to_owned(),
+            path: format!("/subjects/{name}/versions"),
+            query: String::new(),
+            accept: None,
+            content_type: None,
+            accepts_unknown_properties: false,
+            body: format!(r#"{{"schema":"\"{name}\""}}"#),
+        };
+        assert!(registry.answer(&register("int"), caller).await.body.contains(r#""id":1"#));
+
+        let known = lock(&registry.known).clone().unwrap();
+        let outcome = registry.workers.run(&known, &register("long"), || panic!("planned")).await;
+        assert!(matches!(outcome, Outcome::Answer(response) if response.status == 500) && !known.is_broken());
+        let applied: Result<(), _> = panics::contain(|| {
+            let mut state = known.registry.write().unwrap();
+            *state = Registry::new(registry.settings());
+            panic!("planned");
+        });
+        assert!(applied.is_err() && known.is_broken());
+        let second = registry.answer(&register("long"), caller).await;
+        assert!(second.body.contains(r#""id":2"#), "{second:?}");
     }
 }

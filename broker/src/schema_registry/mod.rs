@@ -10,6 +10,7 @@ mod known;
 mod others;
 mod rights;
 mod validation;
+mod workers;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,10 +32,13 @@ use crate::cluster::Cluster;
 use crate::coordinator::Groups;
 use crate::error::PartitionError;
 use crate::mutex::lock;
+use crate::panics::uncontained;
 use crate::partition::Partition;
 use known::Known;
+use workers::Workers;
 
 pub(crate) use asked::{Asked, response_data};
+pub(crate) use workers::internal_error;
 
 /// For how long a request waits for somebody who can answer it: longer than others need to take over from a dead leader.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -54,6 +58,7 @@ pub(crate) struct SchemaRegistry {
     writing: Arc<Mutex<()>>,
     /// For looking into batches.
     unpacking: Semaphore,
+    workers: Workers,
 }
 
 /// What there is by now, for whoever reads many records.
@@ -99,6 +104,7 @@ impl SchemaRegistry {
             known: std::sync::Mutex::default(),
             writing: Arc::default(),
             unpacking: Semaphore::new(UNPACKED_MAX),
+            workers: Workers::new(),
         }
     }
 
@@ -133,7 +139,7 @@ impl SchemaRegistry {
         if let Some(replica) = self.cluster.partitions().open_by_id(topic.id, 0) {
             let known = self.known(topic, Some(&replica));
             known.catch_up(&replica).await?;
-            if let Outcome::Answer(response) = self.ask(&known, asked, caller, false) {
+            if let Outcome::Answer(response) = self.ask(&known, asked, caller, false).await {
                 if response.status == 200 && asked.is_about_an_id() {
                     return Ok(response);
                 }
@@ -162,10 +168,10 @@ impl SchemaRegistry {
     /// There is no topic yet, and there need not be one for whoever only reads.
     async fn begin(&self, asked: &Asked, caller: Caller<'_>) -> Result<Response, NotNow> {
         let nothing = Known::new(protocol::Uuid::default(), self.settings());
-        if let Outcome::Answer(response) = self.ask(&nothing, asked, caller, false) {
+        if let Outcome::Answer(response) = self.ask(&nothing, asked, caller, false).await {
             return Ok(response);
         }
-        match self.cluster.internal_topic(SCHEMAS_TOPIC).await {
+        match uncontained(self.cluster.internal_topic(SCHEMAS_TOPIC)).await {
             Ok(_) => Err(NotNow),
             // The cluster has no controller for a moment, or this broker has not heard of the topic yet.
             Err(code) if code.is_retriable() => Err(NotNow),
@@ -185,12 +191,12 @@ impl SchemaRegistry {
     ) -> Result<Response, NotNow> {
         let known = self.known(topic, Some(partition));
         known.catch_up(partition).await?;
-        if let Outcome::Answer(mut response) = self.ask(&known, asked, caller, false) {
+        if let Outcome::Answer(mut response) = self.ask(&known, asked, caller, false).await {
             if response.status >= 400 && partition.high_watermark() < partition.log_end_offset() {
                 // A new leader does not know yet that the last records are committed.
                 self.settle(partition).await?;
                 known.catch_up(partition).await?;
-                match self.ask(&known, asked, caller, false) {
+                match self.ask(&known, asked, caller, false).await {
                     Outcome::Answer(settled) => response = settled,
                     _ => return Err(NotNow),
                 }
@@ -208,13 +214,13 @@ impl SchemaRegistry {
         known.catch_up(partition).await?;
         let next_offset = known.next_offset();
         // Whoever else begins to write after this writes a record before he decides anything, and `next_offset` is taken.
-        if let Some(other) = self.other_writer().await? {
+        if let Some(other) = uncontained(self.other_writer()).await? {
             let why = format!(
                 "The Schema Registry at {other} writes to the same topic: ask it, or stop it, and this one takes over"
             );
             return Ok(Response::error(500, 50003, &why));
         }
-        match self.ask(&known, asked, caller, true) {
+        match self.ask(&known, asked, caller, true).await {
             Outcome::Answer(response) => Ok(response),
             Outcome::Leader => Err(NotNow),
             Outcome::Write { records, answer } => {
@@ -282,7 +288,7 @@ impl SchemaRegistry {
         let mut images = self.cluster.followed();
         let leads = |image: &Image| image.topic(SCHEMAS_TOPIC)?.partition(0).map(|partition| partition.leader);
         let answered = tokio::select! {
-            answered = timeout(patience, self.cluster.hand_on(leader, caller, asked.written())) => answered,
+            answered = timeout(patience, uncontained(self.cluster.hand_on(leader, caller, asked.written()))) => answered,
             _ = images.wait_for(|image| leads(image) != Some(leader)) => return None,
         };
         match answered {
@@ -291,16 +297,15 @@ impl SchemaRegistry {
         }
     }
 
-    fn ask(&self, known: &Known, asked: &Asked, caller: Caller<'_>, leads: bool) -> Outcome {
-        // Comparing large schemas takes a while, which the worker's other tasks must not wait for.
-        if asked.method == "GET" {
-            self.ask_here(known, asked, caller, leads)
-        } else {
-            tokio::task::block_in_place(|| self.ask_here(known, asked, caller, leads))
-        }
+    async fn ask(&self, known: &Known, asked: &Asked, caller: Caller<'_>, leads: bool) -> Outcome {
+        self.workers.run(known, asked, || self.ask_here(known, asked, caller, leads)).await
     }
 
     fn ask_here(&self, known: &Known, asked: &Asked, caller: Caller<'_>, leads: bool) -> Outcome {
+        if registry::changes_mode(&asked.request(None)) && !self.cluster.config().is_registry_mode_mutable() {
+            let why = "Mode changes are not allowed: ottla.registry.mode.mutability is false";
+            return Outcome::Answer(Response::error(422, 42205, why));
+        }
         let access = self.cluster.access();
         let registry = known.registry();
         if access.is_open() {
@@ -345,7 +350,9 @@ impl SchemaRegistry {
     fn known(&self, topic: &Topic, partition: Option<&Arc<Partition>>) -> Arc<Known> {
         let mut known = lock(&self.known);
         let is_good = |old: &&Arc<Known>| {
-            old.topic_id == topic.id && !partition.is_some_and(|partition| old.is_ahead_of(partition))
+            old.topic_id == topic.id
+                && !old.is_broken()
+                && !partition.is_some_and(|partition| old.is_ahead_of(partition))
         };
         if let Some(known) = known.as_ref().filter(is_good) {
             return Arc::clone(known);

@@ -52,9 +52,9 @@ impl SchemaRegistry {
             // Few at a time: each may take much memory.
             let _turn = self.unpacking.acquire().await;
             let (batch, memory) = (batch.clone(), Arc::clone(self.cluster.memory()));
-            tokio::task::spawn_blocking(move || named(&batch, wanted, &memory)).await
+            crate::panics::spawn_blocking(move || named(&batch, wanted, &memory)).await
         };
-        let named = unpacked.unwrap_or_else(|_| Err(AppendFailure::code(ErrorCode::UNKNOWN_SERVER_ERROR)))?;
+        let named = unpacked.unwrap_or_else(|| Err(AppendFailure::code(ErrorCode::UNKNOWN_SERVER_ERROR)))?;
         let mut subjects: HashMap<SchemaId, Vec<String>> = HashMap::new();
         let mut refused = Vec::new();
         for (index, part, id) in named {

@@ -16,6 +16,4 @@ mod tls_stream;
 mod traffic;
 
 pub(crate) use listener::{BoundListener, bind, bind_tcp, serve};
-pub(crate) use sniff::Stranger;
-pub(crate) use tls_handshake::{Refused, Shaken, shake_hands};
 pub(crate) use traffic::TRAFFIC;

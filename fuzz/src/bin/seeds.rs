@@ -13,10 +13,6 @@ mod golden;
 mod framing;
 
 #[allow(dead_code)]
-#[path = "../../../broker/src/http/head.rs"]
-mod head;
-
-#[allow(dead_code)]
 #[path = "../http.rs"]
 mod http;
 

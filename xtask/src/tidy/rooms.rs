@@ -18,6 +18,7 @@ const FLOORS: &[&[&str]] = &[
         "instruments",
         "memory",
         "mutex",
+        "panics",
         "principal",
         "ready_lines",
     ],

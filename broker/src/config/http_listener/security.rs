@@ -6,12 +6,13 @@ use std::sync::Arc;
 use security::{Mechanism, PrincipalRules, Secret, TlsSettings};
 use state::cluster::SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
 
-use super::{HttpAddress, HttpListener, HttpLogin};
+use super::{HttpAddress, HttpListener, HttpLogin, SCHEMAS};
 use crate::config::broker_config::BrokerConfig;
 use crate::config::certificates::MadeCertificates;
 use crate::config::listener_security::{ListenerSecurity, SaslSettings};
 use crate::config::listeners::Listener;
 use crate::config::one_listener::OneListener;
+use crate::config::registry_keys::{self, CorsConfig};
 use crate::config::secured::{Secured, TRUST, has_store};
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
@@ -36,15 +37,24 @@ impl HttpWish {
         kafka: &[Listener],
     ) -> Result<HttpListener, String> {
         let HttpWish { mut listener, address, login } = self;
-        let known_by_certificate: Vec<&Listener> = kafka.iter().filter(|one| secured.asks_certificates(one)).collect();
+        let mut known_by_certificate: Vec<&Listener> =
+            kafka.iter().filter(|one| secured.asks_certificates(one)).collect();
         let asks = |one: &Listener| one.security.sasl.is_some() || known_by_certificate.contains(&one);
         let usual = if kafka.iter().any(asks) { HttpLogin::Pages } else { HttpLogin::Nothing };
         listener.login = login.unwrap_or(usual);
         let mut security = ListenerSecurity::default();
         if listener.login != HttpLogin::Nothing {
-            security.sasl = Some(passwords(kafka));
+            security.sasl = Some(SaslSettings::for_http(kafka.iter()));
+        }
+        if listener.service == SCHEMAS {
+            listener.cors = CorsConfig::read(secured.layers);
+            listener.hosts.extend(registry_keys::list(secured.layers, "ottla.registry.hosts"));
         }
         if address.has_tls {
+            // A loopback-only listener's CA must not authenticate remote clients.
+            let is_reachable = |one: &&Listener| !one.is_loopback_only();
+            let has_reachable = known_by_certificate.iter().any(is_reachable);
+            known_by_certificate.retain(|one| !has_reachable || is_reachable(one));
             let own = OneListener::new(secured.layers, &listener.listener.name);
             let with_tls = kafka.iter().filter(|one| one.security.tls.is_some());
             let others = known_by_certificate.iter().copied().chain(with_tls);
@@ -56,6 +66,8 @@ impl HttpWish {
             let judge = judges().find(|one| trust(one) == trust(store)).or_else(|| judges().next());
             let judge =
                 judge.as_ref().filter(|_| TRUST.iter().all(|key| own.own(None, key).is_none())).unwrap_or(store);
+            let has_own_trust = TRUST.iter().chain(&[CLIENT_AUTH]).any(|key| own.own(None, key).is_some());
+            listener.has_loopback_only_certificates = !(has_reachable || has_own_trust);
             let tls = TlsSettings::of_server(&|key| match own.own(None, key) {
                 // Probes have none, and browsers may.
                 None if key == CLIENT_AUTH => (!known_by_certificate.is_empty()).then(|| "requested".to_owned()),
@@ -87,6 +99,23 @@ impl BrokerConfig {
         self.http.iter().chain(&self.registry)
     }
 
+    /// One warning per HTTP listener that takes passwords unencrypted from the network although Kafka clients use TLS.
+    pub(in crate::config) fn cleartext_password_warnings(&self) -> Vec<String> {
+        let has_tls = self.listeners.iter().any(|listener| listener.security.tls.is_some());
+        let is_exposed = |http: &&HttpListener| {
+            has_tls && http.listener.security.protocol == SaslPlaintext && !http.listener.is_loopback_only()
+        };
+        let warning = |http: &HttpListener| {
+            let (key, host, port) = (http.service.key, &http.listener.host, http.listener.port);
+            let addresses = if host.is_empty() { "all addresses" } else { host };
+            format!(
+                "HTTP port {port} accepts passwords in clear text on {addresses}, although Kafka clients use TLS; set \
+                 {key}=https://{http} to encrypt it, or {key}=localhost:{port} to keep it local"
+            )
+        };
+        self.http_listeners().filter(is_exposed).map(warning).collect()
+    }
+
     /// Certificates to make before any listener is opened.
     pub(crate) fn made_certificates(&self) -> Option<&MadeCertificates> {
         // Those for HTTP have all names.
@@ -107,12 +136,60 @@ fn trust(listener: &OneListener<'_>) -> [Option<String>; 2] {
     TRUST.map(|key| listener.get(key))
 }
 
-/// Names and passwords are those of the broker, and of every listener that has some of its own.
-fn passwords(kafka: &[Listener]) -> SaslSettings {
-    let mut plain_users: BTreeMap<String, Secret> = BTreeMap::new();
-    let all = kafka.iter().filter_map(|listener| listener.security.sasl.as_ref()).flat_map(|sasl| &sasl.plain_users);
-    for (name, password) in all {
-        plain_users.entry(name.clone()).or_insert_with(|| password.clone());
+impl SaslSettings {
+    /// The settings for HTTP Basic authentication: PLAIN, with the accounts that the listeners in `kafka` define.
+    pub(crate) fn for_http<'a>(kafka: impl Iterator<Item = &'a Listener>) -> SaslSettings {
+        let mut plain_users: BTreeMap<String, Secret> = BTreeMap::new();
+        let all = kafka.filter_map(|listener| listener.security.sasl.as_ref()).flat_map(|sasl| &sasl.plain_users);
+        for (name, password) in all {
+            plain_users.entry(name.clone()).or_insert_with(|| password.clone());
+        }
+        SaslSettings { mechanisms: vec![Mechanism::Plain], plain_users, ..SaslSettings::default() }
     }
-    SaslSettings { mechanisms: vec![Mechanism::Plain], plain_users, ..SaslSettings::default() }
+}
+
+impl Listener {
+    /// Whether only this machine can connect to it.
+    pub(crate) fn is_loopback_only(&self) -> bool {
+        self.addresses().is_ok_and(|all| all.iter().all(|address| address.ip().to_canonical().is_loopback()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::layers::Layers;
+    use crate::config::{ConfigInput, ConfigSource};
+
+    fn load(settings: &[&str]) -> (BrokerConfig, Vec<String>) {
+        let stores = ["ssl.keystore.location=/own.pem", "ssl.truststore.location=/ca.pem"];
+        let set = stores.iter().chain(settings).map(|text| (*text).to_owned()).collect();
+        let (source, warnings) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
+        (BrokerConfig::build(Layers::fixed(&source)).unwrap(), warnings)
+    }
+
+    #[test]
+    fn cleartext_passwords_beside_tls_are_reported_with_the_remedy() {
+        let warnings = |settings: &[&str]| {
+            let (_, mut warnings) = load(&[settings, &["ottla.users=a:b"]].concat());
+            warnings.retain(|warning| warning.contains("clear text"));
+            warnings
+        };
+        let exposed = warnings(&["listeners=SASL_SSL://:9092"]);
+        assert_eq!(exposed.len(), 2, "{exposed:?}");
+        assert!(exposed[0].contains("ottla.http.listener=https://:8080"), "{exposed:?}");
+        assert!(exposed[1].contains("ottla.registry.listener=https://:8081"), "{exposed:?}");
+        let remedies = ["ottla.http.listener=https://:8080", "ottla.registry.listener=localhost:8081"];
+        assert_eq!(warnings(&["listeners=SASL_SSL://:9092", remedies[0], remedies[1]]), [""; 0]);
+        assert_eq!(warnings(&["listeners=SASL_SSL://127.0.0.1:9092"]), [""; 0]);
+    }
+
+    #[test]
+    fn certificates_of_a_loopback_only_listener_stay_local() {
+        let is_local = |listeners: &str| {
+            let (config, _) = load(&[listeners, "ssl.client.auth=required", "ottla.http.listener=https://:8080"]);
+            config.http.unwrap().has_loopback_only_certificates
+        };
+        assert!(is_local("listeners=SSL://127.0.0.1:9092") && !is_local("listeners=SSL://:9092"));
+    }
 }

@@ -8,6 +8,7 @@ use protocol::messages::produce::ProduceResponse;
 use super::{at, fail};
 use crate::context::Context;
 use crate::error::AppendFailure;
+use crate::panics::contained;
 use crate::partition::AppendJob;
 
 /// Refuses batches with records that lack the schema which their topic wants.
@@ -23,7 +24,10 @@ pub(super) async fn check_schemas(context: &Context, response: &mut ProduceRespo
                 fail(at(response, job.place), AppendFailure::code(ErrorCode::NOT_LEADER_OR_FOLLOWER), -1);
                 continue;
             }
-            let looked = context.broker.schema_registry().check(topic, wanted, &job.batch, ProduceRequest::KEY).await;
+            let looked = context.broker.schema_registry().check(topic, wanted, &job.batch, ProduceRequest::KEY);
+            // Boxed, so that the future of every produce request stays small.
+            let looked = Box::pin(contained(looked)).await;
+            let looked = looked.unwrap_or_else(|_| Err(AppendFailure::code(ErrorCode::UNKNOWN_SERVER_ERROR)));
             if let Err(failure) = looked {
                 is_lost = failure.code == ErrorCode::NOT_LEADER_OR_FOLLOWER;
                 fail(at(response, job.place), failure, job.partition.log_start_offset());

@@ -123,7 +123,8 @@ impl Asker {
 
     async fn hand_on(&self, broker_id: i32, request: Bytes) -> Result<Option<Bytes>, Problem> {
         let lost = |why: String| Problem::new(503, "BROKER_NOT_AVAILABLE", format!("broker {broker_id}: {why}"));
-        let asked = timeout(PATIENCE, self.broker.cluster().hand_on(broker_id, self.client.caller(), request)).await;
+        let asked = self.broker.cluster().hand_on(broker_id, self.client.caller(), request);
+        let asked = timeout(PATIENCE, crate::panics::uncontained(asked)).await;
         let answer =
             asked.map_err(|_| lost("it does not answer".to_owned()))?.map_err(|error| lost(error.to_string()))?;
         match answer.error_code {

@@ -67,13 +67,13 @@ async fn disks(asker: &Asker) -> BTreeMap<i32, DescribeLogDirsResponse> {
     let mut asking = JoinSet::new();
     for broker_id in asker.brokers() {
         let asker = asker.clone();
-        asking.spawn(async move {
+        asking.spawn(crate::panics::contained(async move {
             let nothing = DescribeLogDirsRequest { topics: Some(Vec::new()) };
             let answer = timeout(PATIENCE, asker.ask_broker(broker_id, &nothing)).await;
             answer.ok().and_then(Result::ok).map(|answer| (broker_id, answer))
-        });
+        }));
     }
-    asking.join_all().await.into_iter().flatten().collect()
+    asking.join_all().await.into_iter().flatten().flatten().collect()
 }
 
 /// The room on a broker's volume.

@@ -8,12 +8,12 @@ use security::{ClientTls, HttpLimits, HttpPlace, HttpRequest, ask, percent_encod
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 use tokio::sync::Semaphore;
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::Problem;
 use super::asker::Asker;
 use crate::config::ConnectClusters;
+use crate::panics::{self, Panicked};
 
 /// An answer has the errors of all tasks, each with its stack.
 const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(5), answer_max_bytes: 16 << 20 };
@@ -26,12 +26,13 @@ pub(super) async fn list(asker: &Asker) -> Result<Value, Problem> {
     let clusters = asker.broker().config().connect_clusters();
     let one = |place| {
         let asking = send(Arc::clone(&clusters), place, "GET", "/connectors?expand=status".to_owned());
-        (place, tokio::spawn(asking))
+        (place, panics::spawn(asking))
     };
     let asked: Vec<_> = (0..clusters.places.len()).map(one).collect();
     let mut told = Vec::new();
     for (place, asking) in asked {
-        let found = asking.await.unwrap_or_else(|error| Err(unreachable(error.to_string()))).and_then(connectors);
+        let answer = asking.await.ok().and_then(Result::ok);
+        let found = answer.unwrap_or_else(|| Err(unreachable(Panicked::MESSAGE.to_owned()))).and_then(connectors);
         let (connectors, problem) = match found {
             Ok(connectors) => (connectors, None),
             Err(problem) => (Vec::new(), Some(problem.message)),
@@ -79,7 +80,7 @@ async fn send(
     target: String,
 ) -> Result<Value, Problem> {
     let turn = TURNS.acquire().await;
-    let asking = spawn_blocking(move || {
+    let asking = panics::spawn_blocking(move || {
         let _turn = turn;
         let place: &HttpPlace = &clusters.places[place];
         let tls = if place.is_tls { Some(clusters.tls()?) } else { None };
@@ -91,7 +92,7 @@ async fn send(
     });
     // A name may take the system longer to look up than an answer may take.
     let asked = timeout(2 * LIMITS.timeout, asking).await.map_err(|_| unreachable("it takes too long".to_owned()))?;
-    let answer = asked.unwrap_or_else(|error| Err(error.to_string())).map_err(unreachable)?;
+    let answer = asked.unwrap_or_else(|| Err("the broker is stopping".to_owned())).map_err(unreachable)?;
     let said: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
     match answer.status {
         200..=299 => Ok(said),

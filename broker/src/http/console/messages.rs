@@ -163,7 +163,7 @@ fn begin(search: Search, spans: BTreeMap<i32, Range<i64>>) -> Response {
         Form::JsonLines => Response::stream(LINES, receiver).with("Content-Disposition", file("jsonl")),
         Form::Csv => Response::stream(CSV, receiver).with("Content-Disposition", file("csv")),
     };
-    tokio::spawn(async move {
+    crate::panics::spawn(async move {
         if form == Form::Csv && lines.send(csv::HEAD.into()).await.is_err() {
             return;
         }

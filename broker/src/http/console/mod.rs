@@ -29,7 +29,7 @@ use protocol::ErrorCode;
 use serde_json::{Value, json};
 
 use super::response::Response;
-use super::routes::Request;
+use super::routes::{Pool, Request};
 use crate::broker::Broker;
 use crate::health::Health;
 use crate::schema_registry::Asked;
@@ -112,6 +112,18 @@ impl From<Problem> for Response {
 /// Whether a path is one of the console's routes.
 pub(super) fn has(path: &str) -> bool {
     path.starts_with(API)
+}
+
+/// The concurrency limit that applies to a request to one of them.
+pub(super) fn pool(method: &str, path: &str, query: &str) -> Pool {
+    let Ok((path, query)) = address(path.strip_prefix(API).unwrap_or_default(), query) else { return Pool::Console };
+    match &path[..] {
+        [topics, _, messages] if ["GET", "HEAD"].contains(&method) && topics == "topics" && messages == "messages" => {
+            let is_tail = query.text("from") == Some("now") && query.text("since_ms").is_none();
+            if is_tail { Pool::Tails } else { Pool::Searches }
+        }
+        _ => Pool::Console,
+    }
 }
 
 /// Answers a request to one of them.

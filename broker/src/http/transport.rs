@@ -1,0 +1,103 @@
+//! Connects hyper to a socket or a TLS stream, and reports the traffic to the connection's slot and framing check.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use hyper::rt::ReadBufCursor;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::framing::FramingCheck;
+use super::slots::Slot;
+use crate::mutex::lock;
+
+const READ_BYTES: usize = 8 << 10;
+
+/// A socket, or TLS over one.
+pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
+pub(super) struct Transport {
+    stream: Box<dyn Stream>,
+    slot: Arc<Slot>,
+    framing: Arc<Mutex<FramingCheck>>,
+    /// Received, and not yet passed to hyper.
+    unread: Bytes,
+    is_at_end: bool,
+}
+
+impl Transport {
+    pub(super) fn new(stream: Box<dyn Stream>, slot: Arc<Slot>, framing: Arc<Mutex<FramingCheck>>) -> Transport {
+        Transport { stream, slot, framing, unread: Bytes::new(), is_at_end: false }
+    }
+
+    pub(super) fn into_stream(self) -> Box<dyn Stream> {
+        self.stream
+    }
+}
+
+impl hyper::rt::Read for Transport {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        mut cursor: ReadBufCursor<'_>,
+    ) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        if this.unread.is_empty() && !this.is_at_end {
+            let mut bytes = [std::mem::MaybeUninit::uninit(); READ_BYTES];
+            let mut buffer = ReadBuf::uninit(&mut bytes);
+            // A reset is treated like a close: the next write fails, after the current request has been handled.
+            let result = ready!(Pin::new(&mut this.stream).poll_read(context, &mut buffer));
+            this.is_at_end = result.is_err() || buffer.filled().is_empty();
+            if !this.is_at_end {
+                this.unread = Bytes::copy_from_slice(buffer.filled());
+                this.slot.on_read(this.unread.len());
+            }
+        }
+        if this.is_at_end {
+            // The slot wakes the task when its phase changes.
+            return if this.slot.on_end_of_input() { Poll::Ready(Ok(())) } else { Poll::Pending };
+        }
+        let count = lock(&this.framing).scan(&this.unread[..this.unread.len().min(cursor.remaining())]);
+        cursor.put_slice(&this.unread.split_to(count));
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl hyper::rt::Write for Transport {
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(context, &[IoSlice::new(bytes)])
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
+        self.slot.on_write(written.is_pending());
+        written
+    }
+
+    /// Otherwise hyper would copy each response into a buffer that it keeps for the life of the connection.
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let flushed = Pin::new(&mut self.stream).poll_flush(context);
+        if flushed.is_pending() {
+            self.slot.on_write(true)
+        } else {
+            self.slot.on_flush()
+        }
+        flushed
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}

@@ -1,0 +1,176 @@
+//! Panic policy. A panic aborts the process, because the data plane's state may be inconsistent afterwards. The Schema
+//! Registry and the console run in contained sections instead, where a panic fails one request.
+//!
+//! Containment is a property of the current thread, so it does not pass to spawned tasks: use [`spawn`] and
+//! [`spawn_blocking`] from this module. Calls from a contained section into the data plane go through [`uncontained`].
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::panic::{self, AssertUnwindSafe};
+use std::pin::pin;
+use std::task::Poll;
+
+use tokio::task::JoinHandle;
+use tracing::error;
+
+thread_local! {
+    static IS_CONTAINED: Cell<bool> = const { Cell::new(false) };
+    /// Where the last contained panic began. The hook does not log it, since the panicking code may hold the logger's locks.
+    static LOCATION: Cell<Option<String>> = const { Cell::new(None) };
+}
+
+/// A contained panic, which has been logged.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Panicked;
+
+impl Panicked {
+    /// What the client is told.
+    pub(crate) const MESSAGE: &str = "internal error; see the broker's log";
+
+    /// Also fails the enclosing contained section, without a second log line. Returns if there is none.
+    pub(crate) fn propagate(self) {
+        if IS_CONTAINED.get() {
+            panic::resume_unwind(Box::new(self));
+        }
+    }
+}
+
+/// Makes every panic outside a contained section abort the process, on whichever thread it occurs. Call it first in `main`.
+pub fn abort_on_panic() {
+    let print = panic::take_hook();
+    panic::set_hook(Box::new(move |info| {
+        if IS_CONTAINED.get() {
+            LOCATION.set(info.location().map(ToString::to_string));
+        } else {
+            print(info);
+            std::process::abort();
+        }
+    }));
+}
+
+/// Restores the thread's previous policy on drop, including during unwinding.
+struct Section {
+    was_contained: bool,
+}
+
+impl Drop for Section {
+    fn drop(&mut self) {
+        IS_CONTAINED.set(self.was_contained);
+    }
+}
+
+/// Runs `work` as a contained section. The caller must discard shared state that `work` may have left half-updated.
+pub(crate) fn contain<T>(work: impl FnOnce() -> T) -> Result<T, Panicked> {
+    let outcome = {
+        let _section = Section { was_contained: IS_CONTAINED.replace(true) };
+        panic::catch_unwind(AssertUnwindSafe(work))
+    };
+    outcome.map_err(|payload| {
+        if !payload.is::<Panicked>() {
+            let cause = payload.downcast_ref::<String>().map(String::as_str);
+            let cause = cause.or_else(|| payload.downcast_ref::<&str>().copied());
+            let location = LOCATION.take();
+            error!(
+                cause,
+                location, "request failed: the Schema Registry or the console panicked; please report this bug"
+            );
+        }
+        Panicked
+    })
+}
+
+/// Runs each poll of `work` as a contained section.
+pub(crate) async fn contained<F: Future>(work: F) -> Result<F::Output, Panicked> {
+    let mut work = pin!(work);
+    poll_fn(|context| match contain(|| work.as_mut().poll(context)) {
+        Ok(poll) => poll.map(Ok),
+        Err(panicked) => Poll::Ready(Err(panicked)),
+    })
+    .await
+}
+
+/// Runs data-plane code, whose panics abort the process even if the caller is contained.
+pub(crate) async fn uncontained<F: Future>(work: F) -> F::Output {
+    let mut work = pin!(work);
+    poll_fn(|context| {
+        let _section = Section { was_contained: IS_CONTAINED.replace(false) };
+        work.as_mut().poll(context)
+    })
+    .await
+}
+
+/// Spawns a contained task.
+pub(crate) fn spawn<F>(work: F) -> JoinHandle<Result<F::Output, Panicked>>
+where
+    F: Future<Output: Send + 'static> + Send + 'static,
+{
+    tokio::spawn(contained(work))
+}
+
+/// Runs `work` as a contained section on a blocking thread. Returns `None` if the runtime is shutting down, or if `work`
+/// panicked and the caller is not contained; a contained caller fails with it.
+pub(crate) async fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    tokio::task::spawn_blocking(|| contain(work)).await.ok()?.map_err(Panicked::propagate).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::ExitStatusExt;
+    use std::process::{Command, Output};
+
+    use rustix::process::{Resource, Rlimit, Signal, setrlimit};
+    use tokio::task::{block_in_place, yield_now};
+
+    use super::*;
+
+    const SCENARIO: &str = "OTTLA_TEST_PANIC_SCENARIO";
+
+    async fn panic_later() {
+        yield_now().await;
+        panic!("planned");
+    }
+
+    async fn run(scenario: &str) {
+        match scenario {
+            "contained" => {
+                assert_eq!(contained(panic_later()).await, Err(Panicked));
+                assert_eq!(
+                    spawn(async { block_in_place(|| panic!("planned")) }).await.unwrap(),
+                    Err::<(), _>(Panicked)
+                );
+                assert_eq!(contained(spawn_blocking(|| panic!("planned"))).await, Err::<Option<()>, _>(Panicked));
+                assert_eq!(spawn_blocking(|| panic!("planned")).await, None::<()>);
+            }
+            "data plane" => drop(contained(uncontained(panic_later())).await),
+            "other task" => drop(contained(async { tokio::spawn(panic_later()).await }).await),
+            _ => {
+                assert_eq!(contained(panic_later()).await, Err(Panicked));
+                panic_later().await;
+            }
+        }
+    }
+
+    /// The hook is process-wide, so each scenario runs in a child process that executes only this test.
+    #[test]
+    fn only_contained_panics_leave_the_process_running() {
+        if let Ok(scenario) = std::env::var(SCENARIO) {
+            setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) }).unwrap();
+            crate::logging::init("info", "text");
+            abort_on_panic();
+            return tokio::runtime::Runtime::new().unwrap().block_on(run(&scenario));
+        }
+        let child = |scenario: &str| -> Output {
+            let arguments =
+                ["--exact", "panics::tests::only_contained_panics_leave_the_process_running", "--nocapture"];
+            Command::new(std::env::current_exe().unwrap()).args(arguments).env(SCENARIO, scenario).output().unwrap()
+        };
+        let survivor = child("contained");
+        let log = String::from_utf8_lossy(&survivor.stderr);
+        assert!(survivor.status.success(), "{log}");
+        let is_report = |line: &str| ["ERROR", "planned", "panics.rs"].iter().all(|word| line.contains(word));
+        assert!(log.lines().count() == 4 && log.lines().all(is_report), "one line per panic: {log}");
+        for scenario in ["data plane", "other task", "after a contained panic"] {
+            assert_eq!(child(scenario).status.signal(), Some(Signal::ABORT.as_raw()), "{scenario}");
+        }
+    }
+}
