@@ -13,6 +13,7 @@ use state::acl::{CLUSTER_NAME, Operation, PatternType, Permission, Resource, Res
 use state::cluster::AclBinding;
 
 use super::asker::Asker;
+use super::listing::Listing;
 use super::values::Query;
 use super::{Problem, checked};
 use crate::access::{BY_HTTP, Caller, Verdict};
@@ -90,9 +91,9 @@ fn operation(text: &str) -> Result<Operation, Problem> {
 }
 
 /// `GET /api/acls`
-pub(super) async fn list(asker: &Asker) -> Result<Value, Problem> {
+pub(super) async fn list(asker: &Asker) -> Result<Listing, Problem> {
     if asker.broker().access().is_open() {
-        return Ok(json!({ "authorizer": false, "acls": [] }));
+        return Ok(json!({ "authorizer": false, "acls": [] }).into());
     }
     let everything = DescribeAclsRequest {
         resource_type_filter: ANY,
@@ -105,21 +106,20 @@ pub(super) async fn list(asker: &Asker) -> Result<Value, Problem> {
     };
     let answer = asker.ask(&everything).await?;
     checked(answer.error_code, answer.error_message)?;
-    let mut acls = Vec::new();
-    for resource in answer.resources {
+    let acls = answer.resources.into_iter().flat_map(|resource| {
         let (kind, pattern) =
             (ResourceType::from_id(resource.resource_type), PatternType::from_id(resource.pattern_type));
-        let binding = |acl: AclDescription| {
+        let binding = move |acl: AclDescription| {
             let (name, principal, host) = (resource.resource_name.clone(), acl.principal, acl.host);
             let operation = Operation::from_id(acl.operation)?;
             let permission = Permission::from_id(acl.permission_type)?;
             Some(AclBinding { kind: kind?, name, pattern: pattern?, principal, host, operation, permission })
         };
-        acls.extend(resource.acls.into_iter().filter_map(binding).map(|acl| told(&acl)));
-    }
+        resource.acls.into_iter().filter_map(binding).map(|acl| told(&acl))
+    });
     let config = asker.broker().config();
     let is_open = config.authorizer.as_ref().is_some_and(|authorizer| authorizer.everyone_if_no_acl_found);
-    Ok(json!({ "authorizer": true, "open_without_rules": is_open, "acls": acls }))
+    Ok(Listing::new(&json!({ "authorizer": true, "open_without_rules": is_open }), "acls", acls))
 }
 
 fn told(acl: &AclBinding) -> Value {

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 
 use super::asker::Asker;
+use super::listing::Listing;
 use super::values::Query;
 use super::{Problem, checked};
 
@@ -24,28 +25,35 @@ pub(super) use moves::run as move_offsets;
 pub(super) use slowest::tell as slowest;
 
 /// `GET /api/groups`, with `lag=true` also how much each has still to read.
-pub(super) async fn list(asker: &Asker, query: &Query) -> Result<Value, Problem> {
+pub(super) async fn list(asker: &Asker, query: &Query) -> Result<Listing, Problem> {
     let with_lag = query.flag("lag")?;
-    let (mut groups, mut ends) = (BTreeMap::new(), positions::Ends::default());
+    let (mut groups, mut ends) = (Vec::new(), positions::Ends::default());
     for broker_id in asker.brokers() {
         let found = listed(asker, broker_id).await?;
         let names: Vec<&str> = found.iter().map(|group| group.group_id.as_str()).collect();
         let lags = if with_lag { ends.lags(asker, broker_id, &names).await? } else { BTreeMap::new() };
         for group in found {
-            let mut told = json!({
-                "id": group.group_id,
-                "state": group.group_state,
-                "protocol": group.group_type.to_lowercase(),
-                "type": group.protocol_type,
-                "coordinator": broker_id,
-            });
-            if with_lag {
-                told["lag"] = json!(lags.get(&group.group_id).map(|topics| topics.values().sum::<i64>()));
-            }
-            groups.insert(group.group_id, told);
+            let lag = lags.get(&group.group_id).map(|topics| topics.values().sum::<i64>());
+            groups.push((group, broker_id, lag));
         }
     }
-    Ok(json!({ "groups": groups.into_values().collect::<Vec<_>>() }))
+    // Two brokers list a group while its coordinator moves.
+    groups.sort_by(|a, b| a.0.group_id.cmp(&b.0.group_id));
+    groups.dedup_by(|a, b| a.0.group_id == b.0.group_id);
+    let row = |(group, broker_id, lag): (ListedGroup, i32, Option<i64>)| {
+        let mut row = json!({
+            "id": group.group_id,
+            "state": group.group_state,
+            "protocol": group.group_type.to_lowercase(),
+            "type": group.protocol_type,
+            "coordinator": broker_id,
+        });
+        if with_lag {
+            row["lag"] = json!(lag);
+        }
+        row
+    };
+    Ok(Listing::new(&json!({}), "groups", groups.into_iter().map(row)))
 }
 
 /// The groups that a broker keeps.

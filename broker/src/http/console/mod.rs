@@ -9,6 +9,7 @@ mod cluster;
 mod condition;
 mod connectors;
 mod groups;
+mod listing;
 mod messages;
 mod payload;
 mod produce;
@@ -35,6 +36,7 @@ use crate::health::Health;
 use crate::schema_registry::Asked;
 
 use asker::Asker;
+use listing::respond;
 use values::{Query, address};
 
 /// What `/api/` takes.
@@ -152,22 +154,25 @@ async fn route(health: &Arc<Health>, broker: &Arc<Broker>, request: &Request, pa
     let method = if request.method() == "HEAD" { "GET" } else { request.method() };
     match (method, &path[..]) {
         ("GET", ["cluster"]) => Ok(told(cluster::describe(&asker).await?)),
-        ("GET", ["topics"]) => Ok(told(topics::list(&asker).await?)),
+        ("GET", ["topics"]) => respond(&asker, topics::list(&asker)).await,
         ("POST", ["topics"]) => Ok(told(topics::create(&asker, &request.body).await?)),
-        ("GET", ["topics", name]) => Ok(told(topic::describe(&asker, name).await?)),
+        ("GET", ["topics", name]) => respond(&asker, topic::describe(&asker, name)).await,
         ("DELETE", ["topics", name]) => Ok(told(topic::delete(&asker, name).await?)),
         ("POST", ["topics", name, "partitions"]) => Ok(told(topic::grow(&asker, name, &request.body).await?)),
         ("PATCH", ["topics", name, "settings"]) => Ok(told(settings::alter(&asker, name, &request.body).await?)),
         ("GET", ["topics", name, "messages"]) => messages::read(asker, name, &query).await,
         ("POST", ["topics", name, "messages"]) => Ok(told(produce::write(&asker, name, &request.body).await?)),
         ("DELETE", ["topics", name, "messages"]) => Ok(told(topic::purge(&asker, name, &query).await?)),
-        ("GET", ["lag"]) => Ok(told(groups::slowest(&asker).await?)),
-        ("GET", ["groups"]) => Ok(told(groups::list(&asker, &query).await?)),
-        ("GET", ["groups", id]) => Ok(told(groups::describe(&asker, id, &query).await?)),
+        ("GET", ["lag"]) => respond(&asker, groups::slowest(&asker)).await,
+        ("GET", ["groups"]) => respond(&asker, groups::list(&asker, &query)).await,
+        ("GET", ["groups", id]) => respond(&asker, groups::describe(&asker, id, &query)).await,
         ("DELETE", ["groups", id]) => Ok(told(groups::delete(&asker, id).await?)),
         ("GET", ["groups", id, "history"]) => Ok(told(groups::history(&asker, id).await?)),
         ("POST", ["groups", id, "offsets"]) => Ok(told(groups::move_offsets(&asker, id, &request.body).await?)),
         ("DELETE", ["groups", id, "offsets"]) => Ok(told(groups::delete_offsets(&asker, id, &query).await?)),
+        ("GET", ["users"]) => respond(&asker, users::list(&asker)).await,
+        ("GET", ["acls"]) => respond(&asker, acls::list(&asker)).await,
+        ("GET", ["quotas"]) => respond(&asker, quotas::list(&asker)).await,
         (_, ["users" | "acls" | "quotas" | "connectors" | "snippets", ..]) => {
             Ok(told(access(&asker, method, &path, request, &query).await?))
         }
@@ -185,14 +190,11 @@ async fn access(
     query: &Query,
 ) -> Result<Value, Problem> {
     match (method, path) {
-        ("GET", ["users"]) => users::list(asker).await,
         ("PUT", ["users", name]) => users::set(asker, name, &request.body).await,
         ("DELETE", ["users", name]) => users::delete(asker, name).await,
-        ("GET", ["acls"]) => acls::list(asker).await,
         ("POST", ["acls"]) => acls::add(asker, &request.body).await,
         ("DELETE", ["acls"]) => acls::remove(asker, &request.body).await,
         ("GET", ["acls", "check"]) => acls::check(asker, query),
-        ("GET", ["quotas"]) => quotas::list(asker).await,
         ("PUT", ["quotas"]) => quotas::set(asker, &request.body).await,
         ("GET", ["connectors"]) => connectors::list(asker).await,
         ("POST", ["connectors", cluster, name, what @ ..]) => connectors::change(asker, cluster, name, what).await,

@@ -9,10 +9,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::asker::Asker;
+use super::listing::Listing;
 use super::{Problem, checked};
 
 /// `GET /api/quotas`
-pub(super) async fn list(asker: &Asker) -> Result<Value, Problem> {
+pub(super) async fn list(asker: &Asker) -> Result<Listing, Problem> {
     let answer = asker.ask(&DescribeClientQuotasRequest { components: Vec::new(), strict: false }).await?;
     checked(answer.error_code, answer.error_message)?;
     let quotas = answer.entries.unwrap_or_default().into_iter().map(|entry| {
@@ -21,7 +22,7 @@ pub(super) async fn list(asker: &Asker) -> Result<Value, Problem> {
         let limits: BTreeMap<_, _> = entry.values.into_iter().map(|limit| (limit.key, limit.value)).collect();
         json!({ "entity": entity, "limits": limits })
     });
-    Ok(json!({ "quotas": quotas.collect::<Vec<_>>() }))
+    Ok(Listing::new(&json!({}), "quotas", quotas))
 }
 
 #[derive(Deserialize)]

@@ -13,12 +13,13 @@ use state::cluster::{Topic, is_internal};
 
 use super::Problem;
 use super::asker::{Asker, LATEST};
+use super::listing::Listing;
 
 /// For brokers to do what changes topics.
 pub(super) const TIMEOUT_MS: i32 = 30_000;
 
 /// `GET /api/topics`
-pub(super) async fn list(asker: &Asker) -> Result<Value, Problem> {
+pub(super) async fn list(asker: &Asker) -> Result<Listing, Problem> {
     let image = asker.image();
     let may_see = |topic: &&std::sync::Arc<Topic>| asker.may_see(Operation::Describe, Resource::topic(&topic.name));
     let topics: Vec<&Topic> = image.topics().filter(may_see).map(|topic| &**topic).collect();
@@ -36,7 +37,7 @@ pub(super) async fn list(asker: &Asker) -> Result<Value, Problem> {
             "written": ends.get(&*topic.name).map(|partitions| partitions.values().sum::<i64>()),
         })
     };
-    Ok(json!({ "topics": topics.iter().map(one).collect::<Vec<_>>() }))
+    Ok(Listing::new(&json!({}), "topics", topics.iter().map(one)))
 }
 
 #[derive(Deserialize)]

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 
 use super::asker::Asker;
+use super::listing::Listing;
 use super::{Problem, checked};
 use crate::login::calculate;
 
@@ -26,7 +27,7 @@ const SALT_BYTES: usize = 24;
 type Users = BTreeMap<String, Vec<i8>>;
 
 /// `GET /api/users`
-pub(super) async fn list(asker: &Asker) -> Result<Value, Problem> {
+pub(super) async fn list(asker: &Asker) -> Result<Listing, Problem> {
     let mut stored = stored(asker, None).await?;
     let config = asker.broker().config();
     let listeners = || config.listeners.iter().filter_map(|listener| listener.security.sasl.as_ref());
@@ -41,7 +42,7 @@ pub(super) async fn list(asker: &Asker) -> Result<Value, Problem> {
         let mechanisms: Vec<&str> = known.map(|(_, mechanism)| mechanism.name()).collect();
         json!({ "name": name, "mechanisms": mechanisms, "in_settings": is_of_settings(name) })
     };
-    Ok(json!({ "clients_log_in": listeners().next().is_some(), "users": stored.iter().map(told).collect::<Vec<_>>() }))
+    Ok(Listing::new(&json!({ "clients_log_in": listeners().next().is_some() }), "users", stored.iter().map(told)))
 }
 
 /// Those whose credentials the cluster keeps; all, or only one.

@@ -1,0 +1,52 @@
+//! JSON objects with one long list, such as all topics or all ACLs.
+
+use serde_json::Value;
+use tokio::sync::Semaphore;
+
+use super::Problem;
+use super::asker::Asker;
+use crate::http::response::Response;
+
+/// While there is much state, the routes that read all of it run one at a time.
+static TURN: Semaphore = Semaphore::const_new(1);
+/// State is much from this part of the work budget on.
+const LARGE_PART: usize = 4;
+
+/// An object as text. As a tree of values it would take ten times the memory.
+pub(super) struct Listing(Vec<u8>);
+
+impl Listing {
+    /// The fields of the object `others`, and the list `name`, whose rows are serialized one at a time.
+    pub(super) fn new(others: &Value, name: &str, rows: impl Iterator<Item = Value>) -> Listing {
+        let mut text = String::from("{");
+        for (key, value) in others.as_object().into_iter().flatten() {
+            text += &format!("{}:{value},", Value::from(key.as_str()));
+        }
+        text += &format!("{}:[", Value::from(name));
+        for (index, row) in rows.enumerate() {
+            text += if index == 0 { "" } else { "," };
+            text += &row.to_string();
+        }
+        Listing((text + "]}").into_bytes())
+    }
+}
+
+impl From<Value> for Listing {
+    fn from(value: Value) -> Listing {
+        Listing(value.to_string().into_bytes())
+    }
+}
+
+/// Runs a route that reads state in proportion to all there is.
+pub(super) async fn respond<L: Into<Listing>>(
+    asker: &Asker,
+    route: impl Future<Output = Result<L, Problem>>,
+) -> Result<Response, Problem> {
+    let memory = asker.broker().memory();
+    let is_large = memory.state.total_bytes() > memory.work.capacity_bytes() / LARGE_PART;
+    let _turn = if is_large { TURN.acquire().await.ok() } else { None };
+    memory.will_allocate(memory.state.total_bytes());
+    let Listing(text) = crate::memory::run_on(is_large, async { route.await.map(L::into) }).await?;
+    let body = memory.hold_buffer(text).map_err(|error| Problem::new(503, "KAFKA_STORAGE_ERROR", error.to_string()))?;
+    Ok(Response::json(200, body))
+}
