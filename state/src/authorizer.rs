@@ -170,6 +170,18 @@ impl Rules {
         Rules(drafts.map(OfKind::new))
     }
 
+    fn of_acls(acls: &[&AclBinding]) -> Rules {
+        let mut drafts = Drafts::default();
+        for acl in acls {
+            let host = if acl.host == WILDCARD { None } else { address(&acl.host) };
+            if host.is_some() || acl.host == WILDCARD {
+                let hosts = drafts[acl.kind as usize].entry((acl.pattern, acl.name.as_str())).or_default();
+                *hosts.entry(host).or_default() |= Bits::of(acl);
+            }
+        }
+        Rules::new(drafts)
+    }
+
     #[inline]
     fn of_kind(&self, kind: ResourceType) -> Option<&OfKind> {
         self.0[kind as usize].as_deref()
@@ -203,32 +215,31 @@ impl Authorizer {
         super_users: &BTreeSet<String>,
         everyone_if_no_acl_found: bool,
     ) -> Authorizer {
-        let (mut principals, mut everybody) = (BTreeMap::<&str, Drafts<'_>>::new(), Drafts::default());
-        let mut patterns = everyone_if_no_acl_found.then(Drafts::default);
-        for acl in acls {
-            let (kind, pattern) = (acl.kind as usize, (acl.pattern, acl.name.as_str()));
-            if let Some(patterns) = &mut patterns {
-                patterns[kind].entry(pattern).or_default().insert(None, Bits { allowed: ALL_OPERATIONS, denied: 0 });
+        let mut acls: Vec<&AclBinding> = acls.collect();
+        let patterns = everyone_if_no_acl_found.then(|| {
+            let mut patterns = Drafts::default();
+            for acl in &acls {
+                let hosts = patterns[acl.kind as usize].entry((acl.pattern, acl.name.as_str())).or_default();
+                hosts.insert(None, Bits { allowed: ALL_OPERATIONS, denied: 0 });
             }
-            let host = if acl.host == WILDCARD { None } else { address(&acl.host) };
-            if host.is_none() && acl.host != WILDCARD {
-                continue;
+            Rules::new(patterns)
+        });
+        // One principal at a time, because its drafts take several times the memory of its finished rules.
+        acls.sort_unstable_by_key(|acl| acl.principal.as_str());
+        let (mut principals, mut everybody) = (BTreeMap::<&str, Rules>::new(), Rules::default());
+        for acls in acls.chunk_by(|a, b| a.principal == b.principal) {
+            match acls[0].principal.as_str() {
+                EVERYBODY => everybody = Rules::of_acls(acls),
+                name => drop(principals.insert(name, Rules::of_acls(acls))),
             }
-            let drafts =
-                if acl.principal == EVERYBODY { &mut everybody } else { principals.entry(&acl.principal).or_default() };
-            *drafts[kind].entry(pattern).or_default().entry(host).or_default() |= Bits::of(acl);
         }
         for user in super_users {
             principals.entry(user).or_default();
         }
-        let principals = principals.into_iter().map(|(name, drafts)| {
-            (name, Principal { is_super: super_users.contains(name), rules: Rules::new(drafts) })
-        });
-        Authorizer {
-            principals: TextTable::new(principals.collect()),
-            everybody: Rules::new(everybody),
-            patterns: patterns.map(Rules::new),
-        }
+        let principals = principals
+            .into_iter()
+            .map(|(name, rules)| (name, Principal { is_super: super_users.contains(name), rules }));
+        Authorizer { principals: TextTable::new(principals.collect()), everybody, patterns }
     }
 
     /// Whether the principal may do that from there.

@@ -24,7 +24,7 @@ impl Image {
             + growth(&before.configs, &self.configs, configs_bytes)
             + growth(&before.quotas, &self.quotas, |entity, _| quota_bytes(entity))
             + growth(&before.acls, &self.acls, |acl, ()| {
-                512 + 4 * (acl.name.len() + acl.principal.len() + acl.host.len())
+                768 + 4 * (acl.name.len() + acl.principal.len() + acl.host.len())
             })
             + growth(&before.scram, &self.scram, |user, credentials| user_bytes(user, credentials))
             + growth(&before.tokens, &self.tokens, |_, token| token_bytes(token))
