@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::ptr::null_mut;
 
 use broker::config::ConfigInput;
 use cli::Invocation;
@@ -28,6 +29,7 @@ pub static MALLOC_CONF: &[u8; 86] =
 
 fn main() -> ExitCode {
     broker::abort_on_panic();
+    broker::set_allocator_purge(purge_allocator);
     match cli::parse() {
         Invocation::Broker { config, set } => broker::run(ConfigInput::of_process(set, config)),
         Invocation::Healthcheck { address, config } => {
@@ -37,6 +39,15 @@ fn main() -> ExitCode {
         Invocation::Face(call) => cli::run_face(&call, broker_settings),
         Invocation::Completion(shell) => cli::print_completion(shell),
         Invocation::FaceNames(names) => cli::print_lines(&names),
+    }
+}
+
+/// Returns the unused pages of all arenas to the kernel. 4096 is jemalloc's `MALLCTL_ARENAS_ALL`.
+fn purge_allocator() {
+    // SAFETY: the name is a C string, and this control neither reads nor writes a value.
+    #[allow(unsafe_code)]
+    unsafe {
+        tikv_jemalloc_sys::mallctl(c"arena.4096.purge".as_ptr(), null_mut(), null_mut(), null_mut(), 0);
     }
 }
 

@@ -40,6 +40,7 @@ mod start;
 mod telemetry;
 
 pub use healthcheck::healthcheck;
+pub use memory::set_allocator_purge;
 pub use panics::abort_on_panic;
 pub use run::run;
 pub use start::{BrokerError, RunningBroker, start};

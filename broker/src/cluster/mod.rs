@@ -24,7 +24,7 @@ use client::ClientError;
 use protocol::ErrorCode;
 use protocol::messages::EnvelopeResponse;
 use raft::Quorum;
-use state::cluster::{Applied, BrokerRun, Command, Image};
+use state::cluster::{AclBinding, Applied, BrokerRun, Command, Image};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::{error, warn};
@@ -250,6 +250,8 @@ impl Cluster {
                 Arc::clone(&self.config())
             }
         };
+        // Rebuilding the authorizer takes memory in proportion to the ACLs.
+        self.memory.will_allocate(image.acl_count() * size_of::<AclBinding>());
         self.access.follow(&image, config.authorizer.as_ref());
         let any_deleted = self.partitions.follow(Arc::clone(&image), config);
         self.followed.send_replace(image);
@@ -266,7 +268,7 @@ fn budget_sizes(limits: &Limits) -> BudgetSizes {
         pending_bytes: shares.pending_bytes,
         work_bytes: shares.work_bytes,
         state_bytes: shares.state_bytes,
-        total_bytes: shares.total_bytes,
+        limit_bytes: shares.limit_bytes,
         decompress_bytes: shares.decompress_bytes,
     }
 }

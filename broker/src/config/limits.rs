@@ -63,7 +63,7 @@ pub(crate) struct Shares {
     pub(crate) pending_bytes: usize,
     pub(crate) work_bytes: usize,
     pub(crate) state_bytes: usize,
-    pub(crate) total_bytes: usize,
+    pub(crate) limit_bytes: Option<usize>,
     pub(crate) decompress_bytes: usize,
     /// The largest estimated cost of a request that cannot be cut into pages.
     pub(crate) request_cost_bytes: usize,
@@ -82,7 +82,7 @@ impl Shares {
             pending_bytes: memory_bytes / 16,
             work_bytes: memory_bytes / 8,
             state_bytes: memory_bytes / 8 * 3,
-            total_bytes: memory_bytes / 8 * 5,
+            limit_bytes: Some(memory_bytes),
             decompress_bytes: (memory_bytes / 48).clamp(MIN_DECOMPRESS_BYTES, MAX_DECOMPRESS_BYTES),
             request_cost_bytes: memory_bytes / 8,
             fetch_session_bytes: memory_bytes / 32,
@@ -98,7 +98,7 @@ impl Shares {
             response_bytes: buffers.response_bytes,
             work_bytes: buffers.work_bytes,
             state_bytes: usize::try_from(machine_bytes).unwrap_or(usize::MAX),
-            total_bytes: usize::MAX,
+            limit_bytes: None,
             decompress_bytes: MAX_DECOMPRESS_BYTES,
             ..machine
         }

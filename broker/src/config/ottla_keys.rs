@@ -161,7 +161,8 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
         "ottla.memory.limit",
         String,
         "Memory that the broker's budgets are cut from, in bytes or with KiB, MiB, GiB. The default is the cgroup's \
-         limit, or 256MiB where there is none.",
+         limit. Where there is none, buffers are sized for 256MiB and state may grow with the machine's memory. See \
+         docs/limits.md.",
     )
     .check(Check::Text(check_size, "at least 16MiB"))
     .sized_by_memory(),

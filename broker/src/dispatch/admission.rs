@@ -4,9 +4,6 @@
 //! runs at once. A more expensive one takes a permit first, and one that would take much of the work budget runs page by page.
 //! Expensive work runs outside the async workers, so it delays no other connection.
 
-use std::future::{Future, poll_fn};
-use std::pin::pin;
-
 use bytes::Bytes;
 use protocol::api::Request;
 use protocol::messages::ProduceRequest;
@@ -15,7 +12,7 @@ use tracing::warn;
 use super::paging::{Cost, Layout, MeasureError, Merger, Pages};
 use super::{Route, Step, log_dropped_response, log_malformed};
 use crate::context::Context;
-use crate::memory::blocking;
+use crate::memory::{blocking, run_on};
 
 /// A request of this size cannot list enough to matter, so it is not measured.
 const UNMEASURED_BYTES: usize = 256;
@@ -78,7 +75,7 @@ async fn run_charged(route: &Route, mut context: Context, body: Bytes, cost: Cos
     let mut work = None;
     if pending.is_none() {
         if total_bytes > NO_WAIT_BYTES {
-            work = Some(memory.work.acquire(total_bytes).await);
+            work = Some(memory.acquire_work(total_bytes).await);
         }
         pending = memory.try_acquire(&memory.pending, retained_bytes);
     }
@@ -120,7 +117,7 @@ async fn run_large(route: &Route, context: Context, body: Bytes) -> Step {
         if page.cost.request_bytes > limit_bytes {
             return too_expensive(route, &context, page.cost);
         }
-        let _work = memory.work.acquire(page.cost.total_bytes()).await;
+        let _work = memory.acquire_work(page.cost.total_bytes()).await;
         let run = async {
             let response = match route.start(context.clone(), page.body()).await {
                 Step::Now(response) => response,
@@ -139,16 +136,6 @@ async fn run_large(route: &Route, context: Context, body: Bytes) -> Step {
         }
     }
     merger.finish().inspect_err(|error| log_dropped_response(route.name, error)).map_or(Step::Close, Step::Now)
-}
-
-/// Polls a heavy future outside the async workers.
-async fn run_on<F: Future>(is_heavy: bool, future: F) -> F::Output {
-    let mut future = pin!(future);
-    poll_fn(|context| match is_heavy {
-        true => blocking(|| future.as_mut().poll(context)),
-        false => future.as_mut().poll(context),
-    })
-    .await
 }
 
 fn malformed(route: &Route, context: &Context) -> Step {

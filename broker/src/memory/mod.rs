@@ -7,11 +7,14 @@
 //! * State (metadata, groups, transactions, producers, schemas) is refused; see `state.rs`.
 
 mod budget;
+mod resident;
 mod spill_buffer;
 mod state;
 
+use std::future::poll_fn;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -23,6 +26,8 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 
 pub(crate) use budget::{ByteBudget, BytePermit};
+use resident::Resident;
+pub use resident::set_allocator_purge;
 pub(crate) use spill_buffer::SpillBuffer;
 pub(crate) use state::{StateAccount, StateBudget, StateKind};
 
@@ -49,8 +54,8 @@ pub(crate) struct BudgetSizes {
     /// Large requests while they are handled.
     pub(crate) work_bytes: usize,
     pub(crate) state_bytes: usize,
-    /// When all budgets together hold this much, large requests and responses are spilled even if theirs has room.
-    pub(crate) total_bytes: usize,
+    /// The configured or cgroup limit of the whole process.
+    pub(crate) limit_bytes: Option<usize>,
     /// A batch that decompresses to more goes to a spill file.
     pub(crate) decompress_bytes: usize,
 }
@@ -67,6 +72,7 @@ pub(crate) struct Memory {
     response_spills: Semaphore,
     /// The last wait for the request budget timed out, so stalled connections hold it and waiting is pointless.
     is_request_budget_stuck: AtomicBool,
+    resident: Option<Resident>,
     sizes: BudgetSizes,
     spill_dir: PathBuf,
 }
@@ -83,26 +89,48 @@ impl Memory {
             request_spills: Semaphore::new(REQUEST_SPILL_THREADS),
             response_spills: Semaphore::new(RESPONSE_SPILL_THREADS),
             is_request_budget_stuck: AtomicBool::new(false),
+            resident: sizes.limit_bytes.map(Resident::new),
             sizes,
             spill_dir: spill_dir.to_owned(),
         })
     }
 
-    /// Whether `bytes` more would take all budgets together past their common limit.
+    /// Announces a large allocation, so that unused pages are purged first if the process is near its limit.
+    pub(crate) fn will_allocate(&self, bytes: usize) {
+        if let Some(resident) = &self.resident {
+            resident.will_allocate(bytes);
+        }
+    }
+
+    /// Waits for a permit of the work budget.
+    pub(crate) async fn acquire_work(&self, bytes: usize) -> BytePermit {
+        let permit = self.work.acquire(bytes).await;
+        self.will_allocate(bytes);
+        permit
+    }
+
+    /// Whether `bytes` more would bring the process too near its limit, even if their own budget has room. The budgets add up
+    /// to more than the limit, because they are seldom all in use.
     pub(crate) fn is_tight(&self, bytes: usize) -> bool {
+        let Some((limit_bytes, resident)) = self.sizes.limit_bytes.zip(self.resident.as_ref()) else { return false };
+        resident.will_allocate(bytes);
         let budgets = [&self.requests, &self.fetches, &self.responses, &self.pending, &self.work];
         let transient_bytes: usize = budgets.iter().map(|budget| budget.used_bytes()).sum();
         // State that was loaded from disk may exceed its budget. That must not force everything else through spill files.
         let state_bytes = self.state.total_bytes().min(self.sizes.state_bytes);
-        transient_bytes + state_bytes + bytes > self.sizes.total_bytes
+        transient_bytes + state_bytes + bytes > limit_bytes / 8 * 5 || resident.is_tight(bytes)
     }
 
     /// Makes a permit cover `bytes` in total, if that is possible without waiting.
     pub(crate) fn try_grow(&self, permit: &mut BytePermit, bytes: usize) -> bool {
         let (budget, more_bytes) = (permit.budget(), bytes.saturating_sub(permit.held_bytes()));
         let leaves_reserve = || budget.used_bytes() + more_bytes <= budget.capacity_bytes() / 4 * 3;
-        let is_allowed = bytes <= SMALL_BYTES || more_bytes == 0 || (leaves_reserve() && !self.is_tight(more_bytes));
-        is_allowed && permit.try_grow_to(bytes)
+        if bytes <= SMALL_BYTES || more_bytes == 0 {
+            self.will_allocate(more_bytes);
+        } else if self.is_tight(more_bytes) || !leaves_reserve() {
+            return false;
+        }
+        permit.try_grow_to(bytes)
     }
 
     /// A permit for `bytes` of a budget, if that is possible without waiting.
@@ -181,6 +209,7 @@ impl Memory {
     /// # Errors
     /// [`DecompressError`].
     pub(crate) fn decompress<'a>(&self, batch: &Batch<'a>) -> Result<RecordSet<'a>, DecompressError> {
+        self.will_allocate(batch.size_bytes());
         spill::decompress(batch, self.sizes.decompress_bytes, &self.spill_dir)
     }
 }
@@ -191,6 +220,16 @@ pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
         _ => work(),
     }
+}
+
+/// Polls a future outside the async workers if it `is_heavy`, that is if one poll may take milliseconds.
+pub(crate) async fn run_on<F: Future>(is_heavy: bool, future: F) -> F::Output {
+    let mut future = pin!(future);
+    poll_fn(|context| match is_heavy {
+        true => blocking(|| future.as_mut().poll(context)),
+        false => future.as_mut().poll(context),
+    })
+    .await
 }
 
 /// One request: the bytes after the length, and the budget they occupy.
@@ -213,7 +252,7 @@ impl Memory {
             pending_bytes: bytes,
             work_bytes: bytes,
             state_bytes: bytes,
-            total_bytes: usize::MAX,
+            limit_bytes: None,
             decompress_bytes: bytes,
         };
         Memory::new(sizes, spill_dir)

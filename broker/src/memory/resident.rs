@@ -1,0 +1,63 @@
+//! Watches the memory that the process really has, which the budgets only estimate.
+//!
+//! The allocator keeps freed pages for a second, separately for each arena, so a burst of large requests can leave twice their
+//! size resident. Near the limit those pages are returned to the kernel at once.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+static PURGE: OnceLock<fn()> = OnceLock::new();
+
+/// Registers the function that makes the process's allocator return its unused pages to the kernel.
+pub fn set_allocator_purge(purge: fn()) {
+    let _ = PURGE.set(purge);
+}
+
+/// The resident anonymous memory of the process.
+pub(super) struct Resident {
+    limit_bytes: usize,
+    /// Allocated since the last sample.
+    churn_bytes: AtomicUsize,
+    sampled_bytes: AtomicUsize,
+    /// What was left after the last purge, or less.
+    live_bytes: AtomicUsize,
+}
+
+impl Resident {
+    pub(super) fn new(limit_bytes: usize) -> Resident {
+        let zero = || AtomicUsize::new(0);
+        Resident { limit_bytes, churn_bytes: zero(), sampled_bytes: zero(), live_bytes: zero() }
+    }
+
+    /// Notes that `bytes` are about to be allocated. Takes a sample once per 32nd of the limit.
+    pub(super) fn will_allocate(&self, bytes: usize) {
+        let bytes = bytes.min(self.limit_bytes);
+        if self.churn_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes < self.limit_bytes / 32 {
+            return;
+        }
+        self.churn_bytes.store(0, Ordering::Relaxed);
+        // Without the hook this is not the broker's own process, and its memory says nothing about the broker.
+        let Some(purge) = PURGE.get() else { return };
+        let mut resident_bytes = anonymous_bytes().unwrap_or(0);
+        let live_bytes = self.live_bytes.fetch_min(resident_bytes, Ordering::Relaxed);
+        // Purged pages fault when they are used again, so a purge must be able to gain something.
+        if resident_bytes + bytes > self.limit_bytes / 8 * 5 && resident_bytes > live_bytes + self.limit_bytes / 16 {
+            purge();
+            resident_bytes = anonymous_bytes().unwrap_or(0);
+            self.live_bytes.store(resident_bytes, Ordering::Relaxed);
+        }
+        self.sampled_bytes.store(resident_bytes, Ordering::Relaxed);
+    }
+
+    /// Whether `bytes` more would leave less than a quarter of the limit for work and for what is not accounted.
+    pub(super) fn is_tight(&self, bytes: usize) -> bool {
+        self.sampled_bytes.load(Ordering::Relaxed) + bytes > self.limit_bytes / 4 * 3
+    }
+}
+
+fn anonymous_bytes() -> Option<usize> {
+    let statm = std::fs::read_to_string("/proc/self/statm").ok()?;
+    let mut pages = statm.split(' ').skip(1).map(|field| field.parse::<usize>().ok());
+    let (resident, file_backed) = (pages.next()??, pages.next()??);
+    Some(resident.saturating_sub(file_backed) * rustix::param::page_size())
+}
