@@ -1,0 +1,164 @@
+//! Sends every API that the broker advertises with each of its lists and strings amplified. The requests are generated from
+//! the message declarations, so a new API or field is covered without a change here.
+
+use std::io::Write;
+
+use protocol::api::{ApiInfo, fields};
+use protocol::field::Kind;
+use protocol::messages::{ALL, ApiVersionsRequest};
+use protocol::wire::Encoder;
+
+use crate::limited::{AUTHORIZER, Client, Limited, MIB, all_ok};
+
+/// The name of the topic and the group that exist, and the value of every string.
+const NAME: &str = "existing";
+/// A list has as many items as fit into this, so that decoding it whole would already exceed the limit for most APIs.
+const LIST_BYTES: usize = 2 * MIB;
+const LIST_ITEMS_MAX: usize = 60_000;
+const LONG_TEXT_BYTES: usize = 32_000;
+/// The number of items that follow a long string, and may each repeat it.
+const ITEMS_AFTER_LONG_TEXT: usize = 3_000;
+
+#[derive(Clone, Copy, Debug)]
+enum Amplified {
+    /// The list with this number has many items.
+    List(usize),
+    /// The string with this number is long, and the next list has many items.
+    Text(usize),
+    /// The bytes field with this number is large.
+    Bytes(usize),
+}
+
+struct Generator {
+    version: i16,
+    is_flexible: bool,
+    amplified: Amplified,
+    /// How many lists, strings and bytes fields have been written.
+    seen: [usize; 3],
+    is_after_long_text: bool,
+    was_amplified: bool,
+}
+
+impl Generator {
+    fn length(&self, out: &mut Encoder, length: usize, is_wide: bool) {
+        match (self.is_flexible, is_wide) {
+            (true, _) => out.uvarint(length as u32 + 1),
+            (false, true) => out.i32(length as i32),
+            (false, false) => out.i16(length as i16),
+        }
+    }
+
+    fn is_next(&mut self, kind: usize) -> bool {
+        self.seen[kind] += 1;
+        let is_next = match self.amplified {
+            Amplified::List(number) => (0, number),
+            Amplified::Text(number) => (1, number),
+            Amplified::Bytes(number) => (2, number),
+        } == (kind, self.seen[kind] - 1);
+        self.was_amplified |= is_next;
+        is_next
+    }
+
+    fn value(&mut self, kind: &Kind, out: &mut Encoder) {
+        match kind {
+            Kind::Primitive("string") => {
+                let is_long = self.is_next(1);
+                self.is_after_long_text |= is_long;
+                let text = if is_long { "x".repeat(LONG_TEXT_BYTES) } else { NAME.to_owned() };
+                self.length(out, text.len(), false);
+                out.slice(text.as_bytes());
+            }
+            Kind::Primitive("bytes" | "records") => {
+                let length = if self.is_next(2) { 30 * MIB } else { 0 };
+                self.length(out, length, true);
+                out.slice(&vec![0; length]);
+            }
+            Kind::Primitive("bool" | "int8") => out.i8(2),
+            Kind::Primitive("int16" | "uint16") => out.i16(1),
+            Kind::Primitive("int32" | "uint32") => out.i32(0),
+            Kind::Primitive("int64" | "float64") => out.i64(0),
+            Kind::Primitive("uuid") => out.slice(&[0; 16]),
+            Kind::Primitive(other) => panic!("no generator for {other}"),
+            Kind::Array(item) => {
+                let (is_long, is_after_long_text) = (self.is_next(0), std::mem::take(&mut self.is_after_long_text));
+                let mut one = Encoder::new();
+                self.value(item, &mut one);
+                let one = one.into_bytes();
+                let count = match (is_long, is_after_long_text) {
+                    (true, _) => (LIST_BYTES / one.len()).min(LIST_ITEMS_MAX),
+                    (_, true) => ITEMS_AFTER_LONG_TEXT,
+                    _ => 1,
+                };
+                self.length(out, count, true);
+                out.slice(&one.repeat(count));
+            }
+            Kind::Struct(info) => {
+                let version = self.version;
+                fields(info).iter().filter(|field| field.meta.is_plain_in(version)).for_each(|field| {
+                    if field.optional && matches!(field.kind, Kind::Struct(_)) {
+                        out.i8(1);
+                    }
+                    self.value(&field.kind, out);
+                });
+                out.slice(if self.is_flexible { &[0] } else { &[] });
+            }
+        }
+    }
+}
+
+/// A whole frame. `None` if the request has no such field.
+fn frame(api: &ApiInfo, version: i16, amplified: Amplified) -> Option<Vec<u8>> {
+    let is_flexible = api.flexible_from.is_some_and(|first| version >= first);
+    let mut generator =
+        Generator { version, is_flexible, amplified, seen: [0; 3], is_after_long_text: false, was_amplified: false };
+    let mut out = Encoder::new();
+    out.i16(api.key);
+    out.i16(version);
+    out.i32(1);
+    out.i16(-1);
+    out.slice(if is_flexible { &[0] } else { &[] });
+    generator.value(&Kind::Struct(api.request), &mut out);
+    let body = out.into_bytes();
+    generator.was_amplified.then(|| [&(body.len() as u32).to_be_bytes(), &body[..]].concat())
+}
+
+/// The newest version that names topics by their names, which makes the generated requests refer to one that exists.
+fn version_of(api: &ApiInfo, newest: i16) -> i16 {
+    fn has_id(kind: &Kind, version: i16) -> bool {
+        match kind {
+            Kind::Primitive(_) => false,
+            Kind::Array(item) => has_id(item, version),
+            Kind::Struct(info) => fields(info).iter().any(|field| {
+                field.meta.is_plain_in(version) && (field.name == "topic_id" || has_id(&field.kind, version))
+            }),
+        }
+    }
+    (0..=newest).rev().find(|version| !has_id(&Kind::Struct(api.request), *version)).unwrap_or(newest)
+}
+
+#[test]
+fn every_api_stays_within_the_limit_with_amplified_input() {
+    let broker = Limited::start(&AUTHORIZER);
+    let mut client = broker.connect();
+    let (mut answered, mut refused) = (0, 0);
+    for advertised in client.send(&ApiVersionsRequest::default(), 0).api_keys {
+        let api = ALL.iter().find(|api| api.key == advertised.api_key).unwrap();
+        // An earlier request may have deleted them.
+        client.create(NAME, 2, &[]);
+        assert!(all_ok(&client.commit(NAME, NAME, 0..1, &"m".repeat(1024))));
+        let version = version_of(api, advertised.max_version);
+        for kind in [Amplified::List, Amplified::Text, Amplified::Bytes] {
+            for (amplified, frame) in (0..).map(kind).map_while(|one| Some((one, frame(api, version, one)?))) {
+                let mut other = Client::connect(&broker.process.address);
+                // The broker may close the connection before it has read everything.
+                let _ = other.0.write_all(&frame);
+                let is_answered = other.read_frame().is_some();
+                *if is_answered { &mut answered } else { &mut refused } += 1;
+                broker.check(&format!("{} v{version} {amplified:?}, answered: {is_answered}", api.name));
+            }
+        }
+        assert_eq!(client.send(&ApiVersionsRequest::default(), 0).api_keys[0].api_key, 0, "after {}", api.name);
+    }
+    assert!(answered > 100 && refused < answered, "{answered} answered, {refused} refused");
+    broker.process.await_line(&["lists more items than fit in memory", "ottla.memory.limit"]);
+}

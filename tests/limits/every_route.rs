@@ -1,0 +1,79 @@
+//! Calls every route of the console and the Schema Registry on a broker whose state is full, with long names, queries and
+//! bodies. The console's routes are read from the manual, so a new one is covered without a change here.
+
+use protocol::ErrorCode;
+use protocol::messages::CreateTopicsRequest;
+use serde_json::{Value, json};
+
+use crate::http_client::{exchange, send};
+use crate::limited::{AUTHORIZER, Limited, all_ok, in_parallel, new_topic};
+use crate::routes;
+
+/// Routes that the manual names only by their method.
+const MORE: [&str; 4] =
+    ["http POST /api/acls:", "http DELETE /api/acls:", "http PUT /api/quotas:", "http DELETE /api/users/*:"];
+const BODY_BYTES: usize = 900_000;
+
+/// Bodies that expand when they are parsed, in the fields that the routes know.
+fn bodies() -> Vec<String> {
+    let list = |item: &str| format!("[{}{item}]", format!("{item},").repeat(BODY_BYTES / (item.len() + 1)));
+    let map = Value::Object((0..BODY_BYTES / 14).map(|index| (format!("k{index}"), json!("1"))).collect());
+    let record = format!(r#"{{"type":"record","name":"r","fields":[],"extra":{}}}"#, list("[0]"));
+    vec![
+        list(r#"{"a":0}"#),
+        "[".repeat(BODY_BYTES),
+        map.to_string(),
+        format!(r#"{{"name":"new","settings":{map}}}"#),
+        format!(r#"{{"value":"v","headers":{}}}"#, list(r#"{"name":"","value":null}"#)),
+        format!(r#"{{"schema":"\"int\"","references":{}}}"#, list(r#"{"name":"a","subject":"t","version":1}"#)),
+        format!(r#"{{"schema":"\"int\"","metadata":{{"properties":{map}}}}}"#),
+        json!({ "schema": record }).to_string(),
+        json!({ "schemaType": "JSON", "schema": format!(r#"{{"allOf":{}}}"#, list("{}")) }).to_string(),
+    ]
+}
+
+#[test]
+fn every_route_stays_within_the_limit_with_amplified_input() {
+    let broker = Limited::start(&AUTHORIZER);
+    let mut all = routes::lines(&broker.process);
+    all.extend(MORE.map(str::to_owned));
+    // What deletes comes last.
+    all.sort_by_key(|route| route.contains("DELETE"));
+
+    let mut client = broker.connect();
+    assert_eq!(client.create("t", 2000, &[]), ErrorCode::NONE);
+    let topics = (0..2000).map(|index| new_topic(&format!("topic-{index}"), 1)).collect();
+    client.send(&CreateTopicsRequest { topics, ..Default::default() }, 7);
+    assert!(all_ok(&client.commit("t", "t", 0..2000, &"m".repeat(1000))));
+    (0..200).for_each(|index| assert!(all_ok(&client.commit(&format!("group-{index}"), "t", 0..50, ""))));
+    let (http, registry) = (broker.process.http_address(), broker.registry_address());
+    assert_eq!(send(&registry, "POST", "/subjects/t/versions", r#"{"schema":"\"int\""}"#).status, 200);
+
+    let bodies = bodies();
+    for line in &all {
+        let [service, method, path] = line.trim_end_matches(':').split(' ').collect::<Vec<_>>()[..] else {
+            panic!("{line}")
+        };
+        let address = if service == "http" { &http } else { &registry };
+        let call = |path: &str, body: &str| {
+            let head = format!(
+                "{method} {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Type: application/json"
+            );
+            let response =
+                exchange(address, format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).as_bytes());
+            assert!(response.starts_with(b"HTTP/1.1 "), "{line} got no response");
+        };
+        let existing = path.replace('*', "t");
+        call(&path.replace('*', &"x".repeat(4000)), "");
+        call(&format!("{existing}?{}", "subject=t&".repeat(1000)), "");
+        match method {
+            "GET" | "DELETE" => in_parallel(4, || call(&existing, "")),
+            _ => bodies.iter().for_each(|body| in_parallel(2, || call(&existing, body))),
+        }
+        broker.check(line);
+    }
+    for path in ["/metrics", "/public_metrics", "/api/groups?lag=true", "/readyz"] {
+        in_parallel(2, || assert!(!broker.get(path).is_empty()));
+        broker.check(path);
+    }
+}
