@@ -32,7 +32,9 @@ pub use certificate::CertificateFacts;
 pub use client_login::{ClientExchange, ClientLogin};
 pub use client_security::ClientSecurity;
 pub use exchange::{Accounts, Bearer, Exchange, Step, TokenAccount, Verdict};
-pub use http::{HttpAnswer, HttpLimits, HttpPlace, HttpProxy, HttpRequest, ask, basic_authorization, percent_encoded};
+pub use http::{
+    HttpAnswer, HttpLimits, HttpPlace, HttpProxy, HttpRequest, ask, ask_within, basic_authorization, percent_encoded,
+};
 pub use jaas::{JaasModule, parse_jaas, parse_jaas_file};
 pub use keyed_hash::KeyedHash;
 pub use mechanism::Mechanism;

@@ -1,15 +1,20 @@
 //! Keeps the registry's CPU work off the async workers, and limits how much of it runs, and holds memory, at a time.
 
+use std::collections::HashSet;
+use std::sync::Mutex;
+
 use registry::{Outcome, Response};
 use tokio::sync::Semaphore;
 use tokio::task::block_in_place;
 
 use super::Asked;
 use super::known::Known;
+use crate::mutex::lock;
 use crate::panics::{self, Panicked};
 
-/// A request with a larger body counts as bulky.
-const SMALL_BODY_MAX_BYTES: usize = 32 << 10;
+/// A request with a larger body or response counts as bulky.
+const SMALL_BODY_MAX_BYTES: usize = 64 << 10;
+const BULKY_PATHS_MAX: usize = 1024;
 
 /// One queue per kind of request, so that a cheap request never waits behind an expensive kind.
 pub(super) struct Workers {
@@ -18,35 +23,49 @@ pub(super) struct Workers {
     submissions: Semaphore,
     /// Large schemas, and listings of all schemas.
     bulky: Semaphore,
+    /// Hashes of the paths that have had a large response, which is the only way to know of one in advance.
+    bulky_paths: Mutex<HashSet<u32>>,
 }
 
 impl Workers {
     pub(super) fn new() -> Workers {
-        Workers { reads: Semaphore::new(2), submissions: Semaphore::new(2), bulky: Semaphore::new(1) }
+        Workers {
+            reads: Semaphore::new(2),
+            submissions: Semaphore::new(2),
+            bulky: Semaphore::new(1),
+            bulky_paths: Mutex::default(),
+        }
     }
 
     /// Runs `work`, which answers `asked` from `known`. A panic in it becomes a 500 response.
     pub(super) async fn run(&self, known: &Known, asked: &Asked, work: impl FnOnce() -> Outcome) -> Outcome {
-        // The consumers' hot path copies one stored text, which costs less than a thread handoff.
-        let is_trivial = asked.is_about_an_id() && !asked.query.contains("format") && known.is_readable();
-        let outcome = if is_trivial {
-            panics::contain(work)
-        } else {
-            let _permit = self.queue_for(asked).acquire().await;
-            block_in_place(|| panics::contain(work))
+        let path = crc32c::crc32c(asked.path.as_bytes());
+        let is_bulky = asked.body.len() > SMALL_BODY_MAX_BYTES
+            || asked.path.trim_end_matches('/').ends_with("/schemas")
+            || lock(&self.bulky_paths).contains(&path);
+        let queue = match asked.method.as_str() {
+            _ if is_bulky => Some(&self.bulky),
+            // The consumers' hot path copies one short text, which costs less than a thread handoff.
+            "GET" if asked.is_about_an_id() && !asked.query.contains("format") && known.is_readable() => None,
+            "GET" => Some(&self.reads),
+            _ => Some(&self.submissions),
         };
+        let outcome = match queue {
+            None => panics::contain(work),
+            Some(queue) => {
+                let _permit = queue.acquire().await;
+                block_in_place(|| panics::contain(work))
+            }
+        };
+        if matches!(&outcome, Ok(Outcome::Answer(response)) if response.body.len() > SMALL_BODY_MAX_BYTES) {
+            let mut paths = lock(&self.bulky_paths);
+            if paths.len() >= BULKY_PATHS_MAX {
+                paths.clear();
+            }
+            paths.insert(path);
+        }
         // A broken state may have produced a wrong answer, such as an id that is already taken.
         outcome.ok().filter(|_| !known.is_broken()).unwrap_or_else(|| Outcome::Answer(internal_error()))
-    }
-
-    fn queue_for(&self, asked: &Asked) -> &Semaphore {
-        if asked.body.len() > SMALL_BODY_MAX_BYTES || asked.path.trim_end_matches('/').ends_with("/schemas") {
-            &self.bulky
-        } else if asked.method == "GET" {
-            &self.reads
-        } else {
-            &self.submissions
-        }
     }
 }
 

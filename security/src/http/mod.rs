@@ -81,8 +81,33 @@ impl HttpLimits {
 pub fn ask(
     place: &HttpPlace,
     tls: Option<Arc<ClientConfig>>,
+    request: HttpRequest<'_>,
+    limits: HttpLimits,
+) -> Result<HttpAnswer, String> {
+    follow(place, tls, request, limits, &|_| true)
+}
+
+/// Like [`ask`], but follows only redirects to URLs below `place`. For requests that a broker makes on behalf of its users,
+/// which must not reach anything that the operator has not configured.
+///
+/// # Errors
+/// As those of [`ask`].
+pub fn ask_within(
+    place: &HttpPlace,
+    tls: Option<Arc<ClientConfig>>,
+    request: HttpRequest<'_>,
+    limits: HttpLimits,
+) -> Result<HttpAnswer, String> {
+    let is_below = |next: &HttpPlace| next.origin() == place.origin() && next.target.starts_with(&place.below("/"));
+    follow(place, tls, request, limits, &is_below)
+}
+
+fn follow(
+    place: &HttpPlace,
+    tls: Option<Arc<ClientConfig>>,
     mut request: HttpRequest<'_>,
     limits: HttpLimits,
+    is_allowed: &dyn Fn(&HttpPlace) -> bool,
 ) -> Result<HttpAnswer, String> {
     let client = Client { tls, deadline: Instant::now() + limits.timeout, max_bytes: limits.answer_max_bytes };
     let mut place = HttpPlace { target: request.target.to_owned(), ..place.clone() };
@@ -101,7 +126,7 @@ pub fn ask(
                 request.method == "GET" || matches!(status, 307 | 308) && next.origin() == place.origin();
             redirects < REDIRECTS_MAX && is_repeatable && (client.tls.is_some() || !next.is_tls)
         };
-        let Some(next) = place.resolve(location.as_bytes()).filter(can_follow) else {
+        let Some(next) = place.resolve(location.as_bytes()).filter(can_follow).filter(is_allowed) else {
             let location = shown(&String::from_utf8_lossy(location.as_bytes()));
             return Err(format!("{}: it has moved to {location}: set that URL", place.url));
         };

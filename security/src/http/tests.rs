@@ -105,6 +105,15 @@ fn a_request_body_is_repeated_only_for_307_and_308_within_its_origin() {
 }
 
 #[test]
+fn a_confined_request_stays_below_its_url() {
+    let (address, _requests) = server(vec![redirect(302, "b"), OK.into(), redirect(302, "../elsewhere")]);
+    let place = place(&format!("http://{address}/connect"), None);
+    let request = HttpRequest { method: "GET", target: "/connect/a", authorization: None, body: None };
+    assert_eq!(ask_within(&place, None, request, HttpLimits::SMALL).unwrap().body, b"ok");
+    assert!(ask_within(&place, None, request, HttpLimits::SMALL).unwrap_err().contains("it has moved to ../elsewhere"));
+}
+
+#[test]
 fn a_proxy_receives_the_absolute_url() {
     let (proxy, requests) = server(vec![OK.into()]);
     assert_eq!(send("GET", &place("http://registry.invalid:8081/a?b", Some(proxy)), None).as_deref(), Ok("ok"));

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use security::{ClientTls, HttpLimits, HttpPlace, HttpRequest, ask, percent_encoded};
+use security::{ClientTls, HttpLimits, HttpPlace, HttpRequest, ask_within, percent_encoded};
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 use tokio::sync::Semaphore;
@@ -88,7 +88,7 @@ async fn send(
         // Without a body some want to be told that it has no bytes.
         let body = (method != "GET").then_some(("application/json", ""));
         let request = HttpRequest { method, target: &target, authorization: clusters.authorization.as_ref(), body };
-        ask(place, tls.as_ref().map(ClientTls::config), request, LIMITS)
+        ask_within(place, tls.as_ref().map(ClientTls::config), request, LIMITS)
     });
     // A name may take the system longer to look up than an answer may take.
     let asked = timeout(2 * LIMITS.timeout, asking).await.map_err(|_| unreachable("it takes too long".to_owned()))?;
