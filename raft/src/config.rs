@@ -70,10 +70,23 @@ pub struct Members {
     pub advertised: (String, u16),
     /// The nodes that are to vote. Every node is told the same list; this one may be in it.
     pub nodes: Vec<MemberAddress>,
-    /// What all nodes know and nobody else does. Whoever does not prove it is not spoken to. `None` trusts the network.
+    /// `ottla.cluster.secret`, which every peer has to prove.
     pub secret: Option<Secret>,
+    /// How peers are authenticated without `secret`, and while it is being added to a running cluster.
+    pub peer_check: PeerCheck,
     /// How what they say is encrypted, and by which certificates they know each other. `None` says it in the clear.
     pub tls: Option<MemberTls>,
+}
+
+/// How a peer is authenticated if there is no cluster secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PeerCheck {
+    /// Any peer that reaches the port and completes TLS, if there is TLS, is admitted.
+    None,
+    /// The peer must answer at the address of a configured node or an existing member.
+    Address,
+    /// The peer must prove the SASL credentials of the controller listener.
+    Password(Secret),
 }
 
 /// Where one of the nodes that are to vote listens for the others.

@@ -39,7 +39,7 @@ mod wal;
 #[cfg(test)]
 mod power_loss;
 
-pub use config::{METADATA_DIR, MemberAddress, Members, QuorumConfig};
+pub use config::{METADATA_DIR, MemberAddress, Members, PeerCheck, QuorumConfig};
 pub use directory::{format, format_as};
 pub use error::{ProposeError, RaftError};
 pub use first_users::{FirstUser, leave_users};

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use protocol::{ErrorCode, Uuid};
-use raft::{MemberAddress, MemberTls, Members, ProposeError, Quorum, QuorumConfig, RaftError};
+use raft::{MemberAddress, MemberTls, Members, PeerCheck, ProposeError, Quorum, QuorumConfig, RaftError};
 use security::{Authority, ClientTls, Secret, ServerTls, TlsSettings};
 use state::cluster::{
     Applied, BrokerRun, Command, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image, RegisterBroker,
@@ -63,6 +63,7 @@ impl Cluster {
             advertised: ("localhost".to_owned(), self.ports[&id]),
             nodes: self.list.iter().map(address).collect(),
             secret: Some(Secret::new("between us")),
+            peer_check: PeerCheck::None,
             tls: self.authorities.get(&id).map(|authority| tls(authority)),
         };
         assert!(!format!("{members:?}").contains("between us"));

@@ -19,13 +19,13 @@ use storage::{Disk, DiskFile};
 use tokio::sync::oneshot;
 
 use super::callers::Origin;
-use super::greeting::{Hello, Identity, Role};
+use super::greeting::{Attempt, Hello, Identity, Role, request_confirmation};
 use super::message::{CallError, Envelope, Known, Reply, Request, Unwelcome};
 use super::stream::Stream;
 use super::warnings::{About, Warnings};
 use super::wire::{Message, PIECE, REPLY, REQUEST, Wire};
 use super::witness::Witness;
-use super::{lock, remember};
+use super::{MEMBERS_MAX, lock, remember};
 use crate::MemberAddress;
 use crate::config::QuorumConfig;
 use crate::frame::MAX_RECORD_BYTES;
@@ -236,6 +236,34 @@ impl Connections {
         }
     }
 
+    /// Whether the process that listens at `address` sent the handshake `caller`.
+    pub(super) async fn confirm(self: &Arc<Self>, address: &Address, caller: &Hello) -> bool {
+        if caller.has_secret.is_some() {
+            let confirmed = async {
+                let found = look_up(address).await.map_err(CallError::Unreachable)?;
+                request_confirmation(&mut self.open_wire(address, &found).await?, caller).await
+            };
+            return confirmed.await.inspect_err(|error| self.log_failure(address, error)).unwrap_or(false);
+        }
+        // An older release can only be recognised by its process id, which is no secret. That is enough only if the node
+        // at the address is itself such a release without the secret: it admits any host anyway.
+        let Ok(connection) = self.connection(address).await else { return false };
+        let peer = &connection.peer;
+        let is_same = peer.has_secret.is_none() && !peer.has_proven_secret && peer.is_same_process(caller);
+        self.line(address).keep(connection);
+        is_same
+    }
+
+    /// Logs a failure to connect that needs an operator: a rejected handshake, or a TLS error.
+    fn log_failure(&self, address: &Address, error: &CallError) {
+        let reason = match (error, error.tls_failure()) {
+            (CallError::Unwelcome(reason), _) => reason.to_string(),
+            (_, Some(reason)) => format!("TLS handshake with the node at {address} failed: {reason}"),
+            _ => return,
+        };
+        self.warnings.tell(About::Called(address.clone()), &reason);
+    }
+
     /// Sends a request or a reply, with this node's log position if the peer understands that.
     pub(super) async fn send(
         &self,
@@ -252,6 +280,12 @@ impl Connections {
 
     /// Decodes what [`Connections::send`] sent, and records the peer's log position.
     pub(super) fn decode<T: DeserializeOwned>(&self, peer: &Hello, kind: u8, message: Message) -> io::Result<T> {
+        // For each message, because a connection can be older than the rollout's start or end.
+        if peer.has_proven_secret {
+            self.me.rollout.complete(peer.node_id);
+        } else if !self.me.waives_secret(peer) {
+            return Err(io::Error::new(ErrorKind::PermissionDenied, "the node has not proven the cluster secret"));
+        }
         if !peer.uses_envelopes() {
             return message.json(kind);
         }
@@ -310,8 +344,8 @@ impl Connections {
             let (connections, address, line) = (Arc::clone(self), address.clone(), Arc::clone(&line));
             let made = tokio::spawn(async move {
                 let made = connections.connect(&address).await.map(|connection| line.keep(connection));
-                if let Err(CallError::Unwelcome(reason)) = &made {
-                    connections.warnings.tell(About::Called(address), &reason.to_string());
+                if let Err(error) = &made {
+                    connections.log_failure(&address, error);
                 }
                 drop(guard);
                 made
@@ -321,7 +355,12 @@ impl Connections {
     }
 
     fn line(&self, address: &Address) -> Arc<Line> {
-        Arc::clone(lock(&self.lines).entry(address.clone()).or_default())
+        let mut lines = lock(&self.lines);
+        // A peer can announce a new address in every handshake.
+        if lines.len() >= MEMBERS_MAX && !lines.contains_key(address) {
+            lines.retain(|known, line| self.is_listed(known) || Arc::strong_count(line) > 1);
+        }
+        Arc::clone(lines.entry(address.clone()).or_default())
     }
 
     async fn connect(&self, address: &Address) -> Result<Connection, CallError> {
@@ -340,11 +379,37 @@ impl Connections {
     }
 
     async fn connect_to(&self, address: &Address, found: &[SocketAddr]) -> Result<Connection, CallError> {
+        match self.handshake(address, found, Attempt::WithSecret).await {
+            Err(CallError::Unwelcome(Unwelcome::Stranger(_))) if !self.me.rollout.pending().is_empty() => {
+                self.handshake(address, found, Attempt::WithoutSecret).await
+            }
+            result => result,
+        }
+    }
+
+    async fn open_wire(&self, address: &Address, found: &[SocketAddr]) -> Result<Wire, CallError> {
         let stream = open(found).await.map_err(CallError::Unreachable)?;
         let stream = Stream::to(address, stream, self.me.tls.as_ref()).await.map_err(CallError::Unreachable)?;
-        let mut wire = Wire::new(stream).map_err(CallError::Unreachable)?;
+        Wire::new(stream).map_err(CallError::Unreachable)
+    }
+
+    async fn handshake(
+        &self,
+        address: &Address,
+        found: &[SocketAddr],
+        attempt: Attempt,
+    ) -> Result<Connection, CallError> {
+        let mut wire = self.open_wire(address, found).await?;
         let role = self.me.role();
-        let peer = self.me.greet(&mut wire).await?;
+        let peer = self.me.greet(&mut wire, attempt).await?;
+        if self.me.secret.is_some() && !peer.has_proven_secret {
+            let reason = format!(
+                "node {} at {address} has no cluster secret yet, and is accepted without it for up to 24 hours: restart it \
+                 with the same ottla.cluster.secret",
+                peer.node_id
+            );
+            self.warnings.tell(About::Called(address.clone()), &reason);
+        }
         if let Some(doubt) = self.me.doubt_clocks(&peer) {
             self.warnings.tell(About::Called(address.clone()), &doubt);
         }

@@ -4,8 +4,9 @@
 //! proof is an HMAC-SHA-256 over both greetings, each of which has a number that was never used before: it is worth
 //! nothing on another connection. Without TLS, what follows is not encrypted.
 
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use protocol::Uuid;
 use security::{KeyedHash, Secret};
@@ -13,11 +14,13 @@ use serde::{Deserialize, Serialize};
 use state::cluster::MetadataVersion;
 use tokio::sync::watch;
 
+use super::lock;
 use super::message::{CallError, Unwelcome};
+use super::secret_rollout::SecretRollout;
 use super::stream::MemberTls;
-use super::wire::{HELLO, Message, PROOF, UNWELCOME, Wire};
+use super::wire::{CONFIRM, HELLO, Message, PROOF, UNWELCOME, Wire};
 use crate::clock::wall_ms;
-use crate::config::METADATA_DIR;
+use crate::config::{METADATA_DIR, PeerCheck};
 use crate::error::RaftError;
 use crate::meta_properties::{Recovery, random_uuid};
 use crate::types::{Address, Member};
@@ -44,7 +47,7 @@ pub(super) struct Hello {
     /// Where it listens.
     pub(super) address: Address,
     /// Drawn for this connection.
-    nonce: String,
+    pub(super) nonce: String,
     /// Its clock, milliseconds since 1970.
     #[serde(default)]
     now_ms: Option<i64>,
@@ -57,6 +60,19 @@ pub(super) struct Hello {
     /// `None` while it has no log, and from protocol 1.
     #[serde(default)]
     recovery: Option<Recovery>,
+    /// Whether it is configured with `ottla.cluster.secret`. `None` from releases that do not understand [`CONFIRM`] either.
+    #[serde(default)]
+    pub(super) has_secret: Option<bool>,
+    /// Whether it proved the cluster secret on this connection. Set by the receiver.
+    #[serde(skip)]
+    pub(super) has_proven_secret: bool,
+}
+
+/// Which credential a caller offers to a pending member whose release does not say whether it has the cluster secret.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Attempt {
+    WithSecret,
+    WithoutSecret,
 }
 
 impl Hello {
@@ -81,7 +97,6 @@ impl Hello {
 }
 
 /// Who this node is.
-#[derive(Debug)]
 pub(super) struct Identity {
     pub(super) node_id: i32,
     pub(super) directory_id: Uuid,
@@ -92,7 +107,23 @@ pub(super) struct Identity {
     /// Once it is known, it never changes.
     pub(super) cluster_id: OnceLock<String>,
     pub(super) secret: Option<Secret>,
+    pub(super) peer_check: PeerCheck,
+    pub(super) rollout: SecretRollout,
+    /// The nonces of the handshakes that this node has begun and not finished.
+    pub(super) calling: Mutex<BTreeSet<Vec<u8>>>,
     pub(super) tls: Option<Arc<MemberTls>>,
+}
+
+/// Removes a nonce from [`Identity::calling`] when its handshake ends or is cancelled.
+struct Calling<'a> {
+    identity: &'a Identity,
+    nonce: Vec<u8>,
+}
+
+impl Drop for Calling<'_> {
+    fn drop(&mut self) {
+        lock(&self.identity.calling).remove(&self.nonce);
+    }
 }
 
 /// The part of a node's identity that can change during its startup. Connections made under another role are closed.
@@ -136,52 +167,102 @@ impl Identity {
         other.instance == Some(self.instance.to_string())
     }
 
-    /// Greets whoever was called.
-    pub(super) async fn greet(&self, wire: &mut Wire) -> Result<Hello, CallError> {
+    /// Whether this process is in the middle of a handshake that it began with this nonce.
+    pub(super) fn is_calling_with(&self, nonce: &[u8]) -> bool {
+        lock(&self.calling).contains(nonce)
+    }
+
+    /// Whether a caller that passed the handshake has yet to be authenticated by its address.
+    pub(super) fn must_check_address(&self, caller: &Hello) -> bool {
+        match self.peer_check {
+            _ if caller.has_proven_secret => false,
+            PeerCheck::Password(_) => false,
+            PeerCheck::Address => true,
+            PeerCheck::None => self.secret.is_some(),
+        }
+    }
+
+    /// Whether any host that reaches the port passes the handshake.
+    pub(super) fn admits_any_host(&self) -> bool {
+        self.secret.is_none() && self.tls.is_none() && self.peer_check == PeerCheck::None
+    }
+
+    /// Whether this node accepts the peer without the cluster secret.
+    pub(super) fn waives_secret(&self, peer: &Hello) -> bool {
+        self.secret.is_none() || (peer.has_secret != Some(true) && self.rollout.is_pending(peer.node_id))
+    }
+
+    /// Performs the caller's side of the handshake.
+    pub(super) async fn greet(&self, wire: &mut Wire, attempt: Attempt) -> Result<Hello, CallError> {
         let mine = self.hello().map_err(CallError::Unreachable)?;
-        wire.send(HELLO, &mine).await.map_err(CallError::Unreachable)?;
+        let calling = Calling { identity: self, nonce: mine.nonce.clone().into_bytes() };
+        lock(&self.calling).insert(calling.nonce.clone());
+        let mine = send_hello(wire, &mine).await?;
         let answer = next(wire).await?;
-        let hello = answer.json(HELLO).map_err(CallError::Unreachable)?;
+        let mut hello: Hello = answer.json(HELLO).map_err(CallError::Unreachable)?;
         self.check(&hello).map_err(CallError::Unwelcome)?;
-        let proof = self.proof(CALLER, &mine, answer.payload());
-        wire.send(PROOF, &proof).await.map_err(CallError::Unreachable)?;
-        let proof = next(wire).await?;
-        if proof.kind() != PROOF || !self.is_proven(CALLED, &mine, answer.payload(), proof.payload()) {
+        let lacks_secret = hello.has_secret == Some(false) || attempt == Attempt::WithoutSecret;
+        hello.has_proven_secret = self.secret.is_some() && !(lacks_secret && self.waives_secret(&hello));
+        let key = self.key_for(&hello);
+        wire.send(PROOF, &proof(key, &both(CALLER, &mine, answer.payload()))).await.map_err(CallError::Unreachable)?;
+        if !is_proof(&next(wire).await?, key, &both(CALLED, &mine, answer.payload())) {
             return Err(CallError::Unwelcome(self.stranger(&hello)));
         }
         self.check_recovery(&hello).map_err(CallError::Unwelcome)?;
         Ok(hello)
     }
 
-    /// Answers a caller's handshake. `vet` may reject the caller once it is authenticated.
+    /// Answers a caller's handshake. `vet` may reject the caller once its proof is checked. Returns `None` if the caller only
+    /// asked this node to confirm a handshake of its own.
     pub(super) async fn answer<F: Future<Output = Result<(), Unwelcome>>>(
         &self,
         wire: &mut Wire,
         vet: impl FnOnce(Hello) -> F,
-    ) -> Result<Hello, CallError> {
+    ) -> Result<Option<Hello>, CallError> {
         let greeting = heard(wire).await?;
-        let hello = greeting.json(HELLO).map_err(CallError::Unreachable)?;
+        if greeting.kind() == CONFIRM {
+            let is_own = self.is_calling_with(greeting.payload());
+            return wire.send_json(CONFIRM, &is_own).await.map(|()| None).map_err(CallError::Unreachable);
+        }
+        let mut hello: Hello = greeting.json(HELLO).map_err(CallError::Unreachable)?;
         if let Err(reason) = self.check(&hello) {
             return Err(turn_away(wire, reason).await);
         }
-        let mine = self.hello().map_err(CallError::Unreachable)?;
-        wire.send(HELLO, &mine).await.map_err(CallError::Unreachable)?;
-        let proof = heard(wire).await?;
-        if proof.kind() != PROOF || !self.is_proven(CALLER, greeting.payload(), &mine, proof.payload()) {
-            return Err(turn_away(wire, self.stranger(&hello)).await);
+        let mine = send_hello(wire, &self.hello().map_err(CallError::Unreachable)?).await?;
+        let (shown, transcript) = (heard(wire).await?, both(CALLER, greeting.payload(), &mine));
+        hello.has_proven_secret = self.secret.is_some() && is_proof(&shown, self.secret.as_ref(), &transcript);
+        let key = self.key_for(&hello);
+        if !hello.has_proven_secret {
+            if self.secret.is_some() {
+                self.rollout.loaded().await;
+            }
+            if !(self.waives_secret(&hello) && is_proof(&shown, key, &transcript)) {
+                return Err(turn_away(wire, self.stranger(&hello)).await);
+            }
         }
         if let Err(reason) = vet(hello.clone()).await {
             return Err(turn_away(wire, reason).await);
         }
-        wire.send(PROOF, &self.proof(CALLED, greeting.payload(), &mine)).await.map_err(CallError::Unreachable)?;
+        wire.send(PROOF, &proof(key, &both(CALLED, greeting.payload(), &mine)))
+            .await
+            .map_err(CallError::Unreachable)?;
         // After the proof, so that the caller can trust this node's handshake and reach the same conclusion.
         self.check_recovery(&hello).map_err(CallError::Unwelcome)?;
-        Ok(hello)
+        Ok(Some(hello))
     }
 
-    fn hello(&self) -> io::Result<Vec<u8>> {
+    /// The key of both proofs on a connection with this peer.
+    fn key_for(&self, peer: &Hello) -> Option<&Secret> {
+        match &self.peer_check {
+            _ if peer.has_proven_secret => self.secret.as_ref(),
+            PeerCheck::Password(password) => Some(password),
+            PeerCheck::None | PeerCheck::Address => None,
+        }
+    }
+
+    fn hello(&self) -> io::Result<Hello> {
         let Role { member_id, recovery } = self.role();
-        let hello = Hello {
+        Ok(Hello {
             protocol: PROTOCOL,
             cluster_id: self.cluster_id.get().cloned(),
             node_id: self.node_id,
@@ -192,8 +273,9 @@ impl Identity {
             metadata_version: MetadataVersion::LATEST,
             instance: Some(self.instance.to_string()),
             recovery,
-        };
-        Ok(serde_json::to_vec(&hello)?)
+            has_secret: Some(self.secret.is_some()),
+            has_proven_secret: false,
+        })
     }
 
     /// What to say when the clock of whoever has just said who it is goes wrong, or ours.
@@ -257,19 +339,29 @@ impl Identity {
             self.node_id, other.node_id, other.address
         ))
     }
+}
 
-    /// Empty without a secret.
-    fn proof(&self, role: u8, caller: &[u8], called: &[u8]) -> Vec<u8> {
-        let proof = |secret| KeyedHash::Sha256.of(secret, &both(role, caller, called));
-        self.secret.as_ref().map_or_else(Vec::new, proof)
-    }
+/// Asks the node at the other end whether it is the process that sent `caller`.
+pub(super) async fn request_confirmation(wire: &mut Wire, caller: &Hello) -> Result<bool, CallError> {
+    wire.send(CONFIRM, caller.nonce.as_bytes()).await.map_err(CallError::Unreachable)?;
+    heard(wire).await?.json(CONFIRM).map_err(CallError::Unreachable)
+}
 
-    fn is_proven(&self, role: u8, caller: &[u8], called: &[u8], proof: &[u8]) -> bool {
-        match &self.secret {
-            Some(secret) => KeyedHash::Sha256.is_right(secret, &both(role, caller, called), proof),
-            None => proof.is_empty(),
-        }
-    }
+/// Returns the bytes that were sent, which the proofs cover.
+async fn send_hello(wire: &mut Wire, hello: &Hello) -> Result<Vec<u8>, CallError> {
+    let bytes = serde_json::to_vec(hello).map_err(|error| CallError::Unreachable(error.into()))?;
+    wire.send(HELLO, &bytes).await.map_err(CallError::Unreachable)?;
+    Ok(bytes)
+}
+
+/// Empty without a key.
+fn proof(key: Option<&Secret>, transcript: &[u8]) -> Vec<u8> {
+    key.map_or_else(Vec::new, |key| KeyedHash::Sha256.of(key, transcript))
+}
+
+fn is_proof(shown: &Message, key: Option<&Secret>, transcript: &[u8]) -> bool {
+    let is_right = |key| KeyedHash::Sha256.is_right(key, transcript, shown.payload());
+    shown.kind() == PROOF && key.map_or(shown.payload().is_empty(), is_right)
 }
 
 /// What is proven: who says it, and both greetings.
@@ -324,6 +416,9 @@ mod tests {
             address: Address { host: "localhost".to_owned(), port: 1 },
             cluster_id: OnceLock::new(),
             secret: Some(Secret::new("between us")),
+            peer_check: PeerCheck::None,
+            rollout: SecretRollout::new(),
+            calling: Mutex::default(),
             tls: None,
         }
     }
@@ -332,7 +427,7 @@ mod tests {
     fn clocks_that_differ_are_told_of_alike_by_both() {
         let (one, two) = (identity(1), identity(2));
         let said_by = |node: &Identity, ahead_ms: i64| {
-            let mut hello: Hello = serde_json::from_slice(&node.hello().unwrap()).unwrap();
+            let mut hello = node.hello().unwrap();
             hello.now_ms = hello.now_ms.map(|now_ms| now_ms + ahead_ms);
             hello
         };

@@ -5,22 +5,40 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 use super::callers::{Callers, Origin, Place};
-use super::farewell;
 use super::greeting::{Hello, Role};
 use super::message::{CallError, Request};
 use super::node::Node;
 use super::stream::Stream;
 use super::warnings::About;
 use super::wire::{REPLY, REQUEST, Wire};
+use super::{address_check, farewell};
 use crate::frame::MAX_RECORD_BYTES;
 use crate::runtime::{TcpListener, TcpStream};
 
 /// Whoever has not said in this time who it is goes.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Connections that are served at a time where any host passes the handshake.
+const OPEN_CONNECTIONS_MAX: usize = 2048;
+
+/// Bounds the memory of peers that are served without authentication.
+pub(super) struct OpenPortLimits {
+    connections: Semaphore,
+    /// One permit for each byte of the requests that are arriving.
+    request_bytes: Semaphore,
+}
+
+impl Default for OpenPortLimits {
+    fn default() -> OpenPortLimits {
+        OpenPortLimits {
+            connections: Semaphore::new(OPEN_CONNECTIONS_MAX),
+            request_bytes: Semaphore::new(MAX_RECORD_BYTES),
+        }
+    }
+}
 
 /// Accepts connections until `stop` changes or is gone. The ports are free then.
 pub(super) fn listen(node: &Arc<Node>, sockets: Vec<TcpListener>, stop: &watch::Receiver<bool>) {
@@ -64,28 +82,41 @@ async fn meet(
         _ = stop.changed() => return,
     };
     drop(place);
+    let warnings = &node.connections.warnings;
     match greeted {
-        Ok((peer, wire)) => serve(&node, peer, role, wire, stop).await,
-        Err(CallError::Unwelcome(reason)) => {
-            node.connections.warnings.tell(About::Caller(origin), &reason.to_string());
+        Ok(Some((peer, wire))) => {
+            let limits = node.open_port_limits.as_ref();
+            let Ok(_permit) = limits.map(|limits| limits.connections.try_acquire()).transpose() else {
+                let reason = "too many connections from unauthenticated nodes: set ottla.cluster.secret on every node";
+                return warnings.refused(origin, address, reason);
+            };
+            serve(&node, peer, role, wire, stop).await;
         }
-        Err(error) => tracing::debug!(%address, %error, "somebody who is no node came and went"),
+        Ok(None) => {}
+        Err(CallError::Unwelcome(reason)) => warnings.refused(origin, address, &reason.to_string()),
+        Err(error) => match error.tls_failure() {
+            Some(reason) => warnings.refused(origin, address, &format!("TLS handshake failed: {reason}")),
+            None => tracing::debug!(%address, %error, "somebody who is no node came and went"),
+        },
     }
 }
 
-async fn greet(node: &Node, stream: TcpStream, ip: IpAddr, origin: Origin) -> Result<(Hello, Wire), CallError> {
+async fn greet(node: &Node, stream: TcpStream, ip: IpAddr, origin: Origin) -> Result<Option<(Hello, Wire)>, CallError> {
+    let vet = |caller: Hello| async move {
+        if node.me.must_check_address(&caller) {
+            address_check::check(node, &caller, origin).await?;
+        }
+        node.connections.check_not_duplicate(&caller).await
+    };
     let greeted = async {
         let stream = Stream::from(stream, node.me.tls.as_ref(), origin).await.map_err(CallError::Unreachable)?;
         let mut wire = Wire::new(stream).map_err(CallError::Unreachable)?;
-        let peer = node
-            .me
-            .answer(&mut wire, |caller| async move { node.connections.check_not_duplicate(&caller).await })
-            .await?;
+        let Some(peer) = node.me.answer(&mut wire, vet).await? else { return Ok(None) };
         if let Some(doubt) = node.me.doubt_clocks(&peer) {
             node.connections.warnings.tell(About::Caller(origin), &doubt);
         }
         node.connections.note_caller(&peer, ip);
-        Ok((peer, wire))
+        Ok(Some((peer, wire)))
     };
     let in_time = tokio::time::timeout(GREETING_TIMEOUT, greeted).await;
     in_time.unwrap_or_else(|_| Err(CallError::Unreachable(ErrorKind::TimedOut.into())))
@@ -93,8 +124,9 @@ async fn greet(node: &Node, stream: TcpStream, ip: IpAddr, origin: Origin) -> Re
 
 /// Answers one request after the other.
 async fn serve(node: &Arc<Node>, peer: Hello, role: Role, mut wire: Wire, mut stop: watch::Receiver<bool>) {
+    let budget = node.open_port_limits.as_ref().map(|limits| &limits.request_bytes);
     let served = async {
-        while let Some(message) = wire.receive(MAX_RECORD_BYTES).await? {
+        while let Some(message) = wire.receive_within(MAX_RECORD_BYTES, budget).await? {
             let request: Request = node.connections.decode(&peer, REQUEST, message)?;
             let reply = node.answer(request, &mut wire).await?;
             node.connections.send(&mut wire, &peer, REPLY, &reply).await?;

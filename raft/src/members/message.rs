@@ -187,6 +187,12 @@ impl CallError {
     pub(super) fn is_refused(&self) -> bool {
         matches!(self, CallError::Unreachable(error) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
+
+    /// The cause and the remedy, if the connection failed in TLS.
+    pub(super) fn tls_failure(&self) -> Option<String> {
+        let CallError::Unreachable(error) = self else { return None };
+        error.get_ref()?.downcast_ref().map(security::explain_tls)
+    }
 }
 
 impl From<CallError> for io::Error {

@@ -1,6 +1,8 @@
 //! A metadata quorum of several nodes. A standalone node uses none of this. Start at `node.rs`.
 //!
 //! - Transport: `connections.rs` and `listener.rs` carry the messages of `message.rs` after the handshake of `greeting.rs`.
+//! - Authentication: the handshake proves the cluster secret. `address_check.rs` covers nodes without one, and
+//!   `secret_rollout.rs` the time while one is added.
 //! - Startup: `startup.rs` opens the directory. A node without a log founds or joins a cluster (`founding.rs`). Any other node
 //!   is checked against what its peers have seen of it (`witness.rs`, `admission.rs`). `catch_up.rs` ends the startup.
 //! - Consensus: `election.rs` decides when to campaign, `keepalive.rs` bridges slow flushes,
@@ -9,6 +11,7 @@
 //! - The leader: it keeps the voters equal to the configured list (`voters.rs`) and is the active controller (`office.rs`).
 //!   Commands and heartbeats reach it from any node (`leader.rs`).
 
+mod address_check;
 mod admission;
 mod callers;
 mod catch_up;
@@ -28,6 +31,7 @@ mod node;
 mod office;
 mod raft_requests;
 mod roles;
+mod secret_rollout;
 mod startup;
 mod stream;
 mod transport;

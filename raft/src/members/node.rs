@@ -11,13 +11,16 @@ use storage::Disk;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 
+use super::address_check::AddressChecks;
 use super::connections::Connections;
 use super::election::{self, Elections};
 use super::greeting::{Identity, Role};
+use super::listener::OpenPortLimits;
 use super::majority::Majority;
 use super::message::{Condition, Known, LogSummary, Reply, Request, Status};
 use super::monitor::{self, ImageHashes};
 use super::office::Office;
+use super::secret_rollout::SecretRollout;
 use super::transport::Tcp;
 use super::wire::Wire;
 use super::{founding, keepalive, listener, lock, office, raft_requests, voters};
@@ -33,6 +36,9 @@ use crate::types::{Address, Member, Membership, RaftId};
 pub(crate) struct Node {
     pub(super) me: Arc<Identity>,
     pub(super) connections: Arc<Connections>,
+    pub(super) address_checks: AddressChecks,
+    /// `None` if peers are authenticated.
+    pub(super) open_port_limits: Option<OpenPortLimits>,
     pub(super) majority: Arc<Majority>,
     pub(crate) office: Office,
     pub(super) disk: Arc<dyn Disk>,
@@ -87,12 +93,17 @@ impl Node {
             address: Address { host, port },
             cluster_id: cluster_id.map_or_else(OnceLock::new, OnceLock::from),
             secret: members.secret,
+            peer_check: members.peer_check,
+            rollout: SecretRollout::new(),
+            calling: Mutex::default(),
             tls: members.tls.map(Arc::new),
         });
         let connections = Arc::new(Connections::new(Arc::clone(&me), config, members.nodes));
         let node = Arc::new(Node {
+            open_port_limits: me.admits_any_host().then(OpenPortLimits::default),
             me,
             connections,
+            address_checks: AddressChecks::default(),
             majority: Arc::default(),
             office: Office::new(config.liveness),
             disk: Arc::clone(&config.disk),
@@ -162,6 +173,9 @@ impl Node {
     }
 
     pub(crate) async fn save_positions(&self, core: &Core) {
+        if self.me.secret.is_some() {
+            self.me.rollout.save(&self.disk, &self.dir.join(METADATA_DIR)).await;
+        }
         let membership = core.membership();
         let is_member = |member_id: &str| membership.nodes().any(|(_, member)| member.directory_id == member_id);
         // A learner that has no log yet does not know the members.

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use super::connections::Target;
 use super::message::{Reply, Request};
 use super::node::Node;
+use super::secret_rollout::NodeIds;
 use crate::config::{METADATA_DIR, Members, QuorumConfig};
 use crate::directory::{self, Directory, Log, with_config};
 use crate::error::RaftError;
@@ -65,7 +66,10 @@ pub async fn wait_for_joiner(config: QuorumConfig, members: Members) -> Result<(
     let config = Arc::new(config);
     let found = with_config(&config, directory::find).await?;
     let (_stop, stopped) = watch::channel(false);
-    Node::listen(&config, members, found.as_ref(), &stopped).await?.came.notified().await;
+    let node = Node::listen(&config, members, found.as_ref(), &stopped).await?;
+    // A standalone node has no other members.
+    node.me.rollout.load(NodeIds::new());
+    node.came.notified().await;
     Ok(())
 }
 

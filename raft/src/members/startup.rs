@@ -17,6 +17,7 @@ use super::founding::Settled;
 use super::inquiry::Waiting;
 use super::message::{Condition, LogSummary};
 use super::node::Node;
+use super::secret_rollout::{NodeIds, SecretRollout};
 use super::witness::Witness;
 use crate::config::QuorumConfig;
 use crate::directory::{self, Directory, Log, Opened, with_config};
@@ -62,6 +63,11 @@ impl Node {
         }
         let was_member = summary.was_member();
         self.set_summary(summary);
+        let pending = match &stored {
+            Some(stored) => self.members_without_secret(config, stored).await?,
+            None => NodeIds::new(),
+        };
+        self.me.rollout.load(pending);
         let settled = if was_member { Settled::HadLog } else { self.settle().await? };
         match (settled, stored) {
             (Settled::HadLog, Some(mut stored)) => {
@@ -95,6 +101,22 @@ impl Node {
                 Arc::new(Membership::new(*membership.log_id(), membership.membership().clone()));
         }
         Ok(stored)
+    }
+
+    /// The members that may still lack the cluster secret: all of them at this node's first start with one.
+    async fn members_without_secret(&self, config: &Arc<QuorumConfig>, stored: &Stored) -> Result<NodeIds, RaftError> {
+        let (dir, has_secret) = (stored.directory.dir.clone(), self.me.secret.is_some());
+        let saved = with_config(config, move |config| {
+            let saved = SecretRollout::read_file(&*config.disk, &dir)?;
+            if saved.is_some() && !has_secret {
+                SecretRollout::remove_file(&*config.disk, &dir)?;
+            }
+            Ok(saved)
+        });
+        let members = stored.summary.membership.nodes().map(|(_, member)| member.node_id);
+        let others: NodeIds = members.filter(|node_id| *node_id != self.me.node_id).collect();
+        let pending = saved.await?.unwrap_or(others);
+        Ok(if has_secret { pending } else { NodeIds::new() })
     }
 
     /// Polls the peers until they let this node in, or until it must stop.

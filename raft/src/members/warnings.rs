@@ -1,10 +1,14 @@
-//! What an operator can cure between nodes: it is logged once.
+//! What an operator can cure between nodes: it is logged once in five minutes.
 //!
 //! Whoever reaches the port chooses some of the words, and so could say something else each time. Each address has a few lines,
 //! and those where no node is known have few together: they take none from nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::callers::Origin;
 use super::lock;
@@ -14,6 +18,8 @@ use crate::types::Address;
 const OF_ONE_MAX: usize = 8;
 /// Addresses without a node that there are lines about.
 const STRANGERS_MAX: usize = 8;
+/// The limits start over at this interval, so that old refusals cannot hide new ones for good.
+const RESET_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Whom a warning is about.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,9 +30,15 @@ pub(super) enum About {
     Called(Address),
 }
 
-/// All that was logged.
+/// What was logged in the current interval.
 #[derive(Default)]
-pub(super) struct Warnings(Mutex<BTreeMap<About, BTreeSet<String>>>);
+pub(super) struct Warnings(Mutex<Logged>);
+
+#[derive(Default)]
+struct Logged {
+    reasons: BTreeMap<About, BTreeSet<String>>,
+    reset_at: Option<Instant>,
+}
 
 impl Warnings {
     /// Logs it, if that is to be.
@@ -38,9 +50,22 @@ impl Warnings {
         }
     }
 
+    /// Logs that a connection from `peer` was refused.
+    pub(super) fn refused(&self, origin: Origin, peer: SocketAddr, reason: &str) {
+        let reason = reason.replace(char::is_control, " ");
+        // Without the port, which differs in every retry.
+        if self.is_due(About::Caller(origin), &format!("{} {reason}", peer.ip())) {
+            tracing::warn!(%peer, "refused a connection to the controller listener: {reason}");
+        }
+    }
+
     fn is_due(&self, about: About, reason: &str) -> bool {
         let is_stranger = |about: &About| matches!(about, About::Caller(origin) if origin.is_stranger());
-        let mut told = lock(&self.0);
+        let (mut logged, now) = (lock(&self.0), Instant::now());
+        if logged.reset_at.is_none_or(|reset_at| now >= reset_at) {
+            *logged = Logged { reasons: BTreeMap::new(), reset_at: Some(now + RESET_INTERVAL) };
+        }
+        let told = &mut logged.reasons;
         // Who calls and who is called often have the same to say.
         if told.values().any(|reasons| reasons.contains(reason)) {
             return false;
@@ -77,5 +102,8 @@ mod tests {
             assert!(!warnings.is_due(node.clone(), &format!("{node:?} belongs to another cluster")), "told twice");
             assert_eq!(told(&node), OF_ONE_MAX - 1);
         }
+
+        lock(&warnings.0).reset_at = Some(Instant::now());
+        assert_eq!(told(&About::Caller(Origin::stranger(ip(200)))), OF_ONE_MAX, "the limits start over");
     }
 }

@@ -1,10 +1,13 @@
 //! Frames on a connection: records as in files (`frame.rs`), one after the other.
 
 use std::io::{Error, ErrorKind, Result};
+use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
 use super::stream::Stream;
 use crate::frame::{self, HEADER_BYTES};
@@ -20,8 +23,14 @@ pub(super) const REQUEST: u8 = 35;
 pub(super) const REPLY: u8 = 36;
 /// A piece of a file.
 pub(super) const PIECE: u8 = 37;
+/// Sent instead of a handshake: asks whether the receiver began the handshake with this nonce. Also the reply.
+pub(super) const CONFIRM: u8 = 38;
 
 const READ_BUFFER_BYTES: usize = 8 * 1024;
+/// Frames up to this size need no share of a budget, so heartbeats and votes never wait for one.
+const UNBUDGETED_BYTES_MAX: u32 = 4 * 1024;
+/// How long a frame may hold its share of a budget before it has arrived.
+const BUDGETED_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A connection with another node.
 pub(super) struct Wire {
@@ -58,6 +67,15 @@ impl Wire {
 
     /// The next frame, or `None` where the other has closed the connection between two.
     pub(super) async fn receive(&mut self, bytes_max: usize) -> Result<Option<Message>> {
+        self.receive_within(bytes_max, None).await
+    }
+
+    /// Like [`Wire::receive`]. A large frame holds one permit of `budget` for each of its bytes while it arrives.
+    pub(super) async fn receive_within(
+        &mut self,
+        bytes_max: usize,
+        budget: Option<&Semaphore>,
+    ) -> Result<Option<Message>> {
         if self.stream.fill_buf().await?.is_empty() {
             return Ok(None);
         }
@@ -70,7 +88,15 @@ impl Wire {
         }
         // Grows with what comes, not with what the length says.
         let mut body = Vec::new();
-        (&mut self.stream).take(u64::from(length)).read_to_end(&mut body).await?;
+        let mut rest = (&mut self.stream).take(u64::from(length));
+        match budget.filter(|_| length > UNBUDGETED_BYTES_MAX) {
+            Some(budget) => {
+                let _share = budget.acquire_many(length).await.map_err(Error::other)?;
+                body.reserve_exact(size);
+                timeout(BUDGETED_TIMEOUT, rest.read_to_end(&mut body)).await??
+            }
+            None => rest.read_to_end(&mut body).await?,
+        };
         if body.len() < size {
             return Err(ErrorKind::UnexpectedEof.into());
         }

@@ -98,8 +98,9 @@ async fn propose_forever(quorum: &Quorum, load: &RefCell<Load>) {
 fn config(machine: &Machine) -> QuorumConfig {
     let nodes =
         machine.list.iter().map(|host| MemberAddress { node_id: None, host: host.clone(), port: PORT }).collect();
+    let advertised = (machine.host.clone(), PORT);
     let members =
-        Members { sockets: Vec::new(), advertised: (machine.host.clone(), PORT), nodes, secret: None, tls: None };
+        Members { sockets: Vec::new(), advertised, nodes, secret: None, peer_check: raft::PeerCheck::None, tls: None };
     QuorumConfig {
         disk: Arc::new(machine.volume.clone()),
         members: Some(members),
