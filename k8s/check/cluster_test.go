@@ -85,6 +85,7 @@ func TestValuesOfAnEarlierChart(t *testing.T) {
 	loaded := load(t)
 	delete(loaded.Values["listeners"].(map[string]any), "controller")
 	delete(loaded.Values, "restartGuard")
+	delete(loaded.Values, "clusterSecret")
 	for _, brokers := range []int{1, 3} {
 		if _, err := upgrade(t, loaded, nil, brokers); err != nil {
 			t.Error(err)

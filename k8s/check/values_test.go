@@ -17,10 +17,11 @@ const chartDirectory = "../chart/ottla"
 // two nearly all is on.
 var bases = []string{
 	"every-value", "secured", "default", "minikube-node-port", "load-balancer", "existing", "three-outside", "three-secured",
+	"three-sasl",
 }
 
-// made are certificates, which are others each time.
-var made = regexp.MustCompile(`(?m)^ *(ca|tls)\.(crt|key): .{200,}$`)
+// made are certificates and cluster secrets, which are others each time.
+var made = regexp.MustCompile(`(?m)^ *((ca|tls)\.(crt|key): .{200,}|cluster-secret: .*)$`)
 
 // outcome is all that a change of a value could change.
 func outcome(t *testing.T, base string, changes map[string]any) string {

@@ -100,6 +100,12 @@ sasl:
     password: ""
   # A Secret with client-passwords, and for several brokers inter-broker-password and controller-password.
   existingSecret: ""
+# The secret with which several brokers authenticate each other. It is generated if clients have SASL, TLS or ACLs and
+# listeners.controller is PLAINTEXT, unless extraEnvVars, extraEnvVarsSecret, extraEnvVarsCM or the configuration may hold one.
+clusterSecret:
+  enabled: true
+  # A Secret with the key cluster-secret, to use instead.
+  existingSecret: ""
 # For listeners with SSL or SASL_SSL.
 tls:
   # A Secret with tls.crt, tls.key and ca.crt, as cert-manager writes them, or with kafka.keystore.jks and

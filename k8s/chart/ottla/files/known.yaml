@@ -21,6 +21,7 @@ image:
   pullSecrets: list
 replicaCount: number
 clusterId: string
+clusterSecret: { enabled: flag, existingSecret: string }
 kraft:
   clusterId: string
 config: map

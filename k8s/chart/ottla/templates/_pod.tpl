@@ -57,6 +57,10 @@ env:
     value: {{ include "ottla.voters" . }}
   - name: POD_NAME
     valueFrom: { fieldRef: { fieldPath: metadata.name } }
+  {{- with include "ottla.clusterSecretRef" . | fromJson }}
+  - name: OTTLA_CLUSTER_SECRET
+    valueFrom: { secretKeyRef: { name: {{ .name }}, key: {{ .key }} } }
+  {{- end }}
   {{- end }}
   {{- if not .Values.existingConfigmap }}
   {{- if and .Values.externalAccess.enabled (contains "$(HOST_IP)" (include "ottla.outside" (dict "root" . "ordinal" 0))) }}

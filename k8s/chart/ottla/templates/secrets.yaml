@@ -26,6 +26,19 @@ data:
   controller-password: {{ .Values.sasl.controller.password | b64enc | default (get $old "controller-password") | default (randAlphaNum 24 | b64enc) | quote }}
   {{- end }}
 {{- end }}
+{{- $clusterSecret := include "ottla.generatedClusterSecret" . }}
+{{- $isUsed := eq (include "ottla.clusterSecretRef" . | fromJson | dig "name" "") $clusterSecret }}
+{{- if and $isUsed (not (dig "existingSecret" "" (.Values.clusterSecret | default dict))) }}
+---
+# Authenticates the brokers to each other. Immutable, because a broker that restarted with another value could not rejoin.
+apiVersion: v1
+kind: Secret
+{{ include "ottla.metadata" (dict "root" . "name" $clusterSecret "component" "broker") }}
+type: Opaque
+immutable: true
+data:
+  cluster-secret: {{ include "ottla.clusterSecretData" . | quote }}
+{{- end }}
 {{- if include "ottla.hasTls" . }}
 {{- if and (include "ottla.hasStorePasswords" .) (not .Values.tls.passwordsSecret) }}
 ---

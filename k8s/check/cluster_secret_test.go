@@ -1,0 +1,98 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"helm.sh/helm/v3/pkg/chartutil"
+	"helm.sh/helm/v3/pkg/engine"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"sigs.k8s.io/yaml"
+)
+
+const generatedRef = "secretKeyRef: { name: kafka-cluster-secret, key: cluster-secret }"
+
+// securedRelease is three brokers with SASL for clients: the StatefulSet, and the generated Secret if there is one.
+type securedRelease struct{ set, secret string }
+
+func renderSecured(t *testing.T, there installed, changes map[string]any) (release securedRelease) {
+	t.Helper()
+	given := map[string]any{"replicaCount": 3}
+	set(given, "listeners.client.protocol", "SASL_PLAINTEXT")
+	for path, value := range changes {
+		set(given, path, value)
+	}
+	loaded := load(t)
+	values, err := chartutil.ToRenderValues(loaded, given, chartutil.ReleaseOptions{Name: "kafka", Namespace: "kafka"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	files, err := engine.RenderWithClientProvider(loaded, values, there)
+	if err != nil {
+		t.Fatal(err)
+	}
+	release.set = files["ottla/templates/statefulset.yaml"]
+	for _, document := range strings.Split(files["ottla/templates/secrets.yaml"], "\n---") {
+		if strings.Contains(document, "cluster-secret:") {
+			release.secret = strings.TrimSpace(document)
+		}
+	}
+	return release
+}
+
+func (release securedRelease) objects(t *testing.T) (there installed) {
+	t.Helper()
+	for _, text := range []string{release.set, release.secret} {
+		object := &unstructured.Unstructured{}
+		if err := yaml.Unmarshal([]byte(text), &object.Object); err != nil {
+			t.Fatal(err)
+		}
+		if text != "" {
+			there = append(there, object)
+		}
+	}
+	return there
+}
+
+func TestTheClusterSecretIsGeneratedOnceAndKept(t *testing.T) {
+	before := renderSecured(t, nil, map[string]any{"clusterSecret.enabled": false})
+	first := renderSecured(t, before.objects(t), nil)
+	if before.secret != "" || first.secret == "" || !strings.Contains(first.set, generatedRef) {
+		t.Fatalf("an upgrade does not add the secret:\n%s", first.set)
+	}
+	if renderSecured(t, nil, nil).secret == first.secret {
+		t.Error("two releases have the same secret")
+	}
+	for _, changes := range []map[string]any{nil, {"extraEnvVarsCM": "more"}, {"sasl.existingSecret": "users"}} {
+		next := renderSecured(t, first.objects(t), changes)
+		if next.secret != first.secret || !strings.Contains(next.set, generatedRef) {
+			t.Errorf("%v changes the secret", changes)
+		}
+	}
+}
+
+func TestGivenPasswordsMakeTheClusterSecretReproducible(t *testing.T) {
+	for _, changes := range []map[string]any{
+		{"sasl.interbroker.password": "given"}, {"sasl.existingSecret": "users"}, {"clusterSecret.existingSecret": "own"},
+	} {
+		first := renderSecured(t, nil, changes)
+		if renderSecured(t, nil, changes) != first || !strings.Contains(first.set, "OTTLA_CLUSTER_SECRET") {
+			t.Errorf("%v:\n%s", changes, first.set)
+		}
+	}
+}
+
+func TestNoClusterSecretIsAddedWhereItCouldSplitTheCluster(t *testing.T) {
+	for _, changes := range []map[string]any{
+		{"extraEnvVarsSecret": "kafka-cluster"},
+		{"extraEnvVars": []any{map[string]any{"name": "OTTLA_CLUSTER_SECRET_FILE", "value": "/secret"}}},
+		{"extraConfig": "ottla.cluster.secret=own"},
+		{"listeners.controller.protocol": "SASL_PLAINTEXT"},
+		{"persistence.enabled": false},
+	} {
+		there := renderSecured(t, nil, map[string]any{"clusterSecret.enabled": false}).objects(t)
+		if next := renderSecured(t, there, changes); next.secret != "" || strings.Contains(next.set, generatedRef) {
+			t.Errorf("%v adds a secret", changes)
+		}
+	}
+}

@@ -1,0 +1,514 @@
+---
+# Source: ottla/templates/networkpolicy.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: kafka
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: broker
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: kafka
+      app.kubernetes.io/instance: kafka
+      app.kubernetes.io/component: broker
+  policyTypes: [Ingress, Egress]
+  ingress:
+    - ports:
+        - port: tcp-client
+        - port: registry
+    # Whoever reaches this one can become a node of the cluster.
+    - ports:
+        - port: tcp-controller
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: kafka
+              app.kubernetes.io/instance: kafka
+              app.kubernetes.io/component: broker
+    # Health and metrics; whoever wants more has to log in, or comes by kubectl port-forward.
+    - ports:
+        - port: http
+  egress:
+    - {}
+---
+# Source: ottla/templates/pdb.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: kafka
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: broker
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: kafka
+      app.kubernetes.io/instance: kafka
+      app.kubernetes.io/component: broker
+---
+# Source: ottla/templates/serviceaccount.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: kafka
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+automountServiceAccountToken: false
+---
+# Source: ottla/templates/secrets.yaml
+# Who may log in. What is not given is invented once, and stays with its user.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: kafka-user-passwords
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: broker
+type: Opaque
+data:
+  client-passwords: "YWRtaW4tcGFzc3dvcmQ="
+  client-users: "YWRtaW4="
+  inter-broker-password: "YnJva2VyLXBhc3N3b3Jk"
+  controller-password: "Y29udHJvbGxlci1wYXNzd29yZA=="
+---
+# Source: ottla/templates/secrets.yaml
+# Authenticates the brokers to each other. Immutable, because a broker that restarted with another value could not rejoin.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: kafka-cluster-secret
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: broker
+type: Opaque
+immutable: true
+data:
+  cluster-secret: "OTVmY2FkZGJiNjE3OGQyNGEzYWUwMGI1ODlkMDBlY2Y2OGZjNTNjNGJkNzliZDk4NzE0YzFlZmZhMTgwMmJlZg=="
+---
+# Source: ottla/templates/configmap.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: kafka
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: broker
+data:
+  server.properties: |
+    listeners=CLIENT://:9092,LOCAL://127.0.0.1:19092
+    listener.security.protocol.map=CLIENT:SASL_PLAINTEXT,EXTERNAL:SASL_PLAINTEXT,LOCAL:SASL_PLAINTEXT
+    sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512
+    sasl.mechanism.inter.broker.protocol=PLAIN
+    log.dirs=/var/lib/kafka/data
+    ottla.http.listener=:8080
+    ottla.registry.listener=:8081
+    authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+    super.users=User:admin;User:inter_broker_user
+---
+# Source: ottla/templates/services.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: kafka
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: bootstrap
+spec:
+  type: ClusterIP
+  ports:
+    - name: tcp-client
+      port: 9092
+      targetPort: tcp-client
+      appProtocol: tcp
+  selector:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/component: broker
+---
+# Source: ottla/templates/services.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: kafka-kafka-bootstrap
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: bootstrap
+spec:
+  type: ClusterIP
+  ports:
+    - name: tcp-client
+      port: 9092
+      targetPort: tcp-client
+      appProtocol: tcp
+  selector:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/component: broker
+---
+# Source: ottla/templates/services.yaml
+# The names that clients are told. They resolve before a broker is ready, or it could not be reached by its own tools.
+apiVersion: v1
+kind: Service
+metadata:
+  name: kafka-headless
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: broker
+spec:
+  type: ClusterIP
+  clusterIP: None
+  publishNotReadyAddresses: true
+  ports:
+    - name: tcp-client
+      port: 9092
+      targetPort: tcp-client
+      appProtocol: tcp
+    - name: tcp-controller
+      port: 9093
+      targetPort: tcp-controller
+      appProtocol: tcp
+  selector:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/component: broker
+---
+# Source: ottla/templates/services.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: kafka-metrics
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: metrics
+spec:
+  type: ClusterIP
+  ports:
+    - name: http
+      port: 8080
+      targetPort: http
+      appProtocol: http
+    # Where monitors of other charts look: kafka_exporter's port and the JMX exporter's.
+    - name: metrics
+      port: 9308
+      targetPort: http
+      appProtocol: http
+    - name: tcp-prometheus
+      port: 9404
+      targetPort: http
+      appProtocol: http
+  selector:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/component: broker
+---
+# Source: ottla/templates/services.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: kafka-schema-registry
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: schema-registry
+spec:
+  type: ClusterIP
+  ports:
+    - name: http
+      port: 8081
+      targetPort: registry
+      appProtocol: http
+  selector:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/component: broker
+---
+# Source: ottla/templates/statefulset.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: kafka
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: broker
+spec:
+  replicas: 3
+  serviceName: kafka-headless
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: kafka
+      app.kubernetes.io/instance: kafka
+      app.kubernetes.io/component: broker
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: broker
+        app.kubernetes.io/instance: kafka
+        app.kubernetes.io/name: kafka
+      annotations:
+        checksum/config: cdea50a9fc9d701a005b73511e34dac0761ace4397f66de1fd70cd3608dbdaa0
+        checksum/users: 5e69ef5d2d86c8c8d265a808081d7001dd662822b1174ef8ab7d0aa217e508d6
+    spec:
+      serviceAccountName: kafka
+      automountServiceAccountToken: false
+      # A Service called kafka would put KAFKA_PORT=tcp://... into the environment, and more of that kind.
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 630
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/component: broker
+                  app.kubernetes.io/instance: kafka
+                  app.kubernetes.io/name: kafka
+              topologyKey: kubernetes.io/hostname
+            weight: 1
+      securityContext:
+        fsGroup: 1001
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 0
+        runAsNonRoot: true
+        runAsUser: 1001
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: kafka
+          image: "ottla:0.1.0"
+          imagePullPolicy: IfNotPresent
+          command:
+            - /bin/sh
+            - -ec
+            - |
+              case ${POD_NAME##*-} in
+              0) told=LOCAL://localhost:19092 ;;
+              1) told=LOCAL://localhost:19093 ;;
+              2) told=LOCAL://localhost:19094 ;;
+              esac
+              export KAFKA_ADVERTISED_LISTENERS="$KAFKA_ADVERTISED_LISTENERS,$told"
+              exec "$@"
+            - sh
+            - ottla
+            - broker
+            - --config
+            - /etc/ottla/server.properties
+          env:
+            - name: KAFKA_CONTROLLER_QUORUM_VOTERS
+              value: 1@kafka-0.kafka-headless.kafka.svc.cluster.local:9093,2@kafka-1.kafka-headless.kafka.svc.cluster.local:9093,3@kafka-2.kafka-headless.kafka.svc.cluster.local:9093
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: OTTLA_CLUSTER_SECRET
+              valueFrom: { secretKeyRef: { name: kafka-cluster-secret, key: cluster-secret } }
+            - name: KAFKA_ADVERTISED_LISTENERS
+              value: CLIENT://$(POD_NAME).kafka-headless.kafka.svc.cluster.local:9092
+            - name: KAFKA_CLIENT_USERS
+              value: "admin"
+            - name: KAFKA_CLIENT_PASSWORDS
+              valueFrom: { secretKeyRef: { name: kafka-user-passwords, key: client-passwords } }
+            - name: KAFKA_INTER_BROKER_USER
+              value: "inter_broker_user"
+            - name: KAFKA_INTER_BROKER_PASSWORD
+              valueFrom: { secretKeyRef: { name: kafka-user-passwords, key: inter-broker-password } }
+          ports:
+            - { name: tcp-client, containerPort: 9092 }
+            - { name: tcp-controller, containerPort: 9093 }
+            - { name: http, containerPort: 8080 }
+            - { name: registry, containerPort: 8081 }
+          livenessProbe:
+            httpGet: { path: /livez, port: http }
+            failureThreshold: 6
+            initialDelaySeconds: 5
+            periodSeconds: 10
+            successThreshold: 1
+            timeoutSeconds: 5
+          readinessProbe:
+            httpGet: { path: /readyz, port: http }
+            failureThreshold: 3
+            initialDelaySeconds: 0
+            periodSeconds: 2
+            successThreshold: 1
+            timeoutSeconds: 3
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                - /bin/sh
+                - -c
+                - |-
+                  ready() { timeout 2 wget -q -Y off -O /dev/null "http://$1.kafka-headless.kafka.svc.cluster.local:8080/readyz" 2>/dev/null; }
+                  all_ready() { for pod in kafka-0 kafka-1 kafka-2; do ready "$pod" || return 1; done; }
+                  deadline=$(( $(date +%s) + 600 ))
+                  while ! all_ready && ready "$POD_NAME" && [ "$(date +%s)" -lt "$deadline" ]; do sleep 2; done
+                  sleep 3
+          resources:
+            limits:
+              memory: 64Mi
+            requests:
+              cpu: 100m
+              memory: 64Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/kafka/data }
+            - { name: config, mountPath: /etc/ottla, readOnly: true }
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - name: config
+          configMap:
+            name: kafka
+        # For the shell and the tools, when somebody works in the pod.
+        - name: tmp
+          emptyDir:
+            sizeLimit: 16Mi
+  persistentVolumeClaimRetentionPolicy:
+    whenDeleted: Retain
+    whenScaled: Retain
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+        labels:
+          app.kubernetes.io/component: broker
+          app.kubernetes.io/instance: kafka
+          app.kubernetes.io/name: kafka
+      spec:
+        accessModes:
+          - ReadWriteOnce
+        resources:
+          requests:
+            storage: 8Gi
+---
+# Source: ottla/templates/tests/doctor.yaml
+# helm test: what a client needs, from the name that it is given on. The pod stays until the next test, as --logs reads it.
+apiVersion: v1
+kind: Pod
+metadata:
+  name: kafka-test
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: test
+    kafka-client: "true"
+  annotations:
+    helm.sh/hook: test
+    helm.sh/hook-delete-policy: before-hook-creation
+spec:
+  restartPolicy: Never
+  enableServiceLinks: false
+  automountServiceAccountToken: false
+  securityContext:
+    runAsGroup: 0
+    runAsNonRoot: true
+    runAsUser: 1001
+    seccompProfile:
+      type: RuntimeDefault
+  containers:
+    - name: test
+      image: "ottla:0.1.0"
+      imagePullPolicy: IfNotPresent
+      env:
+        - name: OTTLA_BOOTSTRAP_SERVER
+          value: kafka:9092
+        - name: PASSWORDS
+          valueFrom: { secretKeyRef: { name: kafka-user-passwords, key: client-passwords } }
+      # From the name that clients are given to a record there and back; a line for each check, with the cure. A network
+      # that enforces policies may let a new pod through only after a moment, which is no fault of the broker.
+      command:
+        - /bin/sh
+        - -ec
+        - |
+          say() { printf '%s=%s\n' "$1" "$(printf %s "$2" | sed 's/\\/&&/g')" >> /tmp/client.properties; }
+          say security.protocol SASL_PLAINTEXT
+          say sasl.mechanism PLAIN
+          say sasl.username 'admin'
+          say sasl.password "${PASSWORDS%%[,;]*}"
+          export OTTLA_CLIENT_CONFIG=/tmp/client.properties
+          ottla cub kafka-ready -b "$OTTLA_BOOTSTRAP_SERVER" 1 20 >/dev/null 2>&1 || true
+          exec ottla doctor
+      volumeMounts:
+        - { name: tmp, mountPath: /tmp }
+      resources:
+        requests: { cpu: 50m, memory: 32Mi }
+        limits: { memory: 64Mi }
+      securityContext:
+        allowPrivilegeEscalation: false
+        capabilities:
+          drop:
+          - ALL
+        readOnlyRootFilesystem: true
+  volumes:
+    - { name: tmp, emptyDir: {} }
