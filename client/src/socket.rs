@@ -176,7 +176,11 @@ impl Socket {
             }
             // At the end of the stream the next look into the session says so.
             session.read_tls(&mut Ready(tcp))?;
-            session.process_new_packets().map_err(io::Error::other)?;
+            if let Err(error) = session.process_new_packets() {
+                // Sends the fatal alert if there is room. The first error is the one to report.
+                let _ = push(tcp, session);
+                return Err(io::Error::other(error));
+            }
         }
     }
 

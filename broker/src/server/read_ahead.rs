@@ -34,19 +34,15 @@ impl ReadAhead {
 
     /// Whether there is something without reading.
     pub(super) fn has_data_or_record(&self) -> bool {
-        !self.plain.is_empty() || !matches!(self.first_record(), Ok(None))
-    }
-
-    /// How long the first record is, if it has come as a whole.
-    fn first_record(&self) -> io::Result<Option<usize>> {
-        let bytes = record_bytes(&self.buffer[self.sealed.clone()]).map_err(invalid)?;
-        Ok(bytes.filter(|bytes| *bytes <= self.sealed.len()))
+        let is_whole = |bytes: Option<usize>| bytes.is_some_and(|bytes| bytes <= self.sealed.len());
+        !self.plain.is_empty() || record_bytes(&self.buffer[self.sealed.clone()]).map_or(true, is_whole)
     }
 
     /// Decrypts until there is data; answers whether there is, without more being read.
     pub(super) fn decrypt(&mut self, session: &mut TlsSession) -> io::Result<bool> {
         while self.plain.is_empty() && !session.has_ended() {
-            let Some(bytes) = self.first_record()? else { return Ok(false) };
+            let bytes = session.record_bytes(&self.buffer[self.sealed.clone()]).map_err(invalid)?;
+            let Some(bytes) = bytes.filter(|bytes| *bytes <= self.sealed.len()) else { return Ok(false) };
             let begin = self.sealed.start;
             // One that is refused stays, and is refused again.
             let data = session.open(&mut self.buffer[begin..begin + bytes]).map_err(invalid)?;

@@ -29,7 +29,7 @@ impl TlsStream {
 
     /// Waits until reading may bring something, or the end.
     pub(super) fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.session.has_ended() || self.ahead.has_data_or_record() {
+        if self.session.has_ended() || self.session.has_failed() || self.ahead.has_data_or_record() {
             return Poll::Ready(Ok(()));
         }
         self.socket.poll_read_ready(context)
@@ -223,6 +223,30 @@ mod tests {
         // What the client had not read yet makes its machine cut the line.
         assert!([io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset].contains(&error.kind()), "{error}");
         assert_eq!(heard, b"half");
+    }
+
+    #[tokio::test]
+    async fn a_bad_record_gets_its_fatal_alert_and_no_close_notify() {
+        use tokio_rustls::rustls::AlertDescription::{BadRecordMac, DecodeError, RecordOverflow, UnexpectedMessage};
+        let forged = [&[23, 3, 3, 0, 32][..], &[7; 32]].concat();
+        for (record, alert) in [
+            (&forged[..], BadRecordMac),
+            (&[99, 3, 3, 0, 1, 0], UnexpectedMessage),
+            (&[20, 3, 3, 0, 1, 1], UnexpectedMessage),
+            (&[23, 9, 9, 0, 1, 0], DecodeError),
+            (&[23, 3, 3, 0x41, 1], RecordOverflow),
+            (&[23, 3, 3, 0xff, 0xff], RecordOverflow),
+        ] {
+            let (mut client, stream) = pair().await;
+            client.get_mut().0.write_all(record).await.unwrap();
+            let (reader, mut writer) = split(stream);
+            let mut frames = FrameReader::new(reader, ByteBudget::new(64 << 20), 64 << 20);
+            assert!(matches!(frames.next(PATIENCE).await, Err(ReadError::Io(_))), "{record:?}");
+            writer.finish().await;
+            let error = timeout(PATIENCE, client.read(&mut [0])).await.unwrap().unwrap_err();
+            let received = error.get_ref().and_then(|error| error.downcast_ref());
+            assert_eq!(received, Some(&tokio_rustls::rustls::Error::AlertReceived(alert)), "{record:?}");
+        }
     }
 
     #[tokio::test]

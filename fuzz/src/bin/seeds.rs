@@ -28,6 +28,14 @@ mod registry_inputs;
 #[path = "../schemas.rs"]
 mod schemas_inputs;
 
+#[allow(dead_code)]
+#[path = "../certificate_chain.rs"]
+mod certificate_chain;
+
+#[allow(dead_code)]
+#[path = "../tls_records.rs"]
+mod tls_records;
+
 use golden::corpus;
 
 fn main() -> io::Result<()> {
@@ -40,6 +48,8 @@ fn main() -> io::Result<()> {
     write_all(&root.join("login"), login::seeds())?;
     write_all(&root.join("registry"), registry_inputs::seeds())?;
     write_all(&root.join("schemas"), schemas_inputs::seeds())?;
+    write_all(&root.join("certificate_chain"), certificate_chain::seeds())?;
+    write_all(&root.join("tls_records"), tls_records::seeds())?;
     write_all(&root.join("store"), stores()?)
 }
 

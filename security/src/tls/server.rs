@@ -29,7 +29,8 @@ struct Loaded {
     patient_config: Arc<ServerConfig>,
     certificates: Vec<CertificateFacts>,
     root: Option<Vec<u8>>,
-    must_show: bool,
+    /// `None` if clients are not asked for a certificate.
+    clients: Option<Arc<Clients>>,
     warnings: Vec<String>,
     digest: [u8; 32],
     may_change_subject: bool,
@@ -84,7 +85,7 @@ impl ServerTls {
             patient_config: config(&GROUPS)?,
             certificates: identity.facts,
             root: identity.root,
-            must_show: clients.as_ref().is_some_and(|clients| clients.must_show),
+            clients,
             warnings,
             digest: digest_of(&contents),
             may_change_subject: settings.may_change_subject,
@@ -115,7 +116,17 @@ impl ServerTls {
 
     /// Whether clients have to show a certificate of their own.
     pub fn asks_for_certificates(&self) -> bool {
-        self.0.must_show
+        self.0.clients.as_ref().is_some_and(|clients| clients.must_show)
+    }
+
+    /// Checks a client's certificate chain as a handshake does, apart from the proof that the client has the key.
+    ///
+    /// # Errors
+    /// The chain is empty or not trusted, or this listener trusts no client certificates.
+    pub fn check_client_chain(&self, chain: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Error> {
+        let (clients, (own, others)) =
+            self.0.clients.as_ref().zip(chain.split_first()).ok_or(Error::NoCertificatesPresented)?;
+        clients.verify_client_cert(own, others, now).map(drop)
     }
 
     /// What works, but not for everybody, each in a sentence.

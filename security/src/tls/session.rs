@@ -1,8 +1,8 @@
 //! A server's connection when hands are shaken: what comes is decrypted where it lies, and what leaves is encrypted once, a
 //! record at a time.
 //!
-//! rustls has the keys and the ciphers. Its own way with records copies each of them several times, which costs about as much
-//! as the decryption.
+//! rustls has the keys and the ciphers. Its own way with records copies each of them several times, and allocates for each:
+//! ARCHITECTURE.md has the measurement. `fuzz/src/tls_records.rs` compares the two.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -24,6 +24,8 @@ const HEADER_BYTES: usize = 5;
 pub const RECORD_MAX_BYTES: usize = HEADER_BYTES + PLAIN_MAX_BYTES + 2048;
 /// The most that one holds.
 const PLAIN_MAX_BYTES: usize = 1 << 14;
+/// TLS 1.3 allows less expansion than TLS 1.2 (RFC 8446, section 5.2).
+const TLS13_RECORD_MAX_BYTES: usize = HEADER_BYTES + PLAIN_MAX_BYTES + 256;
 /// How many records may come one after another that bring no data.
 const IDLE_RECORDS_MAX: u8 = 32;
 const WARNING: u8 = 1;
@@ -54,6 +56,8 @@ pub struct TlsSession {
     has_ended: bool,
     /// Whether the other side was told that nothing more comes, or why.
     has_parted: bool,
+    /// The error that ended the connection. Nothing is read or written after it.
+    failure: Option<Error>,
 }
 
 /// How long the first record in `bytes` is, if its header has come.
@@ -90,6 +94,7 @@ impl TlsSession {
             has_answer: false,
             has_ended: false,
             has_parted: false,
+            failure: None,
         })
     }
 
@@ -98,13 +103,36 @@ impl TlsSession {
         self.has_ended
     }
 
+    /// Whether a record was refused. Every further read returns that error.
+    pub fn has_failed(&self) -> bool {
+        self.failure.is_some()
+    }
+
+    /// The length of the first record in `bytes`, once its header has arrived.
+    ///
+    /// # Errors
+    /// The header is invalid, which ends the connection with a fatal alert.
+    pub fn record_bytes(&mut self, bytes: &[u8]) -> Result<Option<usize>, Error> {
+        self.guarded(|session| match record_bytes(bytes)? {
+            Some(bytes) if session.is_tls13() && bytes > TLS13_RECORD_MAX_BYTES => Err(Error::PeerSentOversizedRecord),
+            bytes => Ok(bytes),
+        })
+    }
+
     /// Decrypts a whole record in its place, and answers where the data in it is: nowhere, if it says something about the
     /// connection.
     ///
     /// # Errors
     /// The connection is over. What there is to send tells the other side why.
     pub fn open(&mut self, record: &mut [u8]) -> Result<Range<usize>, Error> {
-        self.take(record).inspect_err(|error| {
+        self.guarded(|session| session.take(record))
+    }
+
+    /// Runs `read` unless the connection has failed. An error fails the connection and queues the alert for it.
+    fn guarded<T>(&mut self, read: impl FnOnce(&mut TlsSession) -> Result<T, Error>) -> Result<T, Error> {
+        self.failure.clone().map_or(Ok(()), Err)?;
+        read(self).inspect_err(|error| {
+            self.failure = Some(error.clone());
             if !std::mem::replace(&mut self.has_parted, true)
                 && let Some(alert) = alert_for(error)
             {
@@ -135,6 +163,8 @@ impl TlsSession {
                 return Ok(begin..begin + message.payload.len());
             }
             ContentType::ApplicationData => {}
+            // RFC 8446, section 5.4.
+            kind if message.payload.is_empty() => return Err(unexpected(kind)),
             ContentType::Alert => self.take_alert(message.payload)?,
             ContentType::Handshake if self.is_tls13() => self.take_key_update(message.payload)?,
             // Another handshake, which only TLS 1.2 has. Nobody needs one.
@@ -152,8 +182,11 @@ impl TlsSession {
     fn take_alert(&mut self, alert: &[u8]) -> Result<(), Error> {
         let &[level, description] = alert else { return Err(InvalidMessage::MissingData("AlertDescription").into()) };
         match AlertDescription::from(description) {
+            _ if level != WARNING && level != FATAL => {
+                return Err(InvalidMessage::UnexpectedMessage("AlertLevel").into());
+            }
             AlertDescription::CloseNotify => self.has_ended = true,
-            AlertDescription::UserCanceled => {}
+            AlertDescription::UserCanceled if level == WARNING => {}
             _ if level == WARNING && !self.is_tls13() => {}
             reason => return Err(Error::AlertReceived(reason)),
         }
@@ -187,8 +220,9 @@ impl TlsSession {
     /// Encrypts data, which then is to be sent.
     ///
     /// # Errors
-    /// So much was encrypted that the keys are used up, and TLS 1.2 has no others. The connection is over.
+    /// So much was encrypted that the keys are used up, and TLS 1.2 has no others. Or reading has failed. The connection is over.
     pub fn write(&mut self, data: &[&[u8]]) -> Result<(), Error> {
+        self.failure.clone().map_or(Ok(()), Err)?;
         let mut rest = OutboundChunks::new(data);
         while !rest.is_empty() {
             // The last record with these keys says so.
@@ -315,7 +349,13 @@ fn alert_for(error: &Error) -> Option<AlertDescription> {
     match error {
         Error::AlertReceived(_) => None,
         Error::DecryptError => Some(AlertDescription::BadRecordMac),
-        Error::PeerSentOversizedRecord => Some(AlertDescription::RecordOverflow),
+        Error::PeerSentOversizedRecord | Error::InvalidMessage(InvalidMessage::MessageTooLarge) => {
+            Some(AlertDescription::RecordOverflow)
+        }
+        Error::InvalidMessage(InvalidMessage::InvalidContentType) => Some(AlertDescription::UnexpectedMessage),
+        Error::InvalidMessage(InvalidMessage::InvalidKeyUpdate | InvalidMessage::UnexpectedMessage(_)) => {
+            Some(AlertDescription::IllegalParameter)
+        }
         Error::InvalidMessage(_) => Some(AlertDescription::DecodeError),
         _ => Some(AlertDescription::UnexpectedMessage),
     }

@@ -90,6 +90,11 @@ impl TlsSettings {
         Ok(self)
     }
 
+    /// Whether a listener with these settings rejects a client that presents no certificate.
+    pub fn requires_certificate(&self) -> bool {
+        self.client_auth == ClientAuth::Required
+    }
+
     /// The same as a client has them, with the names that librdkafka's clients know. Nothing is required; without a trust
     /// store the authorities of the system are believed.
     ///

@@ -19,6 +19,8 @@ use crate::certificate::{Certificate, FOR_CLIENTS, FOR_SERVERS};
 
 /// The longest part of a stranger's name that a sentence has.
 const MAX_SHOWN: usize = 200;
+/// Each candidate costs signature checks, and an unauthenticated peer chooses how many it presents.
+const INTERMEDIATES_MAX: usize = 8;
 
 pub(super) struct Trust {
     /// For sentences: the setting and its file.
@@ -140,7 +142,7 @@ impl Trust {
         if signed.is_ok() {
             return signed;
         }
-        let mut between = others.iter().filter_map(|der| Certificate::read(der)).filter(|other| {
+        let candidates = others.iter().filter_map(|der| Certificate::read(der)).filter(|other| {
             other.subject == certificate.issuer
                 && other.says_it_is_an_authority()
                 && other.is_authority()
@@ -148,8 +150,8 @@ impl Trust {
                 && other.is_understood()
                 && !other.has_name_constraints()
                 && is_in_time(other, now).is_ok()
-                && is_signed_with(certificate, &other.key)
         });
+        let mut between = candidates.take(INTERMEDIATES_MAX).filter(|other| is_signed_with(certificate, &other.key));
         if between.any(|between| self.is_signed_by_root(&between).is_ok()) { Ok(()) } else { signed }
     }
 

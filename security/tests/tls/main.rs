@@ -5,6 +5,7 @@
 mod handshake;
 mod hostile;
 mod key_exchange;
+mod mutated;
 mod session;
 mod stores;
 

@@ -1,0 +1,275 @@
+//! The server's TLS record layer against rustls's: both get the same records after a real handshake, and must deliver the same
+//! data and end the connection at the same record.
+
+use std::io::{IoSlice, Read};
+use std::sync::{Arc, OnceLock};
+
+use rustls::crypto::cipher::{InboundOpaqueMessage, MessageDecrypter, MessageEncrypter, OutboundPlainMessage};
+use rustls::pki_types::ServerName;
+use rustls::{
+    ClientConfig, ClientConnection, ConnectionTrafficSecrets, ContentType, Error, PeerMisbehaved, ProtocolVersion,
+    ServerConnection, SupportedCipherSuite,
+};
+use security::{Authority, ClientTls, ServerTls, TlsHello, TlsSession, TlsSettings};
+
+const SUITES: [&str; 4] = [
+    "TLS_AES_256_GCM_SHA384",
+    "TLS_CHACHA20_POLY1305_SHA256",
+    "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
+    "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256",
+];
+const HEADER_BYTES: usize = 5;
+const FATAL: u8 = 2;
+
+/// Inputs to start from. The first byte selects the cipher suite. Each record is a content type, a [`Damage`], an argument for
+/// it, the payload's length and the payload.
+pub fn seeds() -> Vec<Vec<u8>> {
+    let data: &[u8] = &[23, 0, 0, 2, b'h', b'i'];
+    let records: [&[u8]; 14] = [
+        &[23, 0, 0, 0],
+        &[23, 1, 9, 1, 7],
+        &[23, 2, 0, 1, 7],
+        &[23, 3, 99, 1, 7],
+        &[23, 4, 2, 1, 7],
+        &[23, 5, 0, 1, 7],
+        &[23, 6, 3, 1, 7],
+        &[23, 7, 64, 1, 7],
+        &[21, 0, 0, 2, 1, 0],
+        &[21, 0, 0, 2, 1, 90],
+        &[21, 0, 0, 2, 2, 80],
+        &[22, 0, 0, 5, 24, 0, 0, 1, 1],
+        &[20, 0, 0, 1, 1],
+        // In TLS 1.3, data with padding.
+        &[0, 0, 0, 4, 7, 23, 0, 0],
+    ];
+    (0..SUITES.len() as u8).flat_map(|suite| records.map(|record| [&[suite], data, record, data].concat())).collect()
+}
+
+/// What happens to a record on its way.
+#[derive(Clone, Copy, PartialEq)]
+enum Damage {
+    None,
+    FlipBit,
+    SkipSequenceNumber,
+    ContentType,
+    MajorVersion,
+    Unencrypted,
+    Truncate,
+    /// The payload is extended to 256 times the argument.
+    Lengthen,
+}
+
+struct Step<'a> {
+    kind: ContentType,
+    damage: Damage,
+    argument: u8,
+    payload: &'a [u8],
+}
+
+/// Returns whether the connection was ended by an error.
+pub fn check(bytes: &[u8]) -> bool {
+    let Some((suite, mut rest)) = bytes.split_first() else { return false };
+    let (tls, client) = &configurations()[usize::from(*suite) % SUITES.len()];
+    let ((mut ours, mut our_client), (mut theirs, mut their_client)) = (ours(tls, client), theirs(tls, client));
+    while let Some(step) = Step::read(&mut rest) {
+        let mut record = our_client.seal(&step);
+        let is_handshake = step.kind == ContentType::Handshake || (step.kind == 0.into() && step.payload.contains(&22));
+        let our_data =
+            ours.record_bytes(&record).and_then(|_| ours.open(&mut record)).map(|data| record[data].to_vec());
+        match (our_data, receive(&mut theirs, &their_client.seal(&step))) {
+            (Ok(our_data), Ok((their_data, is_closed))) => {
+                assert_eq!((our_data, ours.has_ended()), (their_data, is_closed));
+                // rustls waits for the rest of a renegotiation, which is declined here by its first byte.
+                if is_closed || (is_handshake && !our_client.is_tls13) {
+                    return false;
+                }
+            }
+            (Err(error), theirs) => {
+                // A handshake message that cannot become valid is refused here before it is complete.
+                let is_stricter = is_handshake || error == PeerMisbehaved::TooManyEmptyFragments.into();
+                assert!(theirs.is_err() || is_stricter, "only rustls accepts it: {error}");
+                check_alert(ours, our_client, &error);
+                return true;
+            }
+            (Ok(our_data), Err(error)) => {
+                // rustls tolerates fewer warnings, and parses a renegotiation before it declines it.
+                let is_limit = error == PeerMisbehaved::TooManyWarningAlertsReceived.into();
+                let is_renegotiation = is_handshake && !our_client.is_tls13;
+                assert!(our_data.is_empty() && (is_limit || is_renegotiation), "only rustls refuses it: {error}");
+                return false;
+            }
+        }
+    }
+    false
+}
+
+/// An error ends with one fatal alert, unless the client sent one, and nothing is sent after it.
+fn check_alert(mut session: TlsSession, mut client: Client, error: &Error) {
+    session.write(&[b"response"]).expect_err("data after an error");
+    session.close();
+    let mut slices = [IoSlice::new(&[]); 8];
+    let count = session.to_send(&mut slices);
+    let mut last_alert = None;
+    for record in &slices[..count] {
+        let (header, sealed) = (&record[..HEADER_BYTES], &mut record[HEADER_BYTES..].to_vec());
+        let opaque = InboundOpaqueMessage::new(header[0].into(), ProtocolVersion::TLSv1_2, sealed);
+        let message = client.opener.decrypt(opaque, client.opened).expect("the client can read it");
+        client.opened += 1;
+        if message.typ == ContentType::Handshake {
+            // A key update, which this client cannot follow.
+            return;
+        }
+        assert_eq!(last_alert.replace(message.payload[0]), None, "a second alert");
+    }
+    assert_eq!(last_alert, (!matches!(error, Error::AlertReceived(_))).then_some(FATAL), "{error}");
+}
+
+/// The data in the record, and whether it closed the connection.
+fn receive(server: &mut ServerConnection, mut record: &[u8]) -> Result<(Vec<u8>, bool), Error> {
+    let (mut data, mut is_closed) = (Vec::new(), false);
+    while !record.is_empty() {
+        server.read_tls(&mut record).map_err(|error| Error::General(error.to_string()))?;
+        is_closed = server.process_new_packets()?.peer_has_closed();
+        // It ends with `WouldBlock` while the connection is open.
+        let _ = server.reader().read_to_end(&mut data);
+    }
+    Ok((data, is_closed))
+}
+
+impl<'a> Step<'a> {
+    fn read(bytes: &mut &'a [u8]) -> Option<Step<'a>> {
+        use Damage::*;
+        let (&[kind, damage, argument, length], rest) = bytes.split_first_chunk()?;
+        let (payload, rest) = rest.split_at(rest.len().min(length.into()));
+        *bytes = rest;
+        let all = [None, FlipBit, SkipSequenceNumber, ContentType, MajorVersion, Unencrypted, Truncate, Lengthen];
+        Some(Step {
+            kind: kind.into(),
+            damage: all.get(usize::from(damage)).copied().unwrap_or(None),
+            argument,
+            payload,
+        })
+    }
+}
+
+/// A client that has the keys of a connection, and so can send any record.
+struct Client {
+    is_tls13: bool,
+    sealer: Box<dyn MessageEncrypter>,
+    sealed: u64,
+    opener: Box<dyn MessageDecrypter>,
+    opened: u64,
+}
+
+impl Client {
+    fn new(connection: ClientConnection) -> Client {
+        use ConnectionTrafficSecrets::{Aes128Gcm, Aes256Gcm, Chacha20Poly1305};
+        let suite = connection.negotiated_cipher_suite().expect("the handshake is over");
+        let secrets = connection.dangerous_extract_secrets().expect("extraction is enabled");
+        let ((sealed, tx), (opened, rx)) = (secrets.tx, secrets.rx);
+        let [(tx_key, tx_iv), (rx_key, rx_iv)] = [tx, rx].map(|secrets| match secrets {
+            Aes128Gcm { key, iv } | Aes256Gcm { key, iv } | Chacha20Poly1305 { key, iv } => (key, iv),
+            _ => panic!("an unknown cipher"),
+        });
+        let (sealer, opener) = match suite {
+            SupportedCipherSuite::Tls13(suite) => {
+                (suite.aead_alg.encrypter(tx_key, tx_iv), suite.aead_alg.decrypter(rx_key, rx_iv))
+            }
+            SupportedCipherSuite::Tls12(suite) => {
+                let fixed = suite.aead_alg.key_block_shape().fixed_iv_len;
+                let (tx_fixed, tx_explicit) = tx_iv.as_ref().split_at(fixed);
+                let sealer = suite.aead_alg.encrypter(tx_key, tx_fixed, tx_explicit);
+                (sealer, suite.aead_alg.decrypter(rx_key, &rx_iv.as_ref()[..fixed]))
+            }
+        };
+        Client { is_tls13: suite.tls13().is_some(), sealer, sealed, opener, opened }
+    }
+
+    /// A record whose header has its true length.
+    fn seal(&mut self, step: &Step<'_>) -> Vec<u8> {
+        let (argument, mut payload) = (usize::from(step.argument), step.payload.to_vec());
+        if step.damage == Damage::Lengthen {
+            payload.resize(payload.len() + argument.min(80) * 256, 1);
+        }
+        self.sealed += u64::from(step.damage == Damage::SkipSequenceNumber);
+        let plain =
+            OutboundPlainMessage { typ: step.kind, version: ProtocolVersion::TLSv1_2, payload: payload[..].into() };
+        let mut record = self.sealer.encrypt(plain, self.sealed).expect("it is short enough").encode();
+        self.sealed += 1;
+        let body_bytes = record.len() - HEADER_BYTES;
+        match step.damage {
+            Damage::FlipBit => record[HEADER_BYTES + argument % body_bytes] ^= 1,
+            Damage::ContentType => record[0] = step.argument,
+            Damage::MajorVersion => record[1] = step.argument,
+            Damage::Unencrypted => record = [&[step.kind.into(), 3, 3, 0, 0], step.payload].concat(),
+            Damage::Truncate => record.truncate(HEADER_BYTES + argument % body_bytes),
+            Damage::None | Damage::SkipSequenceNumber | Damage::Lengthen => {}
+        }
+        let length = u16::try_from(record.len() - HEADER_BYTES).expect("it is short enough");
+        record[3..HEADER_BYTES].copy_from_slice(&length.to_be_bytes());
+        record
+    }
+}
+
+fn configurations() -> &'static [(ServerTls, Arc<ClientConfig>)] {
+    static CONFIGURATIONS: OnceLock<Vec<(ServerTls, Arc<ClientConfig>)>> = OnceLock::new();
+    let load = |suite: &str| {
+        let authority = Authority::create("fuzz", 365)?;
+        let issued = authority.issue("kafka", &["kafka".to_owned()], 365)?;
+        let get = |key: &str| match key {
+            "ssl.keystore.certificate.chain" => Some(issued.certificate_pem.clone()),
+            "ssl.keystore.key" => Some(issued.key_pem.reveal().to_owned()),
+            "ssl.truststore.certificates" => Some(authority.certificate_pem().to_owned()),
+            "ssl.cipher.suites" => Some(suite.to_owned()),
+            _ => None,
+        };
+        let mut client = ClientConfig::clone(&ClientTls::load(&TlsSettings::of_client(&get)?)?.config());
+        client.enable_secret_extraction = true;
+        client.resumption = rustls::client::Resumption::disabled();
+        Ok::<_, String>((ServerTls::load(&TlsSettings::of_server(&get)?)?, Arc::new(client)))
+    };
+    CONFIGURATIONS.get_or_init(|| SUITES.map(|suite| load(suite).expect("the settings are valid")).into())
+}
+
+fn connect(config: &Arc<ClientConfig>) -> ClientConnection {
+    ClientConnection::new(Arc::clone(config), ServerName::try_from("kafka").expect("a name")).expect("a connection")
+}
+
+/// Gives the client what the server sent, and returns what the client sends next.
+fn exchange(client: &mut ClientConnection, mut received: &[u8]) -> Vec<u8> {
+    while !received.is_empty() {
+        client.read_tls(&mut received).expect("it has room");
+        client.process_new_packets().expect("a valid handshake");
+    }
+    let mut sent = Vec::new();
+    while client.wants_write() {
+        client.write_tls(&mut sent).expect("it is memory");
+    }
+    sent
+}
+
+fn ours(tls: &ServerTls, config: &Arc<ClientConfig>) -> (TlsSession, Client) {
+    let (mut client, mut hello) = (connect(config), TlsHello::default());
+    hello.incoming = exchange(&mut client, &[]);
+    let mut handshake = hello.read(tls).ok().flatten().expect("a whole ClientHello");
+    loop {
+        let is_over = handshake.advance().expect("a valid handshake");
+        let sent = exchange(&mut client, &std::mem::take(&mut handshake.outgoing));
+        handshake.incoming.extend(sent);
+        if is_over {
+            return (handshake.finish().expect("it is over").session, Client::new(client));
+        }
+    }
+}
+
+fn theirs(tls: &ServerTls, config: &Arc<ClientConfig>) -> (ServerConnection, Client) {
+    let (mut client, mut server) = (connect(config), ServerConnection::new(tls.config()).expect("a connection"));
+    while client.is_handshaking() || server.is_handshaking() {
+        let mut sent = Vec::new();
+        while server.wants_write() {
+            server.write_tls(&mut sent).expect("it is memory");
+        }
+        receive(&mut server, &exchange(&mut client, &sent)).expect("a valid handshake");
+    }
+    (server, Client::new(client))
+}

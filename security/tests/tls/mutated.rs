@@ -1,0 +1,48 @@
+//! The checks of the TLS fuzz targets, on their seeds and on seeded mutations of them.
+
+#[allow(unreachable_pub, reason = "the fuzzer's crate has it too")]
+#[path = "../../../fuzz/src/certificate_chain.rs"]
+mod certificate_chain;
+#[allow(unreachable_pub, reason = "the fuzzer's crate has it too")]
+#[path = "../../../fuzz/src/tls_records.rs"]
+mod tls_records;
+
+use fastrand::Rng;
+
+const ROUNDS: u64 = 3_000;
+
+fn mutated(seeds: &[Vec<u8>], random: &mut Rng) -> Vec<u8> {
+    let mut bytes = random.choice(seeds).unwrap().clone();
+    for _ in 0..random.usize(1..4) {
+        let at = random.usize(..bytes.len());
+        match random.u8(..6) {
+            0 => bytes.extend_from_slice(&random.choice(seeds).unwrap()[1..]),
+            1 => bytes[at] = random.u8(..),
+            2 => bytes[at] = random.u8(20..25),
+            3 => bytes[at] = random.u8(..8),
+            _ => bytes[at] ^= 1 << random.u8(..8),
+        }
+    }
+    bytes
+}
+
+#[test]
+fn records_are_accepted_and_refused_as_by_rustls() {
+    let seeds = tls_records::seeds();
+    assert!(seeds.iter().filter(|seed| tls_records::check(seed)).count() > seeds.len() / 2);
+    let refused = (0..ROUNDS).filter(|seed| {
+        let bytes = mutated(&seeds, &mut Rng::with_seed(*seed));
+        std::panic::catch_unwind(|| tls_records::check(&bytes)).unwrap_or_else(|_| panic!("seed {seed}: {bytes:?}"))
+    });
+    assert!((ROUNDS / 4..ROUNDS).contains(&(refused.count() as u64)));
+}
+
+#[test]
+fn no_changed_certificate_is_trusted() {
+    let seeds = certificate_chain::seeds();
+    let verdicts: Vec<bool> = seeds.iter().map(|seed| certificate_chain::check(seed)).collect();
+    assert_eq!(verdicts, [true, true, true, true, false, false, false]);
+    for seed in 0..ROUNDS {
+        certificate_chain::check(&mutated(&seeds, &mut Rng::with_seed(seed)));
+    }
+}
