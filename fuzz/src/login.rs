@@ -2,7 +2,7 @@
 
 use security::{
     Accounts, Bearer, BearerSettings, BearerVerifier, ClientLogin, Exchange, JaasModule, Mechanism, ScramCredential,
-    Secret, Step, TokenAccount, Verdict, parse_jaas, parse_jaas_file,
+    ScramParameters, Secret, Step, TokenAccount, Verdict, parse_jaas, parse_jaas_file,
 };
 use std::sync::OnceLock;
 
@@ -151,7 +151,7 @@ impl Accounts for Known {
         Some(Bearer { user: user.into(), expires_unix_ms: 1 }).filter(|_| !user.is_empty()).ok_or("nobody".into())
     }
 
-    fn decoy_salt(&self, user: &str) -> Vec<u8> {
-        user.as_bytes().to_vec()
+    fn decoy(&self, _: Mechanism, user: &str) -> ScramParameters {
+        ScramParameters { salt: user.as_bytes().to_vec(), iterations: 4096 }
     }
 }

@@ -1,7 +1,7 @@
 //! One login as the server sees it: messages in, challenges or a verdict out.
 
 use crate::oauth;
-use crate::{Mechanism, ScramCredential, Secret, plain, scram};
+use crate::{Mechanism, ScramCredential, ScramParameters, Secret, plain, scram};
 use std::fmt;
 
 /// What the server looks up while somebody logs in.
@@ -17,8 +17,8 @@ pub trait Accounts: Send + Sync {
     /// # Errors
     /// Why it is refused. Only the log says it.
     fn bearer(&self, token: &str) -> Result<Bearer, String>;
-    /// A salt for a user who does not exist: always the same for the name, and nothing that others could work out.
-    fn decoy_salt(&self, user: &str) -> Vec<u8>;
+    /// The salt and iteration count for a user who does not exist: stable for the name, and unpredictable to clients.
+    fn decoy(&self, mechanism: Mechanism, user: &str) -> ScramParameters;
 }
 
 /// What a password is worth.

@@ -38,9 +38,9 @@ pub use http::{
 pub use jaas::{JaasModule, parse_jaas, parse_jaas_file};
 pub use keyed_hash::KeyedHash;
 pub use mechanism::Mechanism;
-pub use oauth::{BearerSettings, BearerVerifier};
+pub use oauth::{BearerSettings, BearerVerifier, bearer_token};
 pub use principal_rules::PrincipalRules;
-pub use scram::{ScramCredential, salted_password};
+pub use scram::{ScramCredential, ScramDecoys, ScramParameters, salted_password};
 pub use secret::Secret;
 pub use store_facts::StoreFacts;
 pub use tls::{

@@ -1,21 +1,20 @@
 //! Who has which password: accounts of the settings, credentials and tokens of the cluster, tokens that others signed.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex};
 
-use security::{Bearer, BearerVerifier, KeyedHash, Mechanism, ScramCredential, Secret, TokenAccount, Verdict, base64};
-use state::cluster::{ScramCredentials, StoredScram};
+use security::{
+    Bearer, KeyedHash, Mechanism, ScramCredential, ScramDecoys, ScramParameters, Secret, TokenAccount, Verdict, base64,
+};
+use state::cluster::{Image, ScramCredentials, StoredScram};
 
+use super::token_keys::TokenKeys;
 use crate::clock::wall_ms;
 use crate::config::{BrokerConfig, SaslSettings};
+use crate::mutex::lock;
 use crate::partition::Partitions;
 use crate::principal::{BROKER, Principal};
 
-/// How often a password is hashed that is not stored, as Kafka's tools do it.
-const ITERATIONS: u32 = 4096;
-/// Characters of a salt, and which ones, as Kafka's tools make them.
-const SALT_LENGTH: usize = 26;
-const SALT_CHARACTERS: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
 const USER: &str = "User:";
 /// By which mechanism brokers log in with the cluster's secret: see `cluster/peer_keys.rs`.
 const BROKERS_MECHANISM: Mechanism = Mechanism::ScramSha512;
@@ -30,19 +29,27 @@ pub(super) struct CommonAccounts {
     cluster_secret: Option<Password>,
     /// `delegation.token.secret.key`.
     token_secret: Option<Secret>,
+    decoys: Mutex<Decoys>,
+}
+
+/// The forms of the stored credentials, as of one entry of the metadata log.
+#[derive(Default)]
+struct Decoys {
+    applied_index: u64,
+    by_mechanism: [ScramDecoys; 2],
 }
 
 /// A password that is known as such. Its credentials are made when they are needed.
 struct Password {
     password: Secret,
-    credentials: [OnceLock<ScramCredential>; 2],
+    credentials: [Mutex<Option<ScramCredential>>; 2],
 }
 
 /// How clients log in to one listener, and the accounts there.
 pub(super) struct Accounts {
     pub(super) common: Arc<CommonAccounts>,
     settings: SaslSettings,
-    pub(super) bearer: Option<BearerVerifier>,
+    pub(super) bearer: Option<Arc<TokenKeys>>,
 }
 
 impl CommonAccounts {
@@ -54,6 +61,7 @@ impl CommonAccounts {
             users: users.collect(),
             cluster_secret: cluster_secret.map(Password::new),
             token_secret: config.tokens.as_ref().map(|tokens| tokens.secret.clone()),
+            decoys: Mutex::default(),
         }
     }
 
@@ -84,7 +92,9 @@ impl CommonAccounts {
     fn credential(&self, mechanism: Mechanism, user: &str) -> Option<ScramCredential> {
         let known = if self.is_broker(user) { self.cluster_secret.as_ref() } else { self.users.get(user) };
         match known {
-            Some(password) => password.credential(mechanism, || self.salt(user)),
+            Some(password) => {
+                number(mechanism).map(|_| password.credential(mechanism, self.parameters(mechanism, user)))
+            }
             None => self.partitions.image().scram_credential(user, number(mechanism)?).map(credential),
         }
     }
@@ -94,21 +104,42 @@ impl CommonAccounts {
         let image = self.partitions.image();
         let token = image.token(id).filter(|token| !token.is_expired(wall_ms()))?;
         let password = Secret::new(base64::encode(&KeyedHash::Sha512.of(secret, id.as_bytes())));
+        let ScramParameters { salt, iterations } = self.parameters(mechanism, id);
         Some(TokenAccount {
-            credential: ScramCredential::of_password(mechanism, &password, self.salt(id), ITERATIONS),
+            credential: ScramCredential::of_password(mechanism, &password, salt, iterations),
             owner: token.owner.strip_prefix(USER)?.to_owned(),
             expires_unix_ms: token.expiry_timestamp_ms.min(token.max_timestamp_ms),
         })
     }
 
-    /// The salt of whoever has none stored, and of everybody who does not exist. It is made of something that all brokers
-    /// know for as long as there is a cluster, and strangers do not.
-    fn salt(&self, user: &str) -> Vec<u8> {
+    /// The salt and iteration count of every name without a stored credential: accounts in the settings, delegation tokens, and
+    /// users that do not exist. The key is the same on all brokers, and unauthenticated clients do not know it.
+    fn parameters(&self, mechanism: Mechanism, user: &str) -> ScramParameters {
         let image = self.partitions.image();
         let key = image.brokers().next().map(|broker| broker.directory_id.to_string()).unwrap_or_default();
-        let hash = KeyedHash::Sha512.of(&Secret::new(key), user.as_bytes());
-        let character = |byte: &u8| SALT_CHARACTERS[usize::from(*byte) % SALT_CHARACTERS.len()];
-        hash.iter().take(SALT_LENGTH).map(character).collect()
+        let mut decoys = lock(&self.decoys);
+        if decoys.applied_index != image.applied_index() {
+            *decoys = Decoys::of(&image);
+        }
+        decoys.by_mechanism[slot(mechanism)].parameters(&Secret::new(key), mechanism, user)
+    }
+}
+
+impl Decoys {
+    fn of(image: &Image) -> Decoys {
+        let mut decoys = Decoys { applied_index: image.applied_index(), ..Decoys::default() };
+        for (_, credentials) in image.all_scram_credentials() {
+            for (decoys, [own, other]) in decoys.by_mechanism.iter_mut().zip([[SHA_256, SHA_512], [SHA_512, SHA_256]]) {
+                if let Some(stored) = credentials.get(&own) {
+                    decoys.observe(
+                        &stored.salt,
+                        stored.iterations,
+                        credentials.get(&other).map(|other| &other.salt[..]),
+                    );
+                }
+            }
+        }
+        decoys
     }
 }
 
@@ -117,10 +148,14 @@ impl Password {
         Password { password, credentials: Default::default() }
     }
 
-    fn credential(&self, mechanism: Mechanism, salt: impl FnOnce() -> Vec<u8>) -> Option<ScramCredential> {
-        let place = usize::from(number(mechanism)? != SHA_256);
-        let make = || ScramCredential::of_password(mechanism, &self.password, salt(), ITERATIONS);
-        Some(self.credentials[place].get_or_init(make).clone())
+    fn credential(
+        &self,
+        mechanism: Mechanism,
+        ScramParameters { salt, iterations }: ScramParameters,
+    ) -> ScramCredential {
+        let mut cached = lock(&self.credentials[slot(mechanism)]);
+        cached.take_if(|cached| cached.salt != salt || cached.iterations != iterations);
+        cached.get_or_insert_with(|| ScramCredential::of_password(mechanism, &self.password, salt, iterations)).clone()
     }
 }
 
@@ -129,7 +164,14 @@ impl Accounts {
         Accounts {
             common: Arc::clone(common),
             settings: settings.clone(),
-            bearer: settings.bearer.clone().map(BearerVerifier::new),
+            bearer: settings.bearer.clone().map(TokenKeys::new),
+        }
+    }
+
+    /// Waits for newer keys if the token may be signed with one.
+    pub(super) async fn await_key_of(&self, token: &str) {
+        if let Some(keys) = &self.bearer {
+            keys.await_key_of(token).await;
         }
     }
 
@@ -191,7 +233,7 @@ impl security::Accounts for Accounts {
             let stored = image.scram_credential(user, number).filter(|_| listed.is_none()).map(credential);
             is_known |= stored.is_some();
             let is_stored = stored.is_some();
-            let credential = stored.unwrap_or_else(|| nobodys(self.common.salt(user)));
+            let credential = stored.unwrap_or_else(|| nobodys(self.common.parameters(mechanism, user)));
             if credential.fits(mechanism, password) && is_stored {
                 return Verdict::Right;
             }
@@ -210,12 +252,12 @@ impl security::Accounts for Accounts {
     }
 
     fn bearer(&self, token: &str) -> Result<Bearer, String> {
-        let verifier = self.bearer.as_ref().ok_or("this listener does not say whose tokens it takes")?;
-        verifier.verify(token, wall_ms()).map_err(|reason| format!("a token is refused: {reason}"))
+        let keys = self.bearer.as_ref().ok_or("this listener does not say whose tokens it takes")?;
+        keys.verifier.verify(token, wall_ms()).map_err(|reason| format!("a token is refused: {reason}"))
     }
 
-    fn decoy_salt(&self, user: &str) -> Vec<u8> {
-        self.common.salt(user)
+    fn decoy(&self, mechanism: Mechanism, user: &str) -> ScramParameters {
+        self.common.parameters(mechanism, user)
     }
 }
 
@@ -231,12 +273,17 @@ fn number(mechanism: Mechanism) -> Option<i8> {
     }
 }
 
+/// The index of a SCRAM mechanism in arrays that have an entry for each.
+fn slot(mechanism: Mechanism) -> usize {
+    usize::from(mechanism != Mechanism::ScramSha256)
+}
+
 fn credential(stored: &StoredScram) -> ScramCredential {
     let StoredScram { salt, stored_key, server_key, iterations } = stored.clone();
     ScramCredential { salt, stored_key, server_key, iterations }
 }
 
 /// What no password fits.
-fn nobodys(salt: Vec<u8>) -> ScramCredential {
-    ScramCredential { salt, stored_key: Vec::new(), server_key: Vec::new(), iterations: ITERATIONS }
+fn nobodys(ScramParameters { salt, iterations }: ScramParameters) -> ScramCredential {
+    ScramCredential { salt, stored_key: Vec::new(), server_key: Vec::new(), iterations }
 }

@@ -109,6 +109,7 @@ impl HttpDoor {
         let (mechanism, message, accounts) = match Shown::parse(shown) {
             Some(Shown::Password(message)) => (Mechanism::Plain, message, Arc::clone(passwords)),
             Some(Shown::Token(token)) => {
+                tokens.await_key_of(&token).await;
                 (Mechanism::OAuthBearer, format!("n,,\x01auth=Bearer {token}\x01\x01").into(), Arc::clone(tokens))
             }
             None => return Err(self.refuse(peer, "the client shows neither a name with a password nor a token")),

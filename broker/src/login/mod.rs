@@ -12,6 +12,7 @@ mod http_door;
 mod refusals;
 mod renewal;
 mod session;
+mod token_keys;
 
 use std::sync::Arc;
 
@@ -65,7 +66,8 @@ fn tls_settings(config: &BrokerConfig) -> Result<Vec<(Listener, TlsSettings)>, S
         let Some(settings) = listener.security.tls.clone() else { continue };
         // Without a secret they know each other by their certificates alone.
         let hosts = || membership.nodes.iter().map(|node| node.host.clone()).collect();
-        let settings = if membership.secret.is_some() { Ok(settings) } else { settings.of_nodes(hosts()) };
+        let by_certificate = membership.secret.is_none() && membership.requires_certificates;
+        let settings = if by_certificate { settings.of_nodes(hosts()) } else { Ok(settings) };
         let settings = settings.map_err(|problem| format!("listener {}: {problem}", listener.name))?;
         found.push((listener, settings));
     }

@@ -9,11 +9,9 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
-use tracing::warn;
 
 use super::Logins;
-use super::accounts::Accounts;
-use crate::clock::wall_ms;
+use super::token_keys::TokenKeys;
 use crate::partition::Partitions;
 
 /// Between two looks at certificates.
@@ -31,10 +29,8 @@ pub(crate) async fn renew(
     images: watch::Receiver<Arc<Image>>,
     stop: watch::Receiver<bool>,
 ) {
-    for accounts in logins.doors.iter().filter_map(|door| door.accounts.clone()) {
-        if accounts.bearer.is_some() {
-            tokio::spawn(renew_keys(accounts, stop.clone()));
-        }
+    for keys in token_keys(&logins) {
+        tokio::spawn(renew_keys(keys, stop.clone()));
     }
     if !logins.certificates.is_empty() {
         renew_certificates(logins, partitions, images, stop).await;
@@ -75,32 +71,20 @@ async fn next(signals: &mut Option<Signal>) {
 /// Asks for the keys of all who sign tokens, so that the first clients are not refused for want of them. Whoever does not
 /// answer is asked again.
 pub(crate) async fn fetch_keys(logins: &Logins) {
-    for accounts in logins.doors.iter().filter_map(|door| door.accounts.as_ref()) {
-        refresh_keys(accounts, &mut String::new()).await;
+    for keys in token_keys(logins) {
+        keys.refresh_if_due().await;
     }
 }
 
-async fn renew_keys(accounts: Arc<Accounts>, mut stop: watch::Receiver<bool>) {
-    let mut told = String::new();
+fn token_keys(logins: &Logins) -> Vec<Arc<TokenKeys>> {
+    logins.doors.iter().filter_map(|door| door.accounts.as_ref()?.bearer.clone()).collect()
+}
+
+async fn renew_keys(keys: Arc<TokenKeys>, mut stop: watch::Receiver<bool>) {
     loop {
         tokio::select! {
-            () = sleep(KEYS_INTERVAL) => refresh_keys(&accounts, &mut told).await,
+            () = sleep(KEYS_INTERVAL) => keys.refresh_if_due().await,
             _ = stop.changed() => return,
         }
     }
-}
-
-/// Does so if it is due. `told` is the problem that was logged last.
-async fn refresh_keys(accounts: &Arc<Accounts>, told: &mut String) {
-    if !accounts.bearer.as_ref().is_some_and(|verifier| verifier.needs_refresh(wall_ms())) {
-        return;
-    }
-    let worker = Arc::clone(accounts);
-    let refresh = move || worker.bearer.as_ref().map_or(Ok(()), |verifier| verifier.refresh(wall_ms()));
-    // A panic in it was reported by the panic hook already.
-    let problem = spawn_blocking(refresh).await.unwrap_or(Ok(())).err().unwrap_or_default();
-    if !problem.is_empty() && problem != *told {
-        warn!("there are no newer keys to check tokens with: {problem}");
-    }
-    *told = problem;
 }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use security::{Exchange, Mechanism, Step};
+use security::{Exchange, Mechanism, Step, bearer_token};
 
 use super::accounts::Accounts;
 use super::arithmetic::calculate;
@@ -217,6 +217,11 @@ impl Session {
             Talk::Doomed(told) => return self.refused(told.clone(), &told),
             Talk::Under(mechanism, exchange) => (mechanism, exchange),
         };
+        if mechanism == Mechanism::OAuthBearer
+            && let Some(token) = bearer_token(&message)
+        {
+            self.accounts.await_key_of(token).await;
+        }
         let accounts = Arc::clone(&self.accounts);
         let heard = calculate(async move {
             let step = exchange.next(&message, &*accounts);

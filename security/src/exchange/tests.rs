@@ -53,8 +53,8 @@ impl Accounts for Known {
         Ok(Bearer { user: user.into(), expires_unix_ms: 77 })
     }
 
-    fn decoy_salt(&self, user: &str) -> Vec<u8> {
-        format!("decoy {user}").into_bytes()
+    fn decoy(&self, _: Mechanism, user: &str) -> ScramParameters {
+        ScramParameters { salt: format!("decoy {user}").into_bytes(), iterations: 4096 }
     }
 }
 

@@ -31,7 +31,7 @@ enum Public {
 pub(super) const ALGORITHMS: &[&str] =
     &["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA", "Ed25519"];
 
-/// Those that can check a signature; others are for other purposes.
+/// Those that can check a signature; others are for other purposes. There may be none.
 pub(super) fn read_keys(text: &[u8]) -> Result<Vec<Key>, String> {
     // Editors of Windows put a mark before the text.
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
@@ -40,11 +40,7 @@ pub(super) fn read_keys(text: &[u8]) -> Result<Vec<Key>, String> {
     if listed.len() > KEYS_MAX {
         return Err(format!("it has {} keys, and at most {KEYS_MAX} are taken", listed.len()));
     }
-    let keys: Vec<Key> = listed.iter().filter_map(Key::read).collect();
-    if keys.is_empty() {
-        return Err("it has no key for signatures by RSA, P-256, P-384 or Ed25519".into());
-    }
-    Ok(keys)
+    Ok(listed.iter().filter_map(Key::read).collect())
 }
 
 impl Key {

@@ -17,6 +17,7 @@ mod verifier;
 
 pub(crate) use client::{Client, Identity};
 pub(crate) use server::Server;
+pub use server::bearer_token;
 pub use settings::BearerSettings;
 pub use verifier::BearerVerifier;
 

@@ -5,6 +5,11 @@ use crate::exchange::{Accounts, Refusal, Step, shown};
 
 const REFUSED: &str = r#"{"status":"invalid_token"}"#;
 
+/// The token in a client's first OAUTHBEARER message.
+pub fn bearer_token(message: &[u8]) -> Option<&str> {
+    ClientFirst::read(message).ok().map(|first| first.token)
+}
+
 #[derive(Default)]
 pub(crate) struct Server {
     /// Why the token was refused, while the client is told.

@@ -7,16 +7,11 @@ use super::settings::{BearerSettings, KeySettings, URL};
 use crate::exchange::shown;
 use crate::http::{HttpLimits, get_public};
 use crate::{Bearer, ClientTls};
-use std::collections::VecDeque;
 use std::fs::File;
 use std::io::Read;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// An id that nobody published is asked for once in this time.
-const UNKNOWN_ID_MS: i64 = 60_000;
-/// Whatever ids strangers invent, the issuer is asked no more often than this.
-const UNKNOWN_IDS_MS: i64 = 10_000;
-const UNKNOWN_IDS_MAX: usize = 16;
+const NO_KEYS: &str = "it has no key for signatures by RSA, P-256, P-384 or Ed25519";
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Where Kafka has the trust store for this, too.
 const OF_JAAS: &str = "for the keys of tokens that setting is an option in \
@@ -39,21 +34,13 @@ struct Known {
     asked_unix_ms: i64,
     /// Of the next one.
     due_unix_ms: i64,
-    /// Ids of keys that tokens named and nobody published, with the time.
-    unknown_ids: VecDeque<(String, i64)>,
 }
 
 impl BearerVerifier {
     /// Has no keys until the first [`BearerVerifier::refresh`].
     pub fn new(settings: BearerSettings) -> BearerVerifier {
-        let known = Known {
-            keys: Arc::new([]),
-            problem: None,
-            failures: 0,
-            asked_unix_ms: i64::MIN,
-            due_unix_ms: i64::MIN,
-            unknown_ids: VecDeque::new(),
-        };
+        let known =
+            Known { keys: Arc::new([]), problem: None, failures: 0, asked_unix_ms: i64::MIN, due_unix_ms: i64::MIN };
         BearerVerifier { settings, known: Mutex::new(known) }
     }
 
@@ -64,7 +51,7 @@ impl BearerVerifier {
     pub fn verify(&self, token: &str, now_unix_ms: i64) -> Result<Bearer, String> {
         let jwt = Jwt::read(token)?;
         match &self.settings.keys {
-            Some(settings) => self.check_signature(settings, &jwt, now_unix_ms)?,
+            Some(settings) => self.check_signature(settings, &jwt)?,
             None if jwt.algorithm != "none" || !jwt.signature.is_empty() => {
                 return Err(
                     "it is signed, and this listener has no keys: set sasl.oauthbearer.jwks.endpoint.url".into()
@@ -75,7 +62,16 @@ impl BearerVerifier {
         self.settings.rules.check(&jwt.claims, now_unix_ms)
     }
 
-    fn check_signature(&self, settings: &KeySettings, jwt: &Jwt<'_>, now_unix_ms: i64) -> Result<(), String> {
+    /// Whether only its signature keeps the token from being accepted, so that a refresh could help. An issuer may reuse a key
+    /// id or set none, so a signature that does not match counts like an unknown id.
+    pub fn lacks_key_of(&self, token: &str, now_unix_ms: i64) -> bool {
+        let (Some(settings), Ok(jwt)) = (&self.settings.keys, Jwt::read(token)) else { return false };
+        ALGORITHMS.contains(&jwt.algorithm.as_str())
+            && self.settings.rules.check(&jwt.claims, now_unix_ms).is_ok()
+            && self.check_signature(settings, &jwt).is_err()
+    }
+
+    fn check_signature(&self, settings: &KeySettings, jwt: &Jwt<'_>) -> Result<(), String> {
         if !ALGORITHMS.contains(&jwt.algorithm.as_str()) {
             let (found, known) = (shown(&jwt.algorithm), ALGORITHMS.join(", "));
             return Err(format!("it is signed by {found}, which is not taken: have its issuer sign by one of {known}"));
@@ -85,7 +81,7 @@ impl BearerVerifier {
         let mut candidates = keys.iter().filter(fits).peekable();
         if candidates.peek().is_none() {
             let id = jwt.key_id.as_deref().unwrap_or_default();
-            return Err(self.known().miss(id, now_unix_ms, &settings.place));
+            return Err(self.known().miss(id, &settings.place));
         }
         if candidates.any(|key| key.has_signed(&jwt.algorithm, jwt.signed.as_bytes(), &jwt.signature)) {
             return Ok(());
@@ -93,15 +89,15 @@ impl BearerVerifier {
         Err(format!("its signature by {} is of none of the keys of {}", shown(&jwt.algorithm), settings.place))
     }
 
-    /// Whether [`BearerVerifier::refresh`] has something to do: at first, regularly, and soon after a token named a key
-    /// that is not known.
+    /// Whether [`BearerVerifier::refresh`] is due: at first, regularly, and soon after a failure.
     pub fn needs_refresh(&self, now_unix_ms: i64) -> bool {
         let known = self.known();
         // A clock that was set back must not make the keys last forever.
         self.settings.keys.is_some() && (now_unix_ms >= known.due_unix_ms || now_unix_ms < known.asked_unix_ms)
     }
 
-    /// Asks for the keys. It waits for the network, for at most 10 seconds. Those that there are stay when it fails.
+    /// Asks for the keys. It waits for the network, for at most 10 seconds. The known keys stay if no key set can
+    /// be read. A key set without a usable key withdraws them.
     ///
     /// # Errors
     /// Why there are no newer keys. It is tried again by itself when [`BearerVerifier::needs_refresh`] says so.
@@ -110,9 +106,16 @@ impl BearerVerifier {
         let fetched = fetch(settings);
         let mut known = self.known();
         known.asked_unix_ms = now_unix_ms;
-        match fetched {
-            Ok(keys) => {
-                known.keys = keys.into();
+        let replaced = fetched.and_then(|keys| {
+            known.keys = keys.into();
+            if known.keys.is_empty() {
+                Err(format!("{}: {NO_KEYS}, so every token is refused", settings.place))
+            } else {
+                Ok(())
+            }
+        });
+        match replaced {
+            Ok(()) => {
                 (known.failures, known.problem) = (0, None);
                 known.due_unix_ms = now_unix_ms.saturating_add(settings.refresh_ms.max(1000));
                 Ok(())
@@ -144,26 +147,23 @@ impl BearerSettings {
         let wrong = |problem| {
             format!("{URL} names {problem}: put the keys there as their issuer publishes them, {{\"keys\": [...]}}")
         };
-        fetch(settings).map(|_| ()).map_err(wrong)
+        if fetch(settings).map_err(wrong)?.is_empty() {
+            Err(wrong(format!("{}: {NO_KEYS}", settings.place)))
+        } else {
+            Ok(())
+        }
     }
 }
 
 impl Known {
-    /// Has the keys asked for again, unless that was in vain a moment ago. Says what is wrong.
-    fn miss(&mut self, id: &str, now_unix_ms: i64, place: &Place) -> String {
+    /// Why there is no key with this id.
+    fn miss(&self, id: &str, place: &Place) -> String {
         let id = shown(id);
         if let Some(problem) = &self.problem {
             return format!("there is no key [{id}], and no newer ones: {problem}");
         }
         if self.keys.is_empty() {
             return format!("the keys of {place} have not been read yet");
-        }
-        let is_recent = |time: i64, within_ms: i64| (0..within_ms).contains(&now_unix_ms.saturating_sub(time));
-        self.unknown_ids.retain(|(_, time)| is_recent(*time, UNKNOWN_ID_MS));
-        if !self.unknown_ids.iter().any(|(asked, _)| *asked == id) && !is_recent(self.asked_unix_ms, UNKNOWN_IDS_MS) {
-            self.unknown_ids.truncate(UNKNOWN_IDS_MAX - 1);
-            self.unknown_ids.push_front((id.clone(), now_unix_ms));
-            self.due_unix_ms = now_unix_ms;
         }
         let ids: Vec<&str> = self.keys.iter().filter_map(|key| key.id.as_deref()).collect();
         format!("it names the key [{id}], and {place} has [{}]", ids.join(", "))

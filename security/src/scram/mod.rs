@@ -2,11 +2,13 @@
 
 mod client;
 mod credential;
+mod decoy;
 mod messages;
 mod server;
 
 pub(crate) use client::Client;
 pub use credential::{ScramCredential, salted_password};
+pub use decoy::{ScramDecoys, ScramParameters};
 pub(crate) use server::Server;
 
 use crate::Mechanism;

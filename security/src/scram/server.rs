@@ -1,7 +1,7 @@
 //! The server's side. A user who does not exist is led through the same steps as one with a wrong password.
 
 use super::messages::{ClientFinal, ClientFirst};
-use super::{Hash, ITERATIONS_MIN, ScramCredential, nonce, xor};
+use super::{Hash, ScramCredential, ScramParameters, nonce, xor};
 use crate::exchange::{Accounts, Refusal, Step, shown};
 use crate::secret::is_equal;
 use crate::{Mechanism, base64};
@@ -52,9 +52,11 @@ impl Server {
         if first.authorization.as_ref().is_some_and(|other| *other != first.user) {
             return Err(Refusal::other_identity(&first.user));
         }
+        // For existing users too, so that the response takes as long.
+        let decoy = accounts.decoy(self.mechanism, &first.user);
         let (account, credential) = match self.look_up(&first, accounts) {
             Ok((account, credential)) => (Ok(account), credential),
-            Err(reason) => (Err(reason), self.decoy(accounts.decoy_salt(&first.user))),
+            Err(reason) => (Err(reason), self.decoy(decoy)),
         };
         let nonce = format!("{}{server_nonce}", first.nonce);
         let answer = format!("r={nonce},s={},i={}", base64::encode(&credential.salt), credential.iterations);
@@ -85,9 +87,9 @@ impl Server {
     }
 
     /// What a user might have who does not exist. No proof fits it.
-    fn decoy(&self, salt: Vec<u8>) -> ScramCredential {
+    fn decoy(&self, ScramParameters { salt, iterations }: ScramParameters) -> ScramCredential {
         let key = vec![0; Hash::of(self.mechanism).digest.output_len()];
-        ScramCredential { salt, stored_key: key.clone(), server_key: key, iterations: ITERATIONS_MIN }
+        ScramCredential { salt, stored_key: key.clone(), server_key: key, iterations }
     }
 
     fn finish(&self, message: &[u8], begun: Begun) -> Result<Step, Refusal> {

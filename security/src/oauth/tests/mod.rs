@@ -190,6 +190,27 @@ fn files_and_claims_are_read_as_people_write_them() {
 }
 
 #[test]
+fn a_key_set_without_a_usable_key_withdraws_the_keys() {
+    let rsa = Signer::rsa();
+    let token = rsa.sign("RS256", Some("r"), &claims());
+    let mut for_encryption = rsa.public("r");
+    for_encryption["use"] = "enc".into();
+    for (published, is_withdrawn) in [
+        (json!({"keys": []}).to_string(), true),
+        (json!({"keys": [for_encryption]}).to_string(), true),
+        (json!({"keys": [{"kty": "oct", "kid": "r", "k": "AAAA"}]}).to_string(), true),
+        // Neither is a key set: a file that is being written, and an error page.
+        (String::new(), false),
+        (json!({"error": "busy"}).to_string(), false),
+    ] {
+        let (verifier, directory) = verifier(&[rsa.public("r")], &[]);
+        std::fs::write(directory.path().join("jwks.json"), &published).unwrap();
+        verifier.refresh(NOW_MS).unwrap_err();
+        assert_eq!(verifier.verify(&token, NOW_MS).is_err(), is_withdrawn, "{published}");
+    }
+}
+
+#[test]
 fn a_file_of_keys_has_to_be_there() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("jwks.json");

@@ -51,7 +51,7 @@ fn keys_come_over_http_and_are_asked_for_again_when_one_is_missing() {
     let rsa = Signer::rsa();
     let keys = |id| json!({"keys": [rsa.public(id)]}).to_string();
     let (old, new) = (keys("old"), keys("new"));
-    let (address, requests) = issuer(vec![ok(&old), "HTTP/1.1 503 Busy\r\n\r\n".into(), ok(&new), ok(&new)], None);
+    let (address, requests) = issuer(vec![ok(&old), "HTTP/1.1 503 Busy\r\n\r\n".into(), ok(&new)], None);
     let url = format!("http://{address}/keys?v=1");
     let settings = BTreeMap::from([
         ("sasl.oauthbearer.jwks.endpoint.url", url.as_str()),
@@ -67,25 +67,15 @@ fn keys_come_over_http_and_are_asked_for_again_when_one_is_missing() {
     assert!(verifier.verify(&token("old"), NOW_MS).is_ok() && !verifier.needs_refresh(NOW_MS + 3_599_999));
     assert!(verifier.needs_refresh(NOW_MS + 3_600_000) && verifier.needs_refresh(NOW_MS - 1));
 
-    // An unknown key has the others asked for, but not right after that was done.
-    assert!(verifier.verify(&token("new"), NOW_MS + 9_999).unwrap_err().contains("has [old]"));
-    assert!(!verifier.needs_refresh(NOW_MS + 9_999));
-    verifier.verify(&token("new"), NOW_MS + 10_000).unwrap_err();
-    assert!(verifier.needs_refresh(NOW_MS + 10_000));
+    assert!(verifier.verify(&token("new"), NOW_MS).unwrap_err().contains("has [old]"));
+    assert!(verifier.lacks_key_of(&token("new"), NOW_MS) && !verifier.lacks_key_of(&token("old"), NOW_MS));
+    assert!(!verifier.lacks_key_of(&token("new"), NOW_MS + 3_600_000), "no key helps an expired token");
     assert!(verifier.refresh(NOW_MS + 10_000).unwrap_err().ends_with("it answers with status 503"));
     assert!(!verifier.needs_refresh(NOW_MS + 10_099) && verifier.needs_refresh(NOW_MS + 10_100));
     assert!(verifier.verify(&token("old"), NOW_MS + 10_000).is_ok(), "what there was stays");
     verifier.refresh(NOW_MS + 10_100).unwrap();
     assert!(verifier.verify(&token("new"), NOW_MS + 10_100).is_ok());
-
-    // The same unknown key is asked for once a minute.
-    let is_asked_for = |after_ms| {
-        verifier.verify(&token("old"), NOW_MS + after_ms).unwrap_err();
-        verifier.needs_refresh(NOW_MS + after_ms)
-    };
-    assert!(is_asked_for(30_000));
-    verifier.refresh(NOW_MS + 30_000).unwrap();
-    assert!(!is_asked_for(45_000) && is_asked_for(90_000));
+    assert!(verifier.verify(&token("old"), NOW_MS + 10_100).is_err());
 }
 
 #[test]

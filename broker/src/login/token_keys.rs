@@ -1,0 +1,77 @@
+//! Refreshes the keys that verify OAuth tokens: periodically, and when a token is signed with a key that is not known yet.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use security::{BearerSettings, BearerVerifier};
+use tokio::sync::Mutex;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep_until, timeout};
+use tracing::warn;
+
+use super::arithmetic::calculate;
+use crate::clock::wall_ms;
+
+/// Any client can cause a refresh, so those are at least this far apart.
+const ON_DEMAND_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a login waits for a refresh. The whole login has 10 s.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// The token keys of one listener.
+pub(super) struct TokenKeys {
+    pub(super) verifier: BearerVerifier,
+    /// Locked during a refresh, so that an older key set cannot replace a newer one.
+    last: Mutex<LastRefresh>,
+}
+
+#[derive(Default)]
+struct LastRefresh {
+    started: Option<Instant>,
+    /// The failure that was logged, if it failed.
+    problem: Option<String>,
+}
+
+impl TokenKeys {
+    pub(super) fn new(settings: BearerSettings) -> Arc<TokenKeys> {
+        Arc::new(TokenKeys { verifier: BearerVerifier::new(settings), last: Mutex::default() })
+    }
+
+    pub(super) async fn refresh_if_due(self: &Arc<Self>) {
+        let mut last = self.last.lock().await;
+        if self.verifier.needs_refresh(wall_ms()) {
+            self.refresh(&mut last).await;
+        }
+    }
+
+    /// If newer keys could make the token valid, waits for a refresh that starts after this call.
+    pub(super) async fn await_key_of(self: &Arc<Self>, token: &str) {
+        let (arrived, keys, token) = (Instant::now(), Arc::clone(self), token.to_owned());
+        if !calculate(async move { keys.verifier.lacks_key_of(&token, wall_ms()) }).await.unwrap_or(false) {
+            return;
+        }
+        let keys = Arc::clone(self);
+        // In a task of its own, so that the lock is held to the end of the refresh if the login is cancelled.
+        let refreshed = tokio::spawn(async move {
+            let mut last = keys.last.lock().await;
+            match last.started {
+                Some(started) if started > arrived => return,
+                Some(started) => sleep_until(started + ON_DEMAND_INTERVAL).await,
+                None => {}
+            }
+            keys.refresh(&mut last).await;
+        });
+        // Without newer keys the token is refused, with the reason in the log.
+        let _ = timeout(WAIT_MAX, refreshed).await;
+    }
+
+    async fn refresh(self: &Arc<Self>, last: &mut LastRefresh) {
+        last.started = Some(Instant::now());
+        let keys = Arc::clone(self);
+        // A panic in it was reported by the panic hook already.
+        let problem = spawn_blocking(move || keys.verifier.refresh(wall_ms())).await.unwrap_or(Ok(())).err();
+        if let Some(problem) = problem.as_ref().filter(|problem| last.problem.as_ref() != Some(problem)) {
+            warn!("there are no newer keys to check tokens with: {problem}");
+        }
+        last.problem = problem;
+    }
+}

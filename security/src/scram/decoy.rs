@@ -1,0 +1,209 @@
+//! Salts and iteration counts for names that have no stored credential.
+//!
+//! The server's first message shows both before the client has proven anything, and each admin tool generates salts in its own
+//! way. A decoy therefore takes the form of one of the stored credentials, chosen and filled by a keyed hash of the name.
+
+use std::collections::BTreeSet;
+
+use super::ITERATIONS_MIN;
+use crate::{KeyedHash, Mechanism, Secret};
+
+const BASE36: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyz";
+/// The encodings of salts that are text, narrowest first.
+const ALPHABETS: [&[u8]; 7] = [
+    b"0123456789",
+    b"0123456789abcdef",
+    b"0123456789ABCDEF",
+    BASE36,
+    b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ",
+    b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ+/",
+    b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_",
+];
+/// What Ottla's own tools create, so that the first such user does not change the decoys.
+const DEFAULT: Form = Form { salt: SaltForm::Binary { bytes: 24 }, iterations: ITERATIONS_MIN, is_shared: false };
+
+/// What the server's first message says of a credential.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScramParameters {
+    /// The salt.
+    pub salt: Vec<u8>,
+    /// The PBKDF2 iteration count.
+    pub iterations: u32,
+}
+
+/// The distinct forms of the credentials that are stored for one mechanism.
+#[derive(Debug, Default)]
+pub struct ScramDecoys(BTreeSet<Form>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Form {
+    salt: SaltForm,
+    iterations: u32,
+    /// Whether the user has the same salt for both mechanisms.
+    is_shared: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum SaltForm {
+    Binary {
+        bytes: usize,
+    },
+    /// Kafka's Java tools: a random number of 130 bits in base 36, without leading zeros.
+    Java,
+    /// Characters of one of [`ALPHABETS`], followed by `=` signs.
+    Encoded {
+        alphabet: usize,
+        characters: usize,
+        padding: usize,
+    },
+    Printable {
+        characters: usize,
+    },
+}
+
+impl ScramDecoys {
+    /// Adds the form of a stored credential. `other_salt` is the same user's salt for the other mechanism.
+    pub fn observe(&mut self, salt: &[u8], iterations: u32, other_salt: Option<&[u8]>) {
+        self.0.insert(Form { salt: SaltForm::of(salt), iterations, is_shared: other_salt == Some(salt) });
+    }
+
+    /// The parameters for `user`. They depend only on the arguments and on the set of forms.
+    pub fn parameters(&self, key: &Secret, mechanism: Mechanism, user: &str) -> ScramParameters {
+        // A name may be as long as a request, so it is hashed once.
+        let name = KeyedHash::Sha512.of(key, user.as_bytes());
+        let hash = |label: &[u8]| KeyedHash::Sha512.of(key, &[&name, label].concat());
+        // Rendezvous hashing: a new form takes over some names and leaves the others as they were.
+        let form = self.0.iter().max_by_key(|form| hash(&form.label())).unwrap_or(&DEFAULT);
+        let scope = if form.is_shared { "" } else { mechanism.name() };
+        let random =
+            (0_u32..).flat_map(|block| hash(&[scope.as_bytes(), &form.label(), &block.to_be_bytes()].concat()));
+        ScramParameters { salt: form.salt.generate(random), iterations: form.iterations }
+    }
+}
+
+impl Form {
+    /// Identifies the form in hashes. Changing it changes every decoy.
+    fn label(&self) -> Vec<u8> {
+        let salt = match self.salt {
+            SaltForm::Binary { bytes } => format!("binary {bytes}"),
+            SaltForm::Java => "java".to_owned(),
+            SaltForm::Encoded { alphabet, characters, padding } => format!("encoded {alphabet} {characters} {padding}"),
+            SaltForm::Printable { characters } => format!("printable {characters}"),
+        };
+        format!("{salt} {} {}", self.iterations, self.is_shared).into_bytes()
+    }
+}
+
+impl SaltForm {
+    fn of(salt: &[u8]) -> SaltForm {
+        let padding = salt.iter().rev().take(2).take_while(|byte| **byte == b'=').count();
+        let text = &salt[..salt.len() - padding];
+        let alphabet = ALPHABETS.iter().position(|alphabet| text.iter().all(|byte| alphabet.contains(byte)));
+        let has_java_length = matches!((salt.len(), salt.first()), (22..=25, Some(b'1'..)) | (26, Some(b'1')));
+        match alphabet {
+            Some(alphabet) if ALPHABETS[alphabet] == BASE36 && padding == 0 && has_java_length => SaltForm::Java,
+            Some(alphabet) => SaltForm::Encoded { alphabet, characters: text.len(), padding },
+            None if salt.iter().all(|byte| (b' '..=b'~').contains(byte)) => {
+                SaltForm::Printable { characters: salt.len() }
+            }
+            None => SaltForm::Binary { bytes: salt.len() },
+        }
+    }
+
+    /// `random` never ends.
+    fn generate(self, random: impl Iterator<Item = u8>) -> Vec<u8> {
+        match self {
+            SaltForm::Binary { bytes } => random.take(bytes).collect(),
+            SaltForm::Java => java_salt(random),
+            SaltForm::Encoded { alphabet, characters, padding } => {
+                let mut salt = draw(random, ALPHABETS[alphabet], characters);
+                salt.resize(characters + padding, b'=');
+                salt
+            }
+            SaltForm::Printable { characters } => draw(random, &Vec::from_iter(b' '..=b'~'), characters),
+        }
+    }
+}
+
+/// Draws uniformly, by skipping the bytes that would favour the start of the alphabet.
+fn draw(random: impl Iterator<Item = u8>, alphabet: &[u8], count: usize) -> Vec<u8> {
+    let unbiased = random.map(usize::from).filter(|byte| *byte < 256 - 256 % alphabet.len());
+    unbiased.map(|byte| alphabet[byte % alphabet.len()]).take(count).collect()
+}
+
+fn java_salt(random: impl Iterator<Item = u8>) -> Vec<u8> {
+    let mut number: Vec<u8> = random.take(17).collect();
+    number[0] &= 0b11;
+    let mut digits = Vec::new();
+    while number.iter().any(|byte| *byte != 0) {
+        let mut remainder = 0;
+        for byte in &mut number {
+            let value = remainder << 8 | usize::from(*byte);
+            (*byte, remainder) = ((value / BASE36.len()) as u8, value % BASE36.len());
+        }
+        digits.push(BASE36[remainder]);
+    }
+    digits.reverse();
+    digits
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const JAVA: &[u8] = b"1f3kq9zr0w7m2xa8c5vt6hy4bn";
+
+    fn decoys(stored: &ScramDecoys, mechanism: Mechanism) -> Vec<ScramParameters> {
+        (0..200).map(|user| stored.parameters(&Secret::new("key"), mechanism, &format!("user-{user}"))).collect()
+    }
+
+    #[test]
+    fn decoys_have_the_form_of_each_tool() {
+        let binary: Vec<u8> = (100..200).collect();
+        for (salt, iterations) in
+            [(JAVA, 8192), (&binary[10..34], 4096), (&binary[..], 16384), (b"00112233445566778899aabbccddeeff", 4096)]
+        {
+            let mut stored = ScramDecoys::default();
+            stored.observe(salt, iterations, None);
+            let decoys = decoys(&stored, Mechanism::ScramSha512);
+            for decoy in &decoys {
+                assert_eq!((SaltForm::of(&decoy.salt), decoy.iterations), (SaltForm::of(salt), iterations));
+            }
+            assert_eq!(decoys.iter().map(|decoy| &decoy.salt).collect::<BTreeSet<_>>().len(), decoys.len());
+        }
+        let base64 = SaltForm::of(b"q83vEjRWeJC+7w/N7xI0Vg==").generate((0..=255).cycle());
+        assert!(base64.len() == 24 && base64.ends_with(b"=="));
+    }
+
+    #[test]
+    fn java_decoys_vary_in_length_as_java_salts_do() {
+        let mut stored = ScramDecoys::default();
+        stored.observe(JAVA, 4096, None);
+        // 1 - 36^25 / 2^130 of them, which is 41%.
+        let long = decoys(&stored, Mechanism::ScramSha256).iter().filter(|decoy| decoy.salt.len() == 26).count();
+        assert!((60..105).contains(&long), "{long}");
+    }
+
+    #[test]
+    fn mechanisms_share_a_salt_only_where_real_users_do() {
+        for other_salt in [Some(JAVA), None] {
+            let mut stored = ScramDecoys::default();
+            stored.observe(JAVA, 4096, other_salt);
+            let is_shared = decoys(&stored, Mechanism::ScramSha256) == decoys(&stored, Mechanism::ScramSha512);
+            assert_eq!(is_shared, other_salt.is_some());
+        }
+    }
+
+    #[test]
+    fn decoys_change_only_for_names_that_a_new_form_takes_over() {
+        let mut stored = ScramDecoys::default();
+        let before = decoys(&stored, Mechanism::ScramSha512);
+        stored.observe(&[200; 24], 4096, None);
+        stored.observe(&[201; 24], 4096, None);
+        assert_eq!(decoys(&stored, Mechanism::ScramSha512), before);
+        stored.observe(JAVA, 8192, None);
+        let after = decoys(&stored, Mechanism::ScramSha512);
+        let changed: Vec<_> = after.iter().zip(&before).filter(|(after, before)| after != before).collect();
+        assert!((70..130).contains(&changed.len()) && changed.iter().all(|(after, _)| after.iterations == 8192));
+    }
+}
