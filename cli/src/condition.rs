@@ -109,11 +109,17 @@ pub(crate) async fn min_isrs(
 
 /// The entries of a broker's list of controllers; none if they cannot be read.
 pub(crate) async fn listed_controllers(connection: &Connection, broker_id: i32) -> Vec<String> {
-    let lists = settings(connection, BROKER, &[broker_id.to_string()], &CONTROLLER_LISTS).await.unwrap_or_default();
+    let lists = broker_settings(connection, broker_id, &CONTROLLER_LISTS).await;
     let entries = |list: &str| -> Vec<String> {
         list.split(',').map(str::trim).filter(|entry| !entry.is_empty()).map(str::to_owned).collect()
     };
-    lists.iter().map(|(_, list)| entries(list)).max_by_key(Vec::len).unwrap_or_default()
+    lists.iter().map(|list| entries(list)).max_by_key(Vec::len).unwrap_or_default()
+}
+
+/// The values that a broker has for `keys`; none if they cannot be read.
+pub(crate) async fn broker_settings(connection: &Connection, broker_id: i32, keys: &[&str]) -> Vec<String> {
+    let values = settings(connection, BROKER, &[broker_id.to_string()], keys).await.unwrap_or_default();
+    values.into_iter().map(|(_, value)| value).collect()
 }
 
 /// The values of `keys`, each with the name of its resource. `None` if the broker does not respond.

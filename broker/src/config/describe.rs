@@ -103,7 +103,23 @@ pub(crate) fn describe_broker(source: &ConfigSource, image: &Image, node_id: i32
     };
     let is_shown = |key: &&'static ConfigKey| !is_optional(key) || !layers.values(key).is_empty();
     let unread = unread::rows(&layers.names());
-    table::broker_keys().filter(is_shown).map(describe).chain(of_listeners).chain(unread).collect()
+    let derived = source.checks_node_addresses.then(node_authentication_row);
+    table::broker_keys().filter(is_shown).map(describe).chain(of_listeners).chain(unread).chain(derived).collect()
+}
+
+/// Not a setting: `ottla doctor` reads it.
+fn node_authentication_row() -> DescribedConfig {
+    DescribedConfig {
+        name: client::condition::NODE_AUTHENTICATION_KEY.into(),
+        value: Some("address".to_owned()),
+        read_only: true,
+        is_default: true,
+        source: Source::Default,
+        is_sensitive: false,
+        synonyms: Vec::new(),
+        config_type: Some(Kind::String),
+        documentation: Some("Present while nodes authenticate each other only by address. Set `ottla.cluster.secret`."),
+    }
 }
 
 /// A key for one listener: what is set for all of them counts after it.

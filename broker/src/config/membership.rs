@@ -65,6 +65,10 @@ pub(crate) struct Membership {
     pub(super) machine: String,
     /// What all nodes know, and nobody else.
     pub(crate) secret: Option<Secret>,
+    /// The SASL credentials of the controller listener. They serve as `secret` if `ottla.cluster.secret` is not set.
+    pub(super) password: Option<Secret>,
+    /// Whether nodes without a secret must present a certificate: the listener has TLS, and `ssl.client.auth` does not waive it.
+    pub(crate) requires_certificates: bool,
     /// With what other nodes' controllers are reached. What this one asks of them is with its listeners.
     pub(crate) security: PeerSecurity,
 }
@@ -99,7 +103,12 @@ impl Membership {
 
     /// Whether a node has to prove a secret or show a certificate to join.
     pub(crate) fn authenticates_nodes(&self) -> bool {
-        self.secret.is_some() || self.listeners().iter().any(|listener| listener.security.tls.is_some())
+        self.secret.is_some() || self.requires_certificates
+    }
+
+    /// `ottla.cluster.secret`.
+    pub(crate) fn cluster_secret(&self) -> Option<Secret> {
+        self.secret.clone().filter(|secret| Some(secret) != self.password.as_ref())
     }
 
     /// What keeps brokers on other machines from finding this one, if they look for it on `listener`.

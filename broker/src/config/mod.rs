@@ -36,6 +36,7 @@ mod listeners;
 mod load;
 mod log_keys;
 mod membership;
+mod node_security;
 mod one_listener;
 mod ottla_keys;
 mod peer_security;

@@ -17,7 +17,7 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
     Key::unset(
         "ottla.cluster.secret",
         Password,
-        "What all nodes of a cluster know and nobody else: a node that does not prove that it knows it is not spoken to. \
+        "The shared secret with which the nodes of a cluster authenticate each other. It can be added by a rolling restart. \
          Best in the environment, as `OTTLA_CLUSTER_SECRET`, or in a file that `OTTLA_CLUSTER_SECRET_FILE` names.",
     ),
     Key::unset(

@@ -180,7 +180,18 @@ impl Reader<'_> {
         let secret = self.text("ottla.cluster.secret").filter(|secret| !secret.is_empty()).map(Secret::new);
         let (own, machine) = (source.own_node.clone(), source.machine.clone());
         let (usual, unlisted, security) = (self.usual_listener()?, source.unlisted.clone(), PeerSecurity::default());
-        let mut membership = Membership { nodes, own, listeners, usual, unlisted, machine, secret, security };
+        let mut membership = Membership {
+            nodes,
+            own,
+            listeners,
+            usual,
+            unlisted,
+            machine,
+            secret,
+            password: None,
+            requires_certificates: false,
+            security,
+        };
         if is_secured {
             membership.secure(self.0)?;
         }

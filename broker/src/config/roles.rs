@@ -4,7 +4,6 @@
 //! stays standalone; and the only voter of a quorum runs standalone, which is cheaper, until another node joins it.
 
 use raft::StoredMembers;
-use state::cluster::SecurityProtocol::Plaintext;
 
 use super::broker_config::BrokerConfig;
 use super::membership::{ROLES, SERVERS, VOTERS};
@@ -147,11 +146,6 @@ impl BrokerConfig {
     /// The roles that this node runs with.
     pub(crate) fn roles(&self) -> Roles {
         self.layers.source().running_roles()
-    }
-
-    /// Whether ACLs apply, or every client listener has TLS or SASL. A node that joins would bypass both.
-    pub(crate) fn restricts_clients(&self) -> bool {
-        self.authorizer.is_some() || self.listeners.iter().all(|listener| listener.security.protocol != Plaintext)
     }
 }
 

@@ -18,6 +18,7 @@ use super::peer_security::PeerSecurity;
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 pub(super) const JAAS: &str = "sasl.jaas.config";
+pub(super) const CLIENT_AUTH: &str = "ssl.client.auth";
 /// Each of them says that a listener has a certificate.
 pub(super) const STORES: [&str; 3] = ["ssl.keystore.location", "ssl.keystore.key", "ssl.certificate.location"];
 /// Each of these says whose certificates are believed.
@@ -261,11 +262,13 @@ impl Secured<'_> {
             client.insert("security.protocol".into(), Secret::new(protocol.name()));
         }
         let peers = PeerSecurity { client };
-        if listener.security.sasl.is_none() || has_secret {
+        if listener.security.sasl.is_none() {
             return Ok((peers, None));
         }
         let key = "sasl.mechanism.controller.protocol";
-        let login = self.login(listener, key, |accounts| accounts.controllers.clone(), has_secret)?;
+        let login = self.login(listener, key, |accounts| accounts.controllers.clone(), has_secret);
+        // With a secret, the credentials are needed only for nodes that do not have it yet.
+        let login = if has_secret { login.unwrap_or_default() } else { login? };
         Ok((peers, login.map(|(_, (user, password))| format!("{user}:{}", password.reveal()))))
     }
 

@@ -15,8 +15,9 @@ use super::layers::Layers;
 use super::listener_security::ListenerSecurity;
 use super::listeners::Listener;
 use super::membership::Membership;
+use super::one_listener::OneListener;
 use super::peer_security::PeerSecurity;
-use super::secured::Secured;
+use super::secured::{CLIENT_AUTH, Secured};
 
 const OF_ONE_AUTHORITY: &str = "the nodes of a cluster need certificates of one authority: make one for all with `ottla cert \
                                 server NAME…`, and set ssl.keystore.location and ssl.truststore.location on each";
@@ -124,9 +125,14 @@ impl Membership {
             }
             secured.secure_outgoing(usual)?;
         }
-        let (security, secret) = secured.controllers(self.listeners.first().unwrap_or(usual), self.secret.is_some())?;
+        let listener = self.listeners.first().unwrap_or(usual);
+        let is_default = OneListener::new(layers, &listener.name).get(CLIENT_AUTH).is_none();
+        self.requires_certificates =
+            listener.security.tls.as_ref().is_some_and(|tls| is_default || tls.requires_certificate());
+        let (security, password) = secured.controllers(listener, self.secret.is_some())?;
         self.security = security;
-        self.secret = self.secret.take().or(secret.map(Secret::new));
+        self.password = password.map(Secret::new);
+        self.secret = self.secret.take().or_else(|| self.password.clone());
         Ok(())
     }
 }

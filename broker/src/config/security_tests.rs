@@ -281,7 +281,7 @@ fn nodes_log_in_to_each_other() {
 fn who_asks_acls_hears_that_controllers_ask_nobody() {
     let file = "controller.quorum.bootstrap.servers=a,b,c\nlisteners=PLAINTEXT://:9092\nsuper.users=User:ANONYMOUS\n\
                 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n";
-    let words = "whoever reaches the port of the controllers";
+    let words = "nodes authenticate each other only by address";
     assert!(load(file, &[]).unwrap().told(words));
     assert!(!load(&format!("{file}ottla.cluster.secret=x-secret"), &[]).unwrap().told(words));
 }

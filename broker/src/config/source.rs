@@ -122,6 +122,8 @@ pub struct ConfigSource {
     pub(crate) first_topics: Vec<FirstTopic>,
     /// What the cgroup grants, if it limits memory.
     pub(crate) cgroup_bytes: Option<u64>,
+    /// Whether this member authenticates other nodes only by address. Set at startup, for DescribeConfigs.
+    pub(crate) checks_node_addresses: bool,
 }
 
 impl ConfigSource {

@@ -13,11 +13,9 @@ use super::http_listener::HttpListener;
 use super::listeners::Listener;
 use super::one_listener::{OneListener, listener_of, own_key};
 use super::roles::Roles;
-use super::secured::{JAAS, STORES, Secured};
+use super::secured::{CLIENT_AUTH, JAAS, STORES, Secured};
 use super::source::{Origin, Setting};
 use super::{listeners, reach, table};
-
-const CLIENT_AUTH: &str = "ssl.client.auth";
 
 impl BrokerConfig {
     /// The first are reasons not to start, the others are told.
@@ -72,6 +70,7 @@ impl BrokerConfig {
             // It has no clients to protect, and often shares its settings with the brokers.
             told.append(&mut refused);
         }
+        refused.extend(self.node_tls_conflicts());
         told.extend(self.settings_of_nobody());
         told.extend(self.doubts_of_security());
         [refused, told]
@@ -189,22 +188,7 @@ impl BrokerConfig {
                  allows it ClusterAction on the cluster"
             ));
         }
-        let is_open = self.membership.as_ref().is_some_and(|nodes| !nodes.authenticates_nodes());
-        if self.authorizer.is_some() && is_open {
-            doubts.push(
-                "whoever reaches the port of the controllers may do everything, whatever ACLs say: set ottla.cluster.secret to \
-                 the same on all nodes"
-                    .to_owned(),
-            );
-        }
-        let by_certificate = self.membership.as_ref().is_some_and(|nodes| nodes.secret.is_none()) && !is_open;
-        if by_certificate && self.roles() == Roles::Broker {
-            doubts.push(
-                "without a secret, controllers accept only certificates that name a listed controller: unless this broker's \
-                 does, set ottla.cluster.secret to the same value on every node"
-                    .to_owned(),
-            );
-        }
+        doubts.extend(self.node_security_warnings());
         if self.authorizer.is_none() && source.get("super.users").is_some_and(|setting| !setting.value.is_empty()) {
             doubts.push(format!(
                 "{} changes nothing while everybody may do everything; ACLs are asked with {AUTHORIZER}",

@@ -4,7 +4,7 @@ use std::future::pending;
 use std::io;
 use std::path::Path;
 
-use raft::RaftError;
+use raft::{PeerCheck, RaftError};
 use state::cluster::Image;
 use storage::{LogDir, OsDisk, files};
 use tokio::task::spawn_blocking;
@@ -51,6 +51,8 @@ pub(super) async fn choose(source: ConfigSource) -> Result<Chosen, BrokerError> 
     if config.roles() == Roles::Controller {
         refuse_partitions(config.data_dir())?;
     }
+    let mut source = source;
+    source.checks_node_addresses = config.peer_check() == PeerCheck::Address;
     Ok(Chosen { source, config, is_joinable: false })
 }
 
@@ -97,7 +99,7 @@ pub(super) async fn until_joined(source: ConfigSource, has_observers: bool) {
 async fn listen_for_joiner(source: ConfigSource, has_observers: bool) -> Result<(), BrokerError> {
     let config = resolve(&find_itself(source.into_member()).await?)?;
     if let Some(membership) = config.membership.as_deref().filter(|_| !has_observers) {
-        if config.restricts_clients() && !membership.authenticates_nodes() {
+        if config.peer_check() == PeerCheck::Address {
             return Err(BrokerError::Config(
                 "clients must authenticate and nodes would not, so the controller listener stays closed; set \
                  ottla.cluster.secret to the same value on every node"

@@ -59,9 +59,9 @@ pub(super) fn bind_controllers(
     let own = membership.own.as_ref().map(|own| (own.host.clone(), own.port));
     let advertised =
         own.or(reached).ok_or_else(|| BrokerError::Config("there is no controller listener".to_owned()))?;
-    let (nodes, secret) = (membership.nodes.clone(), membership.secret.clone());
+    let (nodes, secret) = (membership.nodes.clone(), membership.cluster_secret());
     let tls = member_tls(membership, certificates).map_err(BrokerError::Config)?;
-    Ok(Members { sockets, advertised, nodes, secret, tls })
+    Ok(Members { sockets, advertised, nodes, secret, peer_check: config.peer_check(), tls })
 }
 
 /// How controllers speak to each other, if their listener has TLS.

@@ -10,6 +10,7 @@ mod entry;
 mod first_bytes;
 mod health;
 mod machine;
+mod node_authentication;
 mod reach;
 mod report;
 mod round_trip;
@@ -77,6 +78,7 @@ async fn examine(target: &Target, args: &DoctorArgs, report: &mut Report) -> Out
         report.add_all(machine::disk(broker, limit).await)?;
     }
     examine_cluster(visited.first(), &metadata, limit, report).await?;
+    report.add_all(node_authentication::check(&visited).await)?;
     if visited.len() < metadata.brokers.len() {
         // A client needs all of them; it would say the same once more, and slowly.
         return Ok(());

@@ -18,6 +18,9 @@ pub use members::{NO_CONTROLLER, duration, members, silences};
 pub use partitions::{Danger, Trouble, dangers, is_own_machine, partitions};
 pub use quorum::{Voter, VoterState, quorum, voters};
 
+/// A read-only entry in the configuration of a broker that authenticates other nodes only by address.
+pub const NODE_AUTHENTICATION_KEY: &str = "ottla.cluster.authentication";
+
 /// How good it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
