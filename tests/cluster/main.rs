@@ -26,6 +26,7 @@ mod idle;
 mod load;
 mod nearby;
 mod no_quorum;
+mod node_authentication;
 mod nodes;
 mod one_request;
 #[allow(dead_code, reason = "other tests use the rest of it")]

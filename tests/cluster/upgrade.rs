@@ -8,6 +8,7 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::broker_process::OTTLA;
+use crate::node_authentication::{SECRET, add_secret_under_load};
 use crate::supervisor::Supervisor;
 use crate::workload::{SETTINGS, Workload};
 
@@ -32,9 +33,24 @@ async fn a_rolling_upgrade_with_the_controller_last_loses_nothing() {
     upgrade(Order::ControllerLast).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the previous release: cargo xtask upgrade"]
+async fn a_rolling_upgrade_can_add_the_cluster_secret() {
+    add_secret_under_load(Supervisor::new(3, &previous(), &SETTINGS)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the previous release: cargo xtask upgrade"]
+async fn a_rolling_upgrade_keeps_the_cluster_secret() {
+    add_secret_under_load(Supervisor::new(3, &previous(), &[&SETTINGS[..], &[SECRET]].concat())).await;
+}
+
+fn previous() -> PathBuf {
+    std::env::var_os("OTTLA_PREVIOUS_BIN").expect("OTTLA_PREVIOUS_BIN names the program").into()
+}
+
 async fn upgrade(order: Order) {
-    let previous = PathBuf::from(std::env::var_os("OTTLA_PREVIOUS_BIN").expect("OTTLA_PREVIOUS_BIN names the program"));
-    let mut nodes = Supervisor::new(3, &previous, &SETTINGS);
+    let mut nodes = Supervisor::new(3, &previous(), &SETTINGS);
     nodes.start_all();
     let mut workload = Workload::start(&mut nodes, Rng::with_seed(1)).await;
     let mut remaining = vec![1, 2, 3];

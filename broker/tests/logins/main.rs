@@ -4,8 +4,10 @@
 
 mod certificates;
 mod cluster;
+mod decoys;
 mod http;
 mod mechanisms;
 mod renewal;
 mod rig;
 mod strangers;
+mod token_keys;

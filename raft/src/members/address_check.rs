@@ -39,6 +39,8 @@ pub(super) async fn check(node: &Node, caller: &Hello, origin: Origin) -> Result
             return Ok(());
         }
     }
+    // The more specific reason, if the caller has a copy of a running node's directory.
+    node.connections.check_not_duplicate(caller).await?;
     Err(Unwelcome::Stranger(format!(
         "node {} refused node {} at {}: without a cluster secret only the configured controllers and existing members are \
          admitted, and the caller does not answer at any of their addresses. To add a node, set ottla.cluster.secret to the same \

@@ -129,3 +129,30 @@ impl Message {
         Ok(serde_json::from_slice(self.payload())?)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_large_frames_wait_for_the_budget() {
+        const LARGE_BYTES: usize = 10_000;
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let caller = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let mut sender = Wire::new(Stream::Plain(caller)).unwrap();
+        let mut receiver = Wire::new(Stream::Plain(listener.accept().await.unwrap().0)).unwrap();
+        sender.send(REQUEST, b"small").await.unwrap();
+        sender.send(REQUEST, &[7; LARGE_BYTES]).await.unwrap();
+
+        let budget = Semaphore::new(0);
+        let small = receiver.receive_within(usize::MAX, Some(&budget)).await.unwrap().unwrap();
+        assert_eq!(small.payload(), b"small");
+        let mut large = std::pin::pin!(receiver.receive_within(usize::MAX, Some(&budget)));
+        assert!(timeout(Duration::from_millis(50), &mut large).await.is_err());
+        budget.add_permits(LARGE_BYTES + 1);
+        assert_eq!(large.await.unwrap().unwrap().payload(), [7; LARGE_BYTES]);
+        assert_eq!(budget.available_permits(), LARGE_BYTES + 1);
+    }
+}

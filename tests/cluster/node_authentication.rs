@@ -1,0 +1,222 @@
+//! Which nodes a secured cluster admits, with and without `ottla.cluster.secret`.
+
+use std::path::Path;
+use std::process::Command;
+
+use fastrand::Rng;
+use security::Authority;
+
+use crate::broker_process::OTTLA;
+use crate::supervisor::{Node, Supervisor};
+use crate::workload::{SETTINGS, Workload};
+
+pub(crate) const SECRET: &str = "ottla.cluster.secret=between-us";
+const REFUSED: &str = "refused a connection to the controller listener";
+const BY_ADDRESS: &str = "does not answer at any of their addresses";
+const BY_SECRET: &str = "do not have the same secret";
+const ROLLED_OUT: &str = "the cluster secret is required of every node";
+
+/// Waits for a line with all of `words` in the log of the node's current run.
+async fn until_logged(nodes: &mut Supervisor, id: i32, words: &[&str]) {
+    let has_line = async |nodes: &Supervisor| {
+        let log = nodes.nodes[&id].log();
+        let current = log.rsplit("---- test: starting").next().unwrap();
+        let is_there = current.lines().any(|line| words.iter().all(|word| line.contains(word)));
+        is_there.then_some(()).ok_or_else(|| format!("node {id} has not logged {words:?}"))
+    };
+    nodes.until("a line is logged", has_line).await;
+}
+
+async fn until_ready(nodes: &mut Supervisor, id: i32) {
+    nodes.until("a node is ready", async |nodes| nodes.nodes[&id].http_get("/readyz")).await;
+}
+
+/// Whether the doctor fails, and its report.
+fn doctor(node: &Node) -> (bool, String) {
+    let output = Command::new(OTTLA).args(["doctor", "--read-only", "-b", &node.client_address()]).output().unwrap();
+    (!output.status.success(), String::from_utf8(output.stdout).unwrap())
+}
+
+/// A node on other addresses that has the settings of `member`, and so its list of voters.
+fn outsider(member: &Node, settings: &[&str]) -> Supervisor {
+    let mut outside = Supervisor::new(1, Path::new(OTTLA), &[]);
+    let own = member.settings.iter().map(String::as_str).chain(settings.iter().copied());
+    outside.node(1).settings = own.map(str::to_owned).collect();
+    outside.start_all();
+    outside
+}
+
+/// Restarts each node with this build and the secret. Writes continue with every node down, and in every mix.
+/// The nodes are stopped at the end.
+pub(crate) async fn add_secret_under_load(mut nodes: Supervisor) -> Supervisor {
+    nodes.start_all();
+    let mut workload = Workload::start(&mut nodes, Rng::with_seed(1)).await;
+    for id in [3, 2, 1] {
+        nodes.node(id).stop();
+        workload.await_progress(&mut nodes).await;
+        nodes.node(id).program = OTTLA.into();
+        nodes.node(id).settings.push(SECRET.to_owned());
+        nodes.node(id).start();
+        nodes.until_healthy().await;
+        workload.await_progress(&mut nodes).await;
+        if id == 2 {
+            // The rollout survives a restart in the middle of it.
+            nodes.node(3).kill();
+            nodes.node(3).start();
+            nodes.until_healthy().await;
+        }
+    }
+    for id in 1..=3 {
+        until_logged(&mut nodes, id, &[ROLLED_OUT]).await;
+    }
+    workload.finish(&mut nodes).await;
+    assert_eq!(nodes.restarts, 0, "no node exits on its own");
+    nodes
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_a_secret_only_the_configured_nodes_are_admitted() {
+    let mut nodes = Supervisor::new(3, Path::new(OTTLA), &SETTINGS);
+    nodes.start_all();
+    nodes.until_healthy().await;
+    until_logged(&mut nodes, 1, &["WARN", "only by address", "ottla.cluster.secret"]).await;
+    assert!(!nodes.node(1).log().contains(REFUSED), "{}", nodes.node(1).log());
+    let (fails, report) = doctor(nodes.node(1));
+    assert!(fails && report.contains("FAIL  nodes       there is no cluster secret on broker 1, 2, 3"), "{report}");
+
+    // Node 3 is down, so that the last outsider can claim its id and its address.
+    nodes.node(3).stop();
+    for (id, roles) in [(4, "broker,controller"), (5, "broker"), (3, "broker,controller")] {
+        let mut outside = outsider(nodes.node(1), &[&format!("node.id={id}"), &format!("process.roles={roles}")]);
+        let refused = format!("refused node {id} at");
+        until_logged(&mut nodes, 1, &[REFUSED, &refused, BY_ADDRESS, "ottla.cluster.secret", "peer=127."]).await;
+        until_logged(&mut outside, 1, &[&refused, BY_ADDRESS]).await;
+        outside.node(1).http_get("/readyz").unwrap_err();
+    }
+
+    // A configured node is admitted with an empty disk too.
+    std::fs::remove_dir_all(&nodes.node(3).data_dir).unwrap();
+    nodes.node(3).start();
+    nodes.until_healthy().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_broker_that_is_already_a_member_stays_one() {
+    let mut nodes = Supervisor::new(3, Path::new(OTTLA), &[]);
+    nodes.start_all();
+    nodes.until_healthy().await;
+    let mut broker = outsider(nodes.node(1), &["node.id=4", "process.roles=broker"]);
+    until_ready(&mut broker, 1).await;
+    for settings in [&SETTINGS[..], &[SECRET]] {
+        for id in 1..=4 {
+            let (cluster, id) = if id == 4 { (&mut broker, 1) } else { (&mut nodes, id) };
+            cluster.node(id).stop();
+            cluster.node(id).settings.extend(settings.iter().map(ToString::to_string));
+            cluster.node(id).start();
+            until_ready(cluster, id).await;
+            until_ready(&mut broker, 1).await;
+        }
+    }
+    until_logged(&mut nodes, 1, &[ROLLED_OUT]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_secret_is_added_by_a_rolling_restart_and_then_required() {
+    let mut nodes = add_secret_under_load(Supervisor::new(3, Path::new(OTTLA), &SETTINGS)).await;
+    // After a restart the others still know that node 3 has had the secret.
+    nodes.node(3).settings.pop();
+    nodes.start_all();
+    for id in [1, 2] {
+        until_logged(&mut nodes, id, &[REFUSED, BY_SECRET, "peer=127."]).await;
+    }
+    nodes.node(3).http_get("/readyz").unwrap_err();
+
+    nodes.node(3).kill();
+    nodes.node(3).settings.push(SECRET.to_owned());
+    nodes.node(3).start();
+    nodes.until_healthy().await;
+    let (_, report) = doctor(nodes.node(1));
+    assert!(report.contains("quorum") && !report.contains("cluster secret"), "{report}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_secret_replaces_the_controller_listeners_credentials_by_a_rolling_restart() {
+    let sasl = [
+        "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
+        "sasl.enabled.mechanisms=PLAIN",
+        "sasl.mechanism.controller.protocol=PLAIN",
+        "listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
+         username=\"node\" password=\"p\" user_node=\"p\";",
+    ];
+    add_secret_under_load(Supervisor::new(3, Path::new(OTTLA), &[&SETTINGS[..], &sasl].concat())).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn during_a_rollout_the_secret_is_waived_only_at_a_members_address() {
+    let mut nodes = Supervisor::new(3, Path::new(OTTLA), &[]);
+    nodes.start_all();
+    nodes.until_healthy().await;
+    nodes.node(1).stop();
+    nodes.node(1).settings.push(SECRET.to_owned());
+    nodes.node(1).start();
+    nodes.until_healthy().await;
+    nodes.node(2).stop();
+    nodes.node(3).stop();
+    for (id, reason) in [(3, BY_ADDRESS), (4, BY_SECRET)] {
+        let _outside = outsider(nodes.node(2), &[&format!("node.id={id}")]);
+        until_logged(&mut nodes, 1, &[REFUSED, &format!("node {id} at"), reason]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_cluster_requires_its_secret_from_the_start() {
+    let mut nodes = Supervisor::new(3, Path::new(OTTLA), &[SECRET]);
+    nodes.node(3).settings.pop();
+    nodes.start_all();
+    until_logged(&mut nodes, 1, &[REFUSED, BY_SECRET]).await;
+    nodes.node(3).http_get("/readyz").unwrap_err();
+}
+
+/// Gives the node's controller listener TLS, with a certificate from `issuer`.
+fn use_tls(node: &mut Node, issuer: &Authority, trusted: &Authority, name: &str) {
+    let issued = issuer.issue("node", &[name.to_owned()], 1).unwrap();
+    node.settings.extend([
+        "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SSL".to_owned(),
+        format!("ssl.keystore.key={}", issued.key_pem.reveal()),
+        format!("ssl.keystore.certificate.chain={}", issued.certificate_pem),
+        format!("ssl.truststore.certificates={}", trusted.certificate_pem()),
+    ]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_node_that_rejects_a_certificate_logs_why() {
+    let (ours, other) = (Authority::create("ours", 2).unwrap(), Authority::create("other", 2).unwrap());
+    let mut nodes = Supervisor::new(2, Path::new(OTTLA), &[]);
+    for (id, issuer) in [(1, &ours), (2, &other)] {
+        let host = nodes.node(id).host.clone();
+        use_tls(nodes.node(id), issuer, &ours, &host);
+    }
+    nodes.start_all();
+    until_logged(&mut nodes, 1, &[REFUSED, "the client's certificate CN=node is signed by CN=other", "peer=127."])
+        .await;
+    let called = format!("TLS handshake with the node at {} failed", nodes.node(2).controller_address());
+    until_logged(&mut nodes, 1, &[&called, "is signed by CN=other"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn client_auth_none_is_honoured_and_nodes_are_then_checked_by_address() {
+    let (ours, other) = (Authority::create("ours", 2).unwrap(), Authority::create("other", 2).unwrap());
+    let mut nodes = Supervisor::new(3, Path::new(OTTLA), &["listener.name.controller.ssl.client.auth=none"]);
+    let mut outside = Supervisor::new(1, Path::new(OTTLA), &[]);
+    outside.node(1).settings = [&nodes.node(1).settings[..], &["node.id=4".to_owned()]].concat();
+    use_tls(outside.node(1), &other, &ours, "outsider");
+    for node in nodes.nodes.values_mut() {
+        let host = node.host.clone();
+        use_tls(node, &ours, &ours, &host);
+    }
+    nodes.start_all();
+    nodes.until_healthy().await;
+    // Its certificate is not asked for, so it gets as far as the address check.
+    outside.start_all();
+    until_logged(&mut nodes, 1, &[REFUSED, "refused node 4 at", BY_ADDRESS]).await;
+}
