@@ -2,6 +2,8 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use chrono::{NaiveDate, NaiveTime};
+
 pub(crate) const DAY_MS: i64 = 86_400_000;
 
 /// Milliseconds since 1970-01-01 UTC.
@@ -34,15 +36,11 @@ pub(crate) fn read_moment(text: &str) -> Option<i64> {
         && (0..24).contains(&hours)
         && (0..60).contains(&minutes)
         && (0.0..61.0).contains(&seconds);
-    is_valid.then(|| {
-        let of_day_ms = (hours * 60 + minutes) * 60_000 + (seconds * 1000.0).round() as i64;
-        days_since_1970(year, month, day) * DAY_MS + of_day_ms - offset_ms
-    })
-}
-
-/// Of the Gregorian calendar; years begin in March, so that the leap day is the last one.
-fn days_since_1970(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    365 * year + year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400) + of_year - 719_468
+    if !is_valid {
+        return None;
+    }
+    // Like Kafka's tools, a day past the end of the month rolls over into the next month.
+    let first_of_month = NaiveDate::from_ymd_opt(year as i32, month as u32, 1)?.and_time(NaiveTime::MIN).and_utc();
+    let of_day_ms = (hours * 60 + minutes) * 60_000 + (seconds * 1000.0).round() as i64;
+    Some(first_of_month.timestamp_millis() + (day - 1) * DAY_MS + of_day_ms - offset_ms)
 }

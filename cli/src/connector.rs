@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use security::escape::ShellOperand;
 use security::{
     ClientTls, HttpLimits, HttpPlace, HttpRequest, Secret, TlsSettings, ask, basic_authorization, percent_encoded,
 };
@@ -112,7 +113,7 @@ pub(crate) fn run(args: &ConnectorArgs, properties: &Properties) -> Outcome {
         }
         ConnectorVerb::Pause { name } => {
             connect.send("PUT", &path(name, "pause"))?;
-            say(&format!("{name} pauses; `ottla connector resume {name}` has it go on\n"))
+            say(&format!("{name} pauses; `ottla connector resume {}` has it go on\n", ShellOperand(name)))
         }
         ConnectorVerb::Resume { name } => {
             connect.send("PUT", &path(name, "resume"))?;

@@ -1,7 +1,7 @@
 //! Reading topics: records become lines of standard output.
 
 use std::collections::BTreeMap;
-use std::io::{self, BufWriter, Write};
+use std::io::{self, Write};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -171,7 +171,7 @@ async fn open(cluster: &Cluster, args: &ReadArgs) -> Result<Option<Source>, Clie
 
 /// Prints records until enough were printed or none came for too long.
 async fn pump(source: &mut Source, args: &ReadArgs, write: WriteRecord<'_>, printed: &mut u64) -> Outcome {
-    let mut out = BufWriter::new(io::stdout());
+    let mut out = crate::output::data();
     let limit = args.timeout_ms.map(Duration::from_millis);
     while args.max_messages.is_none_or(|max| *printed < max) {
         // Kafka's tool counts the time that it takes to join a group.

@@ -5,6 +5,7 @@ use std::io;
 
 use client::ClientError;
 use protocol::ErrorCode;
+use security::escape;
 
 use crate::schema::Refusal;
 
@@ -174,7 +175,7 @@ fn cure_of(code: ErrorCode) -> Option<&'static str> {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Failure::Client(error) | Failure::Exception(error) => error.fmt(f),
+            Failure::Client(error) | Failure::Exception(error) => f.write_str(&escape::line(&error.to_string())),
             Failure::Registry(refusal) => refusal.fmt(f),
             Failure::Io(error) => error.fmt(f),
             Failure::Input(text) | Failure::Usage(text) => f.write_str(text),

@@ -6,20 +6,18 @@
 //! Start at `arguments.rs`, the whole command line as data; each verb has a file of its own. What a tool was asked for
 //! goes to standard output, everything else to standard error.
 
-/// As the standard library's, which panics when nobody reads standard error any more, as behind `2>&1 | head`.
+/// Like the standard library's, but escapes control characters and does not panic when standard error is closed.
 macro_rules! eprintln {
-    ($($text:tt)*) => {{
-        use std::io::Write as _;
-        let _ = writeln!(std::io::stderr(), $($text)*);
-    }};
+    ($($text:tt)*) => {
+        $crate::output::complain(&(format!($($text)*) + "\n"))
+    };
 }
 
 /// The same without an end of line.
 macro_rules! eprint {
-    ($($text:tt)*) => {{
-        use std::io::Write as _;
-        let _ = write!(std::io::stderr(), $($text)*);
-    }};
+    ($($text:tt)*) => {
+        $crate::output::complain(&format!($($text)*))
+    };
 }
 
 mod acl;
@@ -37,6 +35,7 @@ mod faces;
 mod failure;
 mod group;
 mod interrupts;
+mod json_file;
 mod log;
 mod newest;
 mod output;

@@ -1,6 +1,6 @@
 //! `ottla log`: what is in the directory of a partition, without a broker.
 
-use std::io::{self, BufWriter, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
@@ -30,7 +30,7 @@ pub(crate) struct LogDumpArgs {
 /// Shows the segments of a directory, or one of them.
 pub(crate) fn dump(args: &LogDumpArgs) -> Outcome {
     let segments = segments(&args.path)?;
-    let mut out = BufWriter::new(io::stdout());
+    let mut out = crate::output::data();
     let mut is_sound = true;
     for segment in &segments {
         is_sound &= show(&mut out, segment, args.records)?;

@@ -1,7 +1,7 @@
 //! The newest records of topics, those that fulfil a condition if there is one: from the ends back, as far as it takes.
 
 use std::collections::BTreeMap;
-use std::io::{self, BufWriter, Write};
+use std::io::{self, Write};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub(crate) async fn read(cluster: &Cluster, args: &ReadArgs, count: usize, write
     let mut ends = list_offsets(cluster, &partitions, StartOffset::Latest).await?;
     let mut consumer = Consumer::new(cluster).isolation(Isolation::ReadCommitted);
     let (mut left, mut width) = (count, WINDOW.min(i64::try_from(count).unwrap_or(WINDOW)));
-    let mut out = BufWriter::new(io::stdout());
+    let mut out = crate::output::data();
     while left > 0 && !ends.is_empty() {
         let mut found = Lines::new();
         for (place, end) in &mut ends {

@@ -1,7 +1,8 @@
-//! Lists for people and for programs.
+//! Standard output and standard error. Names and server messages are untrusted, so control characters are escaped here.
 
-use std::io::{self, Write};
+use std::io::{self, BufWriter, IsTerminal, Write};
 
+use security::escape;
 use serde::Serialize;
 
 use crate::arguments::{Format, OutputArgs};
@@ -20,11 +21,50 @@ pub(crate) fn print_as<T: Serialize>(args: OutputArgs, items: &T, table: impl Fn
     say(&text)
 }
 
-/// Prints text as it is. Unlike `print!`, a closed pipe is an error and no panic.
+/// Prints text with its control characters escaped. Unlike `print!`, a closed pipe is an error and no panic.
 pub(crate) fn say(text: &str) -> Outcome {
     let mut stdout = io::stdout().lock();
-    stdout.write_all(text.as_bytes())?;
+    stdout.write_all(escape::lines(text).as_bytes())?;
     Ok(stdout.flush()?)
+}
+
+/// Prints one line, whatever line breaks the names in it have.
+pub(crate) fn say_line(text: &str) -> Outcome {
+    say(&format!("{}\n", escape::line(text)))
+}
+
+/// Prints text that programs read back, through [`data`].
+pub(crate) fn say_data(text: &str) -> Outcome {
+    let mut out = data();
+    out.write_all(text.as_bytes())?;
+    Ok(out.flush()?)
+}
+
+/// Prints to standard error, with control characters escaped.
+pub(crate) fn complain(text: &str) {
+    let _ = io::stderr().write_all(escape::lines(text).as_bytes());
+}
+
+/// Standard output for records and other data: byte-exact into a pipe or a file, escaped on a terminal.
+pub(crate) fn data() -> BufWriter<Box<dyn Write + Send>> {
+    match io::stdout().is_terminal() {
+        true => BufWriter::new(Box::new(Escaped(io::stdout()))),
+        false => BufWriter::new(Box::new(io::stdout())),
+    }
+}
+
+struct Escaped<W>(W);
+
+impl<W: Write> Write for Escaped<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let text = String::from_utf8_lossy(bytes).replace("\r\n", "\n");
+        self.0.write_all(escape::lines(&text).as_bytes())?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
 }
 
 /// Numbers with commas between them.
@@ -35,4 +75,16 @@ pub(crate) fn commas(numbers: &[i32]) -> String {
 /// A number or nothing.
 pub(crate) fn or_nothing<T: ToString>(number: Option<T>) -> String {
     number.map(|number| number.to_string()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_terminal_gets_no_control_characters_from_records() {
+        let mut terminal = Escaped(Vec::new());
+        terminal.write_all(b"k\t\x1b]0;title\x07\x9b\xc3\xbc\r\n").unwrap();
+        assert_eq!(String::from_utf8(terminal.0).unwrap(), "k\t\\u001b]0;title\\u0007\u{fffd}ü\n");
+    }
 }

@@ -1,6 +1,9 @@
 //! Standard input as bundles of lines.
+//!
+//! A line is any bytes. What only says how a file was saved is removed: line endings, a byte-order mark, UTF-16, and
+//! blank lines at the end.
 
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader, Cursor, IsTerminal, Read};
 
 use tokio::sync::mpsc;
 
@@ -12,6 +15,9 @@ const BUNDLE_LINES: usize = 10_000;
 /// Bundles that are read ahead.
 const BUNDLES_AHEAD: usize = 2;
 const READ_BYTES: usize = 64 << 10;
+/// A longer line of spaces is a record wherever it stands. This bounds what is held back.
+const BLANK_MAX_BYTES: usize = 256;
+const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// Lines without their ends.
 pub(crate) type Bundle = io::Result<Vec<Vec<u8>>>;
@@ -21,9 +27,9 @@ pub(crate) type Bundle = io::Result<Vec<Vec<u8>>>;
 pub(crate) fn bundles() -> mpsc::Receiver<Bundle> {
     let (sender, receiver) = mpsc::channel(BUNDLES_AHEAD);
     std::thread::spawn(move || {
-        let mut input = BufReader::with_capacity(READ_BYTES, io::stdin());
+        let mut input = Lines::new(Box::new(io::stdin()), io::stdin().is_terminal());
         loop {
-            let bundle = next_bundle(&mut input);
+            let bundle = input.next_bundle();
             let is_last = !matches!(&bundle, Ok(lines) if !lines.is_empty());
             if sender.blocking_send(bundle).is_err() || is_last {
                 break;
@@ -33,47 +39,107 @@ pub(crate) fn bundles() -> mpsc::Receiver<Bundle> {
     receiver
 }
 
-/// The lines that can be had without waiting once more; none at the end of the input.
-fn next_bundle<R: Read>(input: &mut BufReader<R>) -> Bundle {
-    let (mut lines, mut bytes) = (Vec::new(), 0);
-    while let Some(line) = next_line(input)? {
-        bytes += line.len();
-        lines.push(line);
-        let is_full = bytes >= BUNDLE_BYTES || lines.len() >= BUNDLE_LINES;
-        if is_full || !input.buffer().contains(&b'\n') {
-            break;
-        }
-    }
-    Ok(lines)
+struct Lines {
+    input: BufReader<Box<dyn Read>>,
+    /// A person who types an empty line means it.
+    is_interactive: bool,
+    has_begun: bool,
+    has_content: bool,
+    /// Blank lines are held back until a line with content shows that they are not the end of the input.
+    held: Vec<Vec<u8>>,
 }
 
-fn next_line<R: Read>(input: &mut BufReader<R>) -> io::Result<Option<Vec<u8>>> {
-    let mut line = Vec::new();
-    if input.take(LINE_MAX_BYTES).read_until(b'\n', &mut line)? == 0 {
-        return Ok(None);
+impl Lines {
+    fn new(input: Box<dyn Read>, is_interactive: bool) -> Lines {
+        let input = BufReader::with_capacity(READ_BYTES, input);
+        Lines { input, is_interactive, has_begun: false, has_content: false, held: Vec::new() }
     }
-    if line.pop_if(|last| *last == b'\n').is_some() {
-        line.pop_if(|last| *last == b'\r');
-    } else if line.len() as u64 >= LINE_MAX_BYTES {
-        return Err(io::Error::other(format!("a line of standard input is longer than {LINE_MAX_BYTES} bytes")));
+
+    /// The lines that can be had without waiting once more; none at the end of the input.
+    fn next_bundle(&mut self) -> Bundle {
+        let (mut lines, mut bytes) = (Vec::new(), 0);
+        while let Some(line) = self.next_line()? {
+            bytes += line.len();
+            let is_blank =
+                !self.is_interactive && line.len() <= BLANK_MAX_BYTES && line.iter().all(|byte| *byte == b' ');
+            self.held.push(line);
+            if !is_blank || self.held.len() >= BUNDLE_LINES {
+                self.has_content = true;
+                lines.append(&mut self.held);
+            }
+            let is_full = bytes >= BUNDLE_BYTES || lines.len() >= BUNDLE_LINES;
+            if !lines.is_empty() && (is_full || !self.input.buffer().contains(&b'\n')) {
+                return Ok(lines);
+            }
+        }
+        // Input of nothing but blank lines, as from `echo`, asks for such records.
+        Ok(if self.has_content { lines } else { std::mem::take(&mut self.held) })
     }
-    Ok(Some(line))
+
+    fn next_line(&mut self) -> io::Result<Option<Vec<u8>>> {
+        let is_first = !std::mem::replace(&mut self.has_begun, true);
+        if is_first {
+            self.decode_utf16()?;
+        }
+        let mut line = Vec::new();
+        if (&mut self.input).take(LINE_MAX_BYTES).read_until(b'\n', &mut line)? == 0 {
+            return Ok(None);
+        }
+        let has_line_feed = line.pop_if(|last| *last == b'\n').is_some();
+        if !has_line_feed && line.len() as u64 >= LINE_MAX_BYTES {
+            return Err(io::Error::other(format!("a line of standard input is longer than {LINE_MAX_BYTES} bytes")));
+        }
+        if is_first && line.starts_with(UTF8_MARK) {
+            line.drain(..UTF8_MARK.len());
+        }
+        if !has_line_feed && is_first && line.contains(&b'\r') && is_text(&line) {
+            // A text without any line feed ends its lines with CR, as old Macs and their spreadsheets do.
+            line.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
+            self.replace_input(line);
+            return self.next_line();
+        }
+        if has_line_feed || line.ends_with(b"\r") && is_text(&line) {
+            line.pop_if(|last| *last == b'\r');
+        }
+        Ok((has_line_feed || !line.is_empty()).then_some(line))
+    }
+
+    /// Binary data can resemble UTF-16, so a line ending in that encoding, or a mark and a first ASCII letter, is required.
+    fn decode_utf16(&mut self) -> io::Result<()> {
+        let start = self.input.fill_buf()?;
+        let is_marked = matches!(start, [0xff, 0xfe, b' '..=b'~', 0, ..] | [0xfe, 0xff, 0, b' '..=b'~', ..]);
+        let has_line_end = || start.as_chunks::<2>().0.iter().any(|unit| matches!(unit, [b'\n', 0] | [0, b'\n']));
+        let is_plain = |text: String| is_text(text.as_bytes());
+        let reads_as_text = || declared::decode(start).map_or(start.starts_with(b"\xff\xfe"), is_plain);
+        if !(is_marked || declared::is_utf16(start) && has_line_end() && reads_as_text()) {
+            return Ok(());
+        }
+        let source = declared::read_stream("standard input in UTF-16", &mut self.input, LINE_MAX_BYTES);
+        self.replace_input(source.map_err(io::Error::other)?.text.into_bytes());
+        Ok(())
+    }
+
+    fn replace_input(&mut self, bytes: Vec<u8>) {
+        self.input = BufReader::with_capacity(READ_BYTES, Box::new(Cursor::new(bytes)));
+    }
+}
+
+fn is_text(bytes: &[u8]) -> bool {
+    std::str::from_utf8(bytes).is_ok_and(|text| !text.contains(|c: char| c.is_control() && !c.is_whitespace()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn bundles_of(bytes: &[u8]) -> Vec<Vec<Vec<u8>>> {
+        let mut input = Lines::new(Box::new(Cursor::new(bytes.to_vec())), false);
+        std::iter::repeat_with(|| input.next_bundle().unwrap()).take_while(|bundle| !bundle.is_empty()).collect()
+    }
+
     fn read(text: &str) -> Vec<Vec<String>> {
-        let mut input = BufReader::new(text.as_bytes());
-        let mut bundles = Vec::new();
-        loop {
-            let bundle = next_bundle(&mut input).unwrap();
-            if bundle.is_empty() {
-                return bundles;
-            }
-            bundles.push(bundle.into_iter().map(|line| String::from_utf8(line).unwrap()).collect());
-        }
+        let texts = |bundle: Vec<Vec<u8>>| bundle.into_iter().map(|line| String::from_utf8(line).unwrap()).collect();
+        bundles_of(text.as_bytes()).into_iter().map(texts).collect()
     }
 
     #[test]
@@ -89,5 +155,31 @@ mod tests {
         let lengths: Vec<usize> = read(&text).iter().map(Vec::len).collect();
         assert_eq!(lengths.iter().sum::<usize>(), BUNDLE_LINES + 1);
         assert!(lengths.iter().all(|length| *length <= BUNDLE_LINES), "{lengths:?}");
+    }
+
+    #[test]
+    fn how_a_file_was_saved_does_not_change_its_records() {
+        for end in ["\n", "\r\n", "\r"] {
+            for tail in [String::new(), end.to_owned(), format!("{end}{end}  {end}")] {
+                let text = format!("\u{feff}a{end}{end}ü {tail}");
+                let utf16 = |order: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(order).collect::<Vec<u8>>();
+                for bytes in
+                    [&text.as_bytes()[3..], text.as_bytes(), &utf16(u16::to_le_bytes), &utf16(u16::to_be_bytes)]
+                {
+                    assert_eq!(bundles_of(bytes).concat(), ["a", "", "ü "].map(str::as_bytes), "{bytes:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn binary_lines_and_lone_empty_lines_are_kept() {
+        for line in [&b"\xff\xfe\x01"[..], b"\0\0\0\0\x01\r\x02", b"a\0b\0", b"\x08\r"] {
+            assert_eq!(bundles_of(line), [[line]]);
+        }
+        assert_eq!(read("a\rb\n"), [["a\rb"]]);
+        assert_eq!(read("\n\n").concat(), ["", ""]);
+        let many = read(&format!("{}a\n", "\n".repeat(BUNDLE_LINES + 1)));
+        assert_eq!(many.iter().map(Vec::len).collect::<Vec<_>>(), [BUNDLE_LINES, 2]);
     }
 }

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use security::escape;
+
 const GAP: &str = "  ";
 
 /// Rows under headings. Numbers stand to the right, text to the left.
@@ -18,7 +20,7 @@ impl Table {
     /// Adds a row; what is missing at its end is empty. An empty cell is printed as a dash, so that columns can be cut
     /// at blanks.
     pub(crate) fn row<const N: usize>(&mut self, cells: [String; N]) {
-        self.rows.push(cells.into());
+        self.rows.push(cells.iter().map(|cell| escape::line(cell).into_owned()).collect());
     }
 
     fn cell(row: &[String], column: usize) -> &str {

@@ -16,7 +16,7 @@ const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 /// When the file cannot be read, or does not say how to connect.
 pub(crate) fn of_tool(tool: &Tool) -> Result<(Target, Properties), Failure> {
     let path = tool.config.as_ref().map(|path| path.to_string_lossy());
-    let mut properties = Properties::load(path.as_deref())?;
+    let mut properties = Properties::of_client(path.as_deref())?;
     let all = properties.clone();
     let security = properties.take_security()?;
     // As Java has it, and as librdkafka.

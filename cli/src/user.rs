@@ -1,10 +1,10 @@
 //! `ottla user`: who can log in with a password. Only credentials of SCRAM are kept in the cluster, never a password.
 
-use std::io::Read;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 use client::Cluster;
+use security::escape::ShellOperand;
 use security::{Mechanism, Secret};
 use serde::Serialize;
 
@@ -18,6 +18,8 @@ use crate::user_apply::{self, UserApplyArgs};
 
 /// Letters and digits of a password that is made here: more than 140 bits.
 const PASSWORD_LENGTH: usize = 24;
+/// Limits a password that is read from standard input.
+const PASSWORD_MAX_BYTES: u64 = 64 << 10;
 /// Without those that look alike.
 const LETTERS: &[u8; 56] = b"abcdefghijkmnopqrstuvwxyzABCDEFGHJKLMNPQRSTUVWXYZ2345678";
 
@@ -84,7 +86,8 @@ pub(crate) async fn run(cluster: &Cluster, verb: &UserVerb) -> Outcome {
             if exists(cluster, &args.name).await? {
                 let name = &args.name;
                 return Err(Failure::Input(format!(
-                    "user {name} exists already; `ottla user set-password {name}` changes the password"
+                    "user {name} exists already; `ottla user set-password {}` changes the password",
+                    ShellOperand(name)
                 )));
             }
             give_password(cluster, args, "created").await
@@ -193,17 +196,23 @@ pub(crate) async fn set(
 fn read_password(file: &PathBuf) -> Result<Secret, Failure> {
     let text = match file.to_str() {
         Some("-") => {
-            let mut text = String::new();
-            std::io::stdin().lock().take(1 << 16).read_to_string(&mut text)?;
-            text
+            let source = declared::read_stream("standard input", std::io::stdin().lock(), PASSWORD_MAX_BYTES);
+            source.map_err(|error| Failure::Input(error.to_string()))?.text
         }
         _ => read_text(file)?,
     };
-    let text = text.strip_suffix('\n').unwrap_or(&text);
-    match text.strip_suffix('\r').unwrap_or(text) {
-        "" => Err(Failure::Input(format!("{}: there is no password in it", file.display()))),
-        password => Ok(Secret::new(password)),
+    let invalid = |cause: &str| Err(Failure::Input(format!("{}: {cause}", file.display())));
+    let password = declared::without_blank_end(&text);
+    if declared::is_blank(password) {
+        return invalid("there is no password in it");
     }
+    if password.contains(['\n', '\r']) {
+        return invalid("it has more than one line; write just the password into it");
+    }
+    if password.trim() != password {
+        eprintln!("ottla: {}: the white space around the password is part of it", file.display());
+    }
+    Ok(Secret::new(password))
 }
 
 pub(crate) fn make_password() -> Result<Secret, Failure> {
@@ -230,7 +239,7 @@ async fn delete(cluster: &Cluster, names: &[String]) -> Outcome {
         for (mechanism, _) in credentials {
             scram::alter(&connection, name, &[], &[mechanism]).await?;
         }
-        say(&format!("deleted user {name}; access rules about it stay: `ottla acl remove {name}`\n"))?;
+        say(&format!("deleted user {name}; access rules about it stay: `ottla acl remove {}`\n", ShellOperand(name)))?;
     }
     outcome
 }

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use clap::Args;
 use client::{Cluster, Connection};
 use declared::{DeclaredLogin, DeclaredRule, DeclaredUser, SecretText};
+use security::escape::ShellOperand;
 use security::{Mechanism, Secret, base64};
 use serde::Serialize;
 
@@ -141,7 +142,8 @@ async fn log_in(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool, done:
         _ if user::exists(cluster, name).await? => Ok(()),
         DeclaredLogin::PasswordOfSecret { secret, password: None } => Err(Failure::Input(format!(
             "the password is in the secret {secret}, which the files do not have: name its file, too, or give the password to \
-             `ottla user create {name} --password-file -`, and apply this again"
+             `ottla user create --password-file - {}`, and apply this again",
+            ShellOperand(name)
         ))),
         DeclaredLogin::Password => {
             done.changes.push("get a password for SCRAM-SHA-512".into());

@@ -1,12 +1,16 @@
 //! What people say in files: topics, with what has to happen so that one is as declared, users, and properties.
 //!
 //! The tool (`ottla topic apply`) and the broker (`ottla.topics.file`) read the same files and mean the same by them.
-//! `sources.rs` finds the files, `text.rs` knows their encodings, `yaml.rs` reads them, `topics.rs` and `users.rs` find
-//! what they declare, `values.rs` knows what topics' settings mean, `plan.rs` compares a topic with what is there. Nothing
-//! here speaks with a cluster.
+//! `sources.rs` finds the files, `text.rs` handles encodings and line endings, `yaml.rs` parses them, `topics.rs` and
+//! `users.rs` extract the declarations, `keys.rs` and `kubernetes.rs` reject misspelt and misplaced keys, `values.rs`
+//! normalizes topic settings, and `plan.rs` compares a topic with the existing one. `providers.rs` resolves Kafka's config
+//! provider references. Nothing here connects to a cluster.
 
+mod keys;
+mod kubernetes;
 mod plan;
 pub mod properties;
+pub mod providers;
 mod sources;
 mod text;
 mod topics;
@@ -14,8 +18,9 @@ mod users;
 mod values;
 mod yaml;
 
+pub use keys::nearest;
 pub use plan::{Change, Existing, PARTITIONS, Plan, plan};
-pub use sources::{Source, SourceError, read_path, read_small, read_stream};
-pub use text::decode;
+pub use sources::{Source, SourceError, read_file, read_path, read_small, read_stream};
+pub use text::{decode, is_blank, is_utf16, lines, without_blank_end};
 pub use topics::{Declared, Found, Place, read};
 pub use users::{DeclaredLogin, DeclaredRule, DeclaredUser, FoundUser, SecretText, read_users};

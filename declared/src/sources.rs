@@ -78,6 +78,15 @@ pub fn read_small(from: impl Read, bytes_max: u64) -> io::Result<Option<Vec<u8>>
     Ok((bytes.len() as u64 <= bytes_max).then_some(bytes))
 }
 
+/// The bytes of a file that has at most `bytes_max`.
+///
+/// # Errors
+/// The cause, without the path.
+pub fn read_file(path: &Path, bytes_max: u64) -> Result<Vec<u8>, String> {
+    let bytes = File::open(path).and_then(|file| read_small(file, bytes_max)).map_err(|error| error.to_string())?;
+    bytes.ok_or_else(|| format!("is longer than {bytes_max} bytes"))
+}
+
 fn files(directory: &Path) -> Result<Vec<PathBuf>, SourceError> {
     let problem = |error: io::Error| SourceError(format!("{}: {error}", directory.display()));
     let mut files = Vec::new();

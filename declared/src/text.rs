@@ -18,6 +18,10 @@ type Order = fn([u8; 2]) -> u16;
 /// # Errors
 /// One sentence with the line, when it is another encoding: to guess which would turn letters into others.
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
+    // The byte-order marks of UTF-32; the first begins like that of UTF-16.
+    if bytes.starts_with(b"\xff\xfe\0\0") || bytes.starts_with(b"\0\0\xfe\xff") {
+        return Err(NO_TEXT.to_string());
+    }
     match utf16(bytes) {
         Some((order, rest)) if rest.len().is_multiple_of(2) => {
             String::from_utf16(&units(order, rest)).map_err(|_| NO_TEXT.to_string())
@@ -33,7 +37,30 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
     }
 }
 
-/// The same in UTF-8, where the file says or shows that it is UTF-16; else its bytes as they are.
+/// Whether the bytes have the byte-order mark of UTF-16, or its pattern of zeros.
+pub fn is_utf16(bytes: &[u8]) -> bool {
+    utf16(bytes).is_some()
+}
+
+/// The lines of a text, whether they end in LF, CRLF or CR. Concatenated files have byte-order marks at the start of
+/// later lines, which are dropped.
+pub fn lines(text: &str) -> impl Iterator<Item = &str> {
+    let lines = text.lines().flat_map(|line| line.trim_end_matches('\r').split('\r'));
+    lines.map(|line| line.trim_start_matches('\u{feff}'))
+}
+
+/// Whether a text has nothing visible. A crash can leave a file of zeros.
+pub fn is_blank(text: &str) -> bool {
+    text.chars().all(|c| c.is_whitespace() || c.is_control() || matches!(c, '\u{feff}' | '\u{200b}'))
+}
+
+/// The value in a file that holds just one: the text without its last line ending and any blank lines after it.
+pub fn without_blank_end(text: &str) -> &str {
+    let visible = text.trim_end().len();
+    &text[..text[visible..].find(['\r', '\n']).map_or(text.len(), |end| visible + end)]
+}
+
+/// [`decode`] without errors: UTF-8, where the file says or shows that it is UTF-16; else its bytes as they are.
 pub(crate) fn to_utf8(bytes: &[u8]) -> Cow<'_, [u8]> {
     match utf16(bytes) {
         Some((order, rest)) => Cow::Owned(String::from_utf16_lossy(&units(order, rest)).into_bytes()),
@@ -135,5 +162,17 @@ mod tests {
         for text in ["a=b\n\0\0\0\0\0\0\0\0\0\0\0\0", "\0a=b\nc=d\n", "a\0=b\nc=d", "\0\0\0\0"] {
             assert_eq!(to_utf8(text.as_bytes()), text.as_bytes(), "{text:?}");
         }
+    }
+
+    #[test]
+    fn line_endings_and_blank_last_lines_do_not_change_the_meaning() {
+        for end in ["\n", "\r\n", "\r", "\r\r\n"] {
+            assert_eq!(lines(&format!("a {end}\u{feff}b")).collect::<Vec<_>>(), ["a ", "b"], "{end:?}");
+            for tail in [String::new(), end.to_owned(), format!("{end} \t{end}{end}")] {
+                assert_eq!(without_blank_end(&format!("a\nb {tail}")), "a\nb ", "{tail:?}");
+            }
+        }
+        assert!(is_blank(" \0\u{a0}\u{feff}\r\n") && !is_blank(" x"));
+        assert!(decode(b"\xff\xfe\0\0a\0\0\0").is_err(), "UTF-32");
     }
 }

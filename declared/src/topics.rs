@@ -3,21 +3,32 @@
 //! Strimzi has dropped v1beta2, but the files are everywhere; both versions have the same `spec`. What a file says and
 //! we do not know is an error, because a misspelt key would otherwise be a setting that silently is not made.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use crate::keys::{self, Mistake, nearest};
+use crate::kubernetes::{Resource, name_of};
 use crate::sources::Source;
 use crate::values;
-use crate::yaml::{self, Node, Value};
+use crate::yaml::{self, Node, Value, get, scalar, text_of};
 
-/// The group of Strimzi's kinds.
-pub(crate) const STRIMZI: &str = "kafka.strimzi.io/";
-/// Those of its versions whose KafkaTopic we know.
-const STRIMZI_VERSIONS: [&str; 2] = ["v1beta2", "v1"];
+const KAFKA_TOPIC: Resource = Resource {
+    kind: "KafkaTopic",
+    versions: &["v1", "v1beta2"],
+    homes: &[
+        ("at the top level of the object", &["spec", "metadata"]),
+        ("under metadata", &["name", "namespace", "labels", "annotations"]),
+        ("under spec", &["topicName", "partitions", "replicas", "config"]),
+    ],
+};
+/// The keys of a topic in our own list.
+const OWN_KEYS: [&str; 4] = ["name", "partitions", "replicas", "config"];
+/// The keys that apply to a whole list, in the spellings that are worth suggesting.
+const LIST_KEYS: [&str; 5] = ["topics", "partitions", "replicas", "numPartitions", "replicationFactor"];
+/// Keys beside `topics` that describe the file and cannot be settings.
+const DESCRIPTIVE_KEYS: [&str; 5] = ["version", "apiVersion", "description", "comment", "$schema"];
 /// The annotations with which Strimzi leaves a topic alone, and the value that says so.
 const UNMANAGED: [(&str, bool); 2] = [("strimzi.io/managed", false), ("strimzi.io/pause-reconciliation", true)];
-/// Lists of Kubernetes in lists: nobody nests them, and an end is needed.
-const LIST_DEPTH_MAX: usize = 4;
 
 /// Where something stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,10 +128,18 @@ impl Reader<'_> {
         match &node.value {
             // An empty document, as after a last `---`.
             Value::Null => Vec::new(),
-            Value::List(items) => items.iter().map(|item| self.own(item, "")).collect(),
+            Value::List(items) => self.own_list(items),
             Value::Map(_) if get(node, "kind").is_some() => self.object(node, depth),
             Value::Map(entries) if get(node, "topics").is_some() => {
                 let others = entries.iter().filter(|(key, _)| key != "topics" && shared(key).is_none());
+                let is_harmless = |(key, node): &&(String, Node)| {
+                    let is_extension = key.starts_with("x-") || key.starts_with(['.', '_']);
+                    node.is_anchored || is_extension || DESCRIPTIVE_KEYS.contains(&key.as_str())
+                };
+                // The key may belong to any topic of the list, so none of them is applied.
+                if let Some((key, node)) = others.clone().find(|entry| !is_harmless(entry)) {
+                    return vec![self.mistake("the list", beside_topics(key, node))];
+                }
                 let others = others.map(|(key, node)| Found::Skipped {
                     what: format!("{key}, which is no list of topics"),
                     place: self.at(node),
@@ -136,9 +155,12 @@ impl Reader<'_> {
                         what: "the topics of provisioning, whose enabled is false".into(),
                         place: self.at(off),
                     }],
-                    Some(provisioning) => self.list(provisioning),
+                    Some(provisioning) => self.provisioning(provisioning),
                     None => {
-                        vec![self.bad(node, "the document", "neither an object with a kind nor a list under topics")]
+                        let meant = |(key, _): &(String, Node)| nearest(key, &["kind", "topics"]);
+                        let hint = entries.iter().find_map(meant).map(|meant| format!("; did you mean {meant}?"));
+                        let reason = "neither an object with a kind nor a list under topics";
+                        vec![self.bad(node, "the document", &format!("{reason}{}", hint.unwrap_or_default()))]
                     }
                 }
             }
@@ -150,38 +172,45 @@ impl Reader<'_> {
 
     /// An object of Kubernetes.
     fn object(&self, node: &Node, depth: usize) -> Vec<Found> {
-        let kind = scalar(node, "kind").unwrap_or_default();
-        let version = scalar(node, "apiVersion").unwrap_or_default();
-        let name = get(node, "metadata").and_then(|metadata| scalar(metadata, "name")).unwrap_or_default();
-        let what = format!("{kind} {name}").trim_end().to_string();
-        let items = get(node, "items").map(|items| &items.value);
-        if let (true, Some(Value::List(items))) = (kind.ends_with("List"), items) {
-            if depth == LIST_DEPTH_MAX {
-                return vec![self.bad(node, &what, "lists in lists in lists")];
-            }
-            return items.iter().flat_map(|item| self.document(item, depth + 1)).collect();
+        let name = name_of(node);
+        let what = format!("{} {name}", scalar(node, "kind").unwrap_or_default()).trim_end().to_string();
+        match KAFKA_TOPIC.items(node, depth) {
+            Ok(Some(items)) => return items.iter().flat_map(|item| self.document(item, depth + 1)).collect(),
+            Ok(None) => {}
+            Err(mistake) => return vec![self.mistake(&what, mistake)],
         }
-        let Some(strimzi) = version.strip_prefix(STRIMZI).filter(|_| kind == "KafkaTopic") else {
-            return vec![Found::Skipped {
-                what: format!("{what}, which is no KafkaTopic of Strimzi"),
-                place: self.at(node),
-            }];
-        };
-        if !STRIMZI_VERSIONS.contains(&strimzi) {
-            let reason = format!("apiVersion {version} is not known; {STRIMZI}v1 and {STRIMZI}v1beta2 are");
-            return vec![self.bad(node, &what, &reason)];
+        match KAFKA_TOPIC.matches(node) {
+            Ok(true) => {}
+            Ok(false) => {
+                let what = format!("{what}, which is no KafkaTopic of Strimzi");
+                return vec![Found::Skipped { what, place: self.at(node) }];
+            }
+            Err(mistake) => return vec![self.mistake(&what, mistake)],
         }
         let annotations = get(node, "metadata").and_then(|metadata| get(metadata, "annotations"));
         let says = |name| annotations.and_then(|annotations| scalar(annotations, name)).and_then(values::flag);
         if let Some((name, value)) = UNMANAGED.into_iter().find(|(name, value)| says(name) == Some(*value)) {
             return vec![Found::Skipped { what: format!("{what}, whose {name} is {value}"), place: self.at(node) }];
         }
-        let empty = Node { line: node.line, value: Value::Map(Vec::new()) };
+        for (key, value) in annotations.and_then(|annotations| keys::entries(annotations).ok()).unwrap_or_default() {
+            if let Some(meant) = nearest(key, &UNMANAGED.map(|(name, _)| name)).filter(|meant| meant != key) {
+                return vec![self.mistake(&what, (value.key_line, format!("{key}: not known; did you mean {meant}?")))];
+            }
+        }
+        let empty = Node::new(node.line, Value::Map(Vec::new()));
         let spec = get(node, "spec").unwrap_or(&empty);
-        vec![match self.topic(spec, name, "topicName") {
-            Ok(topic) => Found::Topic(topic),
-            Err((place, reason)) => Found::Bad { what, place, reason },
-        }]
+        vec![self.topic(spec, name, "topicName").map_or_else(|mistake| self.mistake(&what, mistake), Found::Topic)]
+    }
+
+    /// The `provisioning` of a Helm chart. Its other keys are the chart's, unless they look like ours.
+    fn provisioning(&self, node: &Node) -> Vec<Found> {
+        let is_stray = |(key, _): &&(String, Node)| {
+            key != "topics" && shared(key).is_none() && (as_ours(key) == "config" || nearest(key, &LIST_KEYS).is_some())
+        };
+        match keys::entries(node).unwrap_or_default().iter().find(is_stray) {
+            Some((key, node)) => vec![self.mistake("the list", beside_topics(key, node))],
+            None => self.list(node),
+        }
     }
 
     /// What `topics` of a map lists, by name in some files. Numbers that stand beside it are for topics that have none of
@@ -189,14 +218,14 @@ impl Reader<'_> {
     fn list(&self, holder: &Node) -> Vec<Found> {
         let mut found: Vec<Found> = match get(holder, "topics").map(|topics| &topics.value) {
             None | Some(Value::Null) => Vec::new(),
-            Some(Value::List(items)) => items.iter().map(|item| self.own(item, "")).collect(),
-            Some(Value::Map(topics)) => topics.iter().map(|(name, topic)| self.own(topic, name)).collect(),
+            Some(Value::List(items)) => self.own_list(items),
+            Some(Value::Map(topics)) => self.own_map(topics),
             Some(Value::Text(_)) => return vec![self.bad(holder, "topics", "neither a list nor a map of topics")],
         };
         let Value::Map(entries) = &holder.value else { return found };
         for (key, node) in entries {
-            let (Some(meant), Some(text)) = (shared(key), text_of(node)) else { continue };
-            let number: i16 = match count(text) {
+            let Some(meant) = shared(key).filter(|_| node.value != Value::Null) else { continue };
+            let number: i16 = match text_of(node).map_or(Err("a number is needed".into()), count) {
                 Ok(number) => number,
                 Err(reason) => return vec![self.bad(node, key, &reason)],
             };
@@ -211,6 +240,38 @@ impl Reader<'_> {
         found
     }
 
+    fn own_list(&self, items: &[Node]) -> Vec<Found> {
+        let mut found: Vec<Found> = Vec::with_capacity(items.len());
+        for item in items {
+            let has = |meant| keys::entries(item).unwrap_or_default().iter().any(|(key, _)| as_ours(key) == meant);
+            let is_stray_config = has("config") && keys::entries(item).is_ok_and(|entries| entries.len() == 1);
+            // A dash too many splits the settings from their topic, which would then be reset to the defaults.
+            match found.last_mut() {
+                Some(last @ Found::Topic(_)) if is_stray_config => {
+                    *last = self.bad(item, "the topic before it", "config: it has no name; remove the dash before it");
+                }
+                _ => found.push(self.own(item, "")),
+            }
+        }
+        found
+    }
+
+    /// Topics by name. A key that lost its indentation looks like one more topic.
+    fn own_map(&self, topics: &[(String, Node)]) -> Vec<Found> {
+        let mut found = Vec::with_capacity(topics.len());
+        for (name, node) in topics {
+            let topic = self.own(node, name);
+            let is_number = text_of(node).and_then(values::whole).is_some();
+            if is_number || (as_ours(name) == "config" && matches!(topic, Found::Bad { .. })) {
+                let reason =
+                    format!("{name}: not a topic with its partitions, replicas and config; check its indentation");
+                return vec![self.mistake("the list", (node.key_line, reason))];
+            }
+            found.push(topic);
+        }
+        found
+    }
+
     /// An item of our own list: a name alone, or a map, which may have its `name` elsewhere.
     fn own(&self, node: &Node, name: &str) -> Found {
         let name = match &node.value {
@@ -221,16 +282,16 @@ impl Reader<'_> {
             }
             Value::Null | Value::List(_) => name,
         };
-        let empty = Node { line: node.line, value: Value::Map(Vec::new()) };
+        let empty = Node::new(node.line, Value::Map(Vec::new()));
         let spec = if matches!(node.value, Value::Text(_) | Value::Null) { &empty } else { node };
         match self.topic(spec, name, "name") {
             Ok(topic) => Found::Topic(topic),
-            Err((place, reason)) => Found::Bad { what: format!("topic {name}").trim_end().into(), place, reason },
+            Err(mistake) => self.mistake(format!("topic {name}").trim_end(), mistake),
         }
     }
 
-    fn topic(&self, spec: &Node, name: &str, name_key: &str) -> Result<Declared, (Place, String)> {
-        let Value::Map(entries) = &spec.value else { return Err((self.at(spec), "not a map of settings".into())) };
+    fn topic(&self, spec: &Node, name: &str, name_key: &str) -> Result<Declared, Mistake> {
+        let Value::Map(entries) = &spec.value else { return Err((spec.line, "not a map of settings".into())) };
         let mut topic = Declared {
             name: name.into(),
             place: self.at(spec),
@@ -238,55 +299,47 @@ impl Reader<'_> {
             replicas: None,
             config: BTreeMap::new(),
         };
+        let known = [name_key, "partitions", "replicas", "config"];
+        let mut seen = BTreeSet::new();
         for (key, node) in entries {
-            let problem = |reason: String| (self.at(node), format!("{key}: {reason}"));
+            let problem = |reason: String| (node.key_line, format!("{key}: {reason}"));
             let meant = if name_key == "name" { as_ours(key) } else { key };
+            if !known.contains(&meant) {
+                let homes = if name_key == "name" { &[] } else { KAFKA_TOPIC.homes };
+                let reason = match as_ours(key) {
+                    "name" if key != "name" => format!("{key}: not known here; did you mean {name_key}?"),
+                    ours if ours != key => format!("{key}: not known here; did you mean {ours}?"),
+                    _ => keys::unknown(key, &known, homes),
+                };
+                return Err((node.key_line, reason));
+            }
+            if node.value != Value::Null && !seen.insert(meant) {
+                return Err(problem(format!("{meant} is already given under another spelling")));
+            }
             match (meant, &node.value) {
                 (_, Value::Null) => {}
                 ("partitions", Value::Text(text)) => topic.partitions = Some(count(text).map_err(problem)?),
                 ("replicas", Value::Text(text)) => topic.replicas = Some(count(text).map_err(problem)?),
-                ("config", Value::Map(settings)) => topic.config = self.settings(settings)?,
+                ("config", Value::Map(settings)) => topic.config = config(settings)?,
                 ("config", Value::List(settings)) if name_key == "name" => {
                     let pairs: Option<Vec<_>> = settings.iter().map(pair).collect();
                     let pairs =
                         pairs.ok_or_else(|| problem("a list of name and value, or of name=value, is needed".into()))?;
-                    topic.config = self.settings(&pairs)?;
+                    topic.config = config(&pairs)?;
                 }
                 (key, Value::Text(text)) if key == name_key => topic.name = text.clone(),
-                ("partitions" | "replicas" | "config", _) => return Err(problem("of the wrong kind".into())),
-                _ => {
-                    let reason = format!("not known here; {name_key}, partitions, replicas and config are");
-                    return Err(problem(reason));
-                }
+                _ => return Err(problem("of the wrong kind".into())),
             }
         }
         topic.name = topic.name.trim().into();
         if topic.name.is_empty() {
-            return Err((self.at(spec), "it has no name".into()));
+            return Err((spec.line, "it has no name".into()));
         }
         Ok(topic)
     }
 
-    /// A list is the setting's value with commas, as in `cleanup.policy: [compact, delete]`; null is no setting.
-    fn settings(&self, settings: &[(String, Node)]) -> Result<BTreeMap<String, String>, (Place, String)> {
-        let mut config = BTreeMap::new();
-        for (key, node) in settings {
-            let text = match &node.value {
-                Value::Null => continue,
-                Value::Text(text) => Some(text.clone()),
-                Value::List(items) => {
-                    let texts: Option<Vec<&str>> = items.iter().map(text_of).collect();
-                    texts.map(|texts| texts.join(","))
-                }
-                Value::Map(_) => None,
-            };
-            let Some(text) = text else {
-                return Err((self.at(node), format!("{key}: a number, a text or a list of them is needed")));
-            };
-            let value = values::canonical(key, &text).map_err(|reason| (self.at(node), format!("{key}: {reason}")))?;
-            config.insert(key.clone(), value);
-        }
-        Ok(config)
+    fn mistake(&self, what: &str, (line, reason): Mistake) -> Found {
+        Found::Bad { what: what.into(), place: Place { file: self.file.into(), line }, reason }
     }
 
     fn bad(&self, node: &Node, what: &str, reason: &str) -> Found {
@@ -296,6 +349,34 @@ impl Reader<'_> {
     fn at(&self, node: &Node) -> Place {
         Place { file: self.file.into(), line: node.line }
     }
+}
+
+/// A list is the setting's value with commas, as in `cleanup.policy: [compact, delete]`; null is no setting.
+fn config(settings: &[(String, Node)]) -> Result<BTreeMap<String, String>, Mistake> {
+    let mut config = BTreeMap::new();
+    for (key, node) in settings {
+        let problem = |reason: &str| (node.key_line, format!("{key}: {reason}"));
+        if OWN_KEYS.contains(&as_ours(key)) {
+            return Err(problem("not a topic setting; it belongs beside config, check its indentation"));
+        }
+        let text = match &node.value {
+            Value::Null => continue,
+            Value::Text(text) => Some(text.clone()),
+            Value::List(items) => items.iter().map(text_of).collect::<Option<Vec<_>>>().map(|texts| texts.join(",")),
+            Value::Map(_) => None,
+        };
+        let text = text.ok_or_else(|| problem("a number, a text or a list of them is needed"))?;
+        let value = values::canonical(key, &text).map_err(|reason| problem(&reason))?;
+        if config.insert(key.clone(), value).is_some() {
+            return Err(problem("it is set twice"));
+        }
+    }
+    Ok(config)
+}
+
+/// Explains a key that cannot stand beside `topics`.
+fn beside_topics(key: &str, node: &Node) -> Mistake {
+    (node.key_line, keys::unknown(key, &LIST_KEYS, &[("in a topic of the list", &["name", "config", "configs"])]))
 }
 
 /// A key of our own list, which Bitnami's chart, Terraform, the libraries of clients and many a script call in other ways.
@@ -328,28 +409,12 @@ fn shared(key: &str) -> Option<Shared> {
 /// A setting as an item of a list: `{name: retention.ms, value: 1000}`, or `retention.ms=1000`.
 fn pair(node: &Node) -> Option<(String, Node)> {
     if let Some((name, value)) = text_of(node).and_then(|text| text.split_once('=')) {
-        return Some((name.trim().into(), Node { line: node.line, value: Value::Text(value.into()) }));
+        return Some((name.trim().into(), Node::new(node.line, Value::Text(value.into()))));
     }
     let Value::Map(entries) = &node.value else { return None };
     let of = |names: [&str; 2]| entries.iter().find(|(key, _)| names.iter().any(|name| key.eq_ignore_ascii_case(name)));
     let ((_, name), (_, value)) = (of(["name", "ConfigName"])?, of(["value", "ConfigValue"])?);
     text_of(name).filter(|_| entries.len() == 2).map(|name| (name.into(), value.clone()))
-}
-
-pub(crate) fn get<'n>(node: &'n Node, key: &str) -> Option<&'n Node> {
-    let Value::Map(entries) = &node.value else { return None };
-    entries.iter().find(|(there, _)| there == key).map(|(_, node)| node)
-}
-
-pub(crate) fn scalar<'n>(node: &'n Node, key: &str) -> Option<&'n str> {
-    get(node, key).and_then(text_of)
-}
-
-pub(crate) fn text_of(node: &Node) -> Option<&str> {
-    match &node.value {
-        Value::Text(text) => Some(text),
-        _ => None,
-    }
 }
 
 fn count<T: TryFrom<i64>>(text: &str) -> Result<T, String> {
@@ -504,5 +569,87 @@ metadata: {name: web}
         for annotation in ["strimzi.io/managed: \"true\"", "strimzi.io/pause-reconciliation: \"false\""] {
             assert!(matches!(annotated(annotation).as_slice(), [Found::Topic(_)]), "{annotation}");
         }
+    }
+
+    const HEAD: &str = "apiVersion: kafka.strimzi.io/v1beta2\nkind: KafkaTopic\nmetadata:\n  name: a\n";
+
+    #[test]
+    fn a_misspelt_or_misplaced_key_is_an_error_at_every_level() {
+        let object = |rest: &str| format!("{HEAD}{rest}");
+        for (text, line, words) in [
+            (object("spec:\n  partitions: 1\nconfig:\n  retention.ms: -1\n"), 7, "it belongs under spec"),
+            (object("sepc:\n  partitions: 1\n"), 5, "did you mean spec?"),
+            (object("  spec:\n    partitions: 1\n"), 5, "it belongs at the top level"),
+            (object("  lables: {a: b}\n"), 5, "did you mean labels?"),
+            (object("  labels:\n    spec:\n      partitions: 1\n"), 6, "labels hold only text"),
+            (object("  annotations: {strimzi.io/manged: 'false'}\n"), 5, "did you mean strimzi.io/managed?"),
+            (object("status:\n  config: {retention.ms: -1}\n"), 6, "it belongs under spec"),
+            (object("spec:\n  confg:\n"), 6, "did you mean config?"),
+            (object("spec:\n  replicationFactor: 1\n"), 6, "did you mean replicas?"),
+            (object("spec:\n  config:\n  retention.ms: -1\n"), 7, "belong under config"),
+            (object("spec:\n  config:\n    partitions: 3\n"), 7, "belongs beside config"),
+            (HEAD.replace("KafkaTopic", "Kafkatopic"), 2, "did you mean KafkaTopic?"),
+            (HEAD.replace("strimzi", "strimiz"), 1, "is not known"),
+            (HEAD.replace("apiVersion", "apiversion"), 1, "did you mean apiVersion?"),
+            (HEAD.replace("kind", "Kind"), 1, "did you mean kind?"),
+            ("kind: List\nitem: []\n".into(), 2, "did you mean items?"),
+            ("topics:\n- name: a\nconfig:\n  retention.ms: -1\n".into(), 3, "it belongs in a topic"),
+            ("partitons: 3\ntopics: [a]\n".into(), 1, "did you mean partitions?"),
+            ("partitions: [3]\ntopics: [a]\n".into(), 1, "a number is needed"),
+            ("provisioning:\n  numPartition: 3\n  topics: [a]\n".into(), 2, "did you mean numPartitions?"),
+            ("topics:\n  a:\n  partitions: 3\n".into(), 3, "check its indentation"),
+            ("topics:\n  a:\n  config: {retention.ms: -1}\n".into(), 3, "check its indentation"),
+            ("- name: a\n- config: {retention.ms: -1}\n".into(), 2, "remove the dash"),
+            ("- name: a\n  config: {retention.ms: -1}\n  configs: {}\n".into(), 3, "already given"),
+            ("- name: a\n  config: [retention.ms=-1, retention.ms=1]\n".into(), 2, "set twice"),
+        ] {
+            let found = read_file("f", &text);
+            let [Found::Bad { place, reason, .. }] = found.as_slice() else { panic!("{text}{found:?}") };
+            assert!(place.line == line && reason.contains(words), "{text}{found:?}");
+        }
+    }
+
+    #[test]
+    fn an_export_of_kubectl_loads_with_any_line_ending() {
+        let export = "\
+apiVersion: v1
+items:
+- apiVersion: kafka.strimzi.io/v1beta2
+  kind: KafkaTopic
+  metadata:
+    annotations:
+      kubectl.kubernetes.io/last-applied-configuration: |
+        {\"spec\":{\"partitions\":3}}
+    creationTimestamp: null
+    finalizers: [strimzi.io/topic-operator]
+    generation: 2
+    labels: {strimzi.io/cluster: main, config: shared}
+    managedFields:
+    - fieldsV1: {'f:spec': {.: {}, 'f:config': {}}}
+      manager: kubectl
+    name: a
+    namespace: kafka
+    ownerReferences: []
+    resourceVersion: '7'
+    uid: 0a1b
+  spec:
+    config: {retention.ms: -1}
+  status:
+    conditions: [{status: 'True', type: Ready}]
+    replicasChange: {state: ongoing}
+    topicName: a
+- {apiVersion: kafka.example.io/v1, kind: KafkaTopic, other: 1}
+- {apiVersion: kafka.strimzi.io/v1, kind: KafkaUser, other: 1}
+kind: List
+metadata: {resourceVersion: ''}
+";
+        for end in ["\n", "\r\n", "\r"] {
+            let found = read_file("f", &export.replace('\n', end));
+            let [Found::Topic(a), Found::Skipped { .. }, Found::Skipped { .. }] = found.as_slice() else {
+                panic!("{end:?}: {found:?}")
+            };
+            assert_eq!(a.config["retention.ms"], "-1");
+        }
+        assert!(matches!(read_file("f", &format!("---\n\u{feff}{HEAD}")).as_slice(), [Found::Topic(_)]));
     }
 }

@@ -5,12 +5,31 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crate::keys::{self, Mistake};
+use crate::kubernetes::{Resource, name_of};
 use crate::sources::Source;
-use crate::topics::{Place, STRIMZI, get, scalar, text_of};
-use crate::yaml::{self, Node, Value};
+use crate::topics::Place;
+use crate::yaml::{self, Node, Value, get, scalar, text_of};
 
-/// Those of its versions whose KafkaUser we know.
-const VERSIONS: [&str; 3] = ["v1beta1", "v1beta2", "v1"];
+const KAFKA_USER: Resource = Resource {
+    kind: "KafkaUser",
+    versions: &["v1", "v1beta2", "v1beta1"],
+    homes: &[
+        ("at the top level of the object", &["spec"]),
+        ("under spec", &SPEC_KEYS),
+        ("under authentication", &["password"]),
+        ("under authorization", &["acls"]),
+        ("in a rule of acls", &["resource", "operation", "operations", "host"]),
+        ("under resource", &["patternType"]),
+        ("under quotas", &QUOTA_KEYS),
+    ],
+};
+const SPEC_KEYS: [&str; 4] = ["authentication", "authorization", "quotas", "template"];
+const QUOTA_KEYS: [&str; 4] = ["producerByteRate", "consumerByteRate", "requestPercentage", "controllerMutationRate"];
+/// Kafka's names for [`QUOTA_KEYS`], in the same order.
+const QUOTAS: [&str; 4] =
+    ["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"];
+const SECRET_KEYS: [&str; 7] = ["apiVersion", "kind", "metadata", "type", "immutable", "data", "stringData"];
 const LIST_DEPTH_MAX: usize = 4;
 
 /// A user as it shall be.
@@ -99,6 +118,16 @@ pub fn read_users(sources: &[Source]) -> Vec<FoundUser> {
             }
         }
     }
+    // A second declaration would silently remove the rules of the first.
+    let mut first = BTreeMap::new();
+    for found in &mut found {
+        let Ok(DeclaredUser { name, place, login, .. }) = found else { continue };
+        let principal = if *login == DeclaredLogin::Certificate { format!("CN={name}") } else { name.clone() };
+        match first.get(&principal) {
+            Some(first) => *found = Err((place.clone(), format!("{name} is already declared at {first}"))),
+            None => drop(first.insert(principal, place.clone())),
+        }
+    }
     found
 }
 
@@ -119,169 +148,169 @@ struct Reader<'f> {
     secrets: &'f [&'f Node],
 }
 
-type Problem = (Place, String);
-
 impl Reader<'_> {
     fn document(&self, node: &Node, depth: usize, found: &mut Vec<FoundUser>) {
-        let kind = scalar(node, "kind").unwrap_or_default();
-        if let (true, Some(Value::List(items))) = (kind.ends_with("List"), get(node, "items").map(|items| &items.value))
-        {
-            match depth {
-                LIST_DEPTH_MAX => found.push(Err(self.problem(node, "lists in lists in lists"))),
-                _ => items.iter().for_each(|item| self.document(item, depth + 1, found)),
-            }
-            return;
-        }
-        let version = scalar(node, "apiVersion").unwrap_or_default();
-        let Some(version) = version.strip_prefix(STRIMZI).filter(|_| kind == "KafkaUser") else { return };
-        if !VERSIONS.contains(&version) {
-            found.push(Err(self.problem(node, &format!("apiVersion {STRIMZI}{version} is not known"))));
-            return;
-        }
-        found.push(self.user(node));
+        let user = match KAFKA_USER.items(node, depth) {
+            Ok(Some(items)) => return items.iter().for_each(|item| self.document(item, depth + 1, found)),
+            Ok(None) => KAFKA_USER.matches(node).and_then(|is_user| is_user.then(|| self.user(node)).transpose()),
+            Err(mistake) => Err(mistake),
+        };
+        found.extend(user.map_err(|(line, reason)| (self.at(line), reason)).transpose());
     }
 
-    fn user(&self, node: &Node) -> FoundUser {
-        let name = get(node, "metadata").and_then(|metadata| scalar(metadata, "name")).unwrap_or_default().trim();
+    fn user(&self, node: &Node) -> Result<DeclaredUser, Mistake> {
+        let name = name_of(node).trim();
         if name.is_empty() {
-            return Err(self.problem(node, "it has no name"));
+            return Err(problem(node, "it has no name"));
         }
         let mut user = DeclaredUser {
             name: name.into(),
-            place: self.at(node),
+            place: self.at(node.line),
             login: DeclaredLogin::Elsewhere,
             rules: None,
             quotas: None,
         };
-        for (key, node) in self.entries(get(node, "spec"))? {
-            match key.as_str() {
-                "authentication" => user.login = self.login(node)?,
-                "authorization" => user.rules = Some(self.rules(node)?),
-                "quotas" => user.quotas = Some(self.quotas(node)?),
-                // How Strimzi calls the secret that it makes.
-                "template" => {}
-                other => {
-                    let reason = format!("{other}: not known here; authentication, authorization and quotas are");
-                    return Err(self.problem(node, &reason));
-                }
-            }
+        let Some(spec) = get(node, "spec") else { return Ok(user) };
+        check(spec, &SPEC_KEYS)?;
+        if let Some(node) = get(spec, "authentication") {
+            user.login = self.login(node)?;
+        }
+        user.rules = get(spec, "authorization").map(|node| self.rules(node)).transpose()?;
+        user.quotas = get(spec, "quotas").map(quotas).transpose()?;
+        // The template shapes the Secret that Strimzi would create; it is checked for keys that were indented into it.
+        if let Some(secret) = only(get(spec, "template"), "secret")? {
+            only(Some(secret), "metadata")?.map_or(Ok(()), |metadata| KAFKA_USER.check_metadata(metadata))?;
         }
         Ok(user)
     }
 
-    fn login(&self, node: &Node) -> Result<DeclaredLogin, Problem> {
-        let secret = || {
-            let reference = get(get(get(node, "password")?, "valueFrom")?, "secretKeyRef")?;
-            let secret = scalar(reference, "name")?;
-            let password = scalar(reference, "key").and_then(|key| self.secret_text(secret, key));
-            Some(DeclaredLogin::PasswordOfSecret { secret: secret.into(), password })
-        };
-        match scalar(node, "type") {
-            Some("scram-sha-512") => Ok(secret().unwrap_or(DeclaredLogin::Password)),
-            Some("tls" | "tls-external") => Ok(DeclaredLogin::Certificate),
-            _ => Err(self.problem(node, "authentication: its type is scram-sha-512, tls or tls-external")),
+    fn login(&self, node: &Node) -> Result<DeclaredLogin, Mistake> {
+        check(node, &["type", "password", "validityDays", "renewalDays"])?;
+        let password = get(node, "password").filter(|password| password.value != Value::Null);
+        match (scalar(node, "type"), password) {
+            (Some("scram-sha-512"), None) => Ok(DeclaredLogin::Password),
+            (Some("scram-sha-512"), Some(password)) => self.password(password),
+            (Some("tls" | "tls-external"), None) => Ok(DeclaredLogin::Certificate),
+            (Some("tls" | "tls-external"), Some(password)) => {
+                Err(problem(password, "password: only scram-sha-512 has one"))
+            }
+            _ => Err(problem(node, "authentication: its type is scram-sha-512, tls or tls-external")),
         }
     }
 
-    /// What a Secret in the files says. Kubernetes keeps the last of those that have a name, and in it believes `stringData`.
-    fn secret_text(&self, name: &str, key: &str) -> Option<SecretText> {
-        let is_it =
-            |secret: &&&Node| get(secret, "metadata").and_then(|metadata| scalar(metadata, "name")) == Some(name);
-        let secret = self.secrets.iter().rev().find(is_it)?;
+    fn password(&self, node: &Node) -> Result<DeclaredLogin, Mistake> {
+        let incomplete =
+            || problem(node, "password: valueFrom.secretKeyRef with the name and key of a Secret is needed");
+        if text_of(node).is_some() {
+            return Err(incomplete());
+        }
+        let reference = only(only(Some(node), "valueFrom")?, "secretKeyRef")?.ok_or_else(incomplete)?;
+        check(reference, &["name", "key", "optional"])?;
+        let (name, key) = text(reference, "name")?.zip(text(reference, "key")?).ok_or_else(incomplete)?;
+        // Kubernetes keeps the last Secret of a name, and prefers `stringData` to `data`.
+        let Some(secret) = self.secrets.iter().rev().find(|secret| name_of(secret) == name) else {
+            return Ok(DeclaredLogin::PasswordOfSecret { secret: name.into(), password: None });
+        };
+        // The key itself is not quoted: a line that lost its indentation may hold a password.
+        keys::check(secret, &SECRET_KEYS, &[]).map_err(|(line, _)| {
+            problem(
+                node,
+                &format!("the Secret {name} has a key in line {line} that is none of {}", SECRET_KEYS.join(", ")),
+            )
+        })?;
         let of = |part| get(secret, part).and_then(|values| scalar(values, key)).map(str::to_owned);
-        of("stringData").map(SecretText::Plain).or_else(|| of("data").map(SecretText::Base64))
+        let password = of("stringData").map(SecretText::Plain).or_else(|| of("data").map(SecretText::Base64));
+        Ok(DeclaredLogin::PasswordOfSecret { secret: name.into(), password })
     }
 
-    fn rules(&self, node: &Node) -> Result<Vec<DeclaredRule>, Problem> {
+    fn rules(&self, node: &Node) -> Result<Vec<DeclaredRule>, Mistake> {
+        check(node, &["type", "acls"])?;
         if scalar(node, "type") != Some("simple") {
-            return Err(self.problem(node, "authorization: its type is simple"));
+            return Err(problem(node, "authorization: its type is simple"));
         }
         match get(node, "acls").map(|acls| &acls.value) {
             None | Some(Value::Null) => Ok(Vec::new()),
             Some(Value::List(items)) => items.iter().map(|item| self.rule(item)).collect(),
-            Some(_) => Err(self.problem(node, "acls: a list of rules is needed")),
+            Some(_) => Err(problem(node, "acls: a list of rules is needed")),
         }
     }
 
-    fn rule(&self, node: &Node) -> Result<DeclaredRule, Problem> {
-        let known = ["resource", "operation", "operations", "host", "type"];
-        if let Some((key, node)) = self.entries(Some(node))?.iter().find(|(key, _)| !known.contains(&key.as_str())) {
-            return Err(self.problem(node, &format!("{key}: not known here; {} are", known.join(", "))));
-        }
-        let resource = get(node, "resource").ok_or_else(|| self.problem(node, "a rule has a resource"))?;
-        let kind = scalar(resource, "type").unwrap_or_default();
-        let name = scalar(resource, "name").unwrap_or_default();
+    fn rule(&self, node: &Node) -> Result<DeclaredRule, Mistake> {
+        check(node, &["resource", "operation", "operations", "host", "type"])?;
+        let resource = get(node, "resource").ok_or_else(|| problem(node, "a rule has a resource"))?;
+        check(resource, &["type", "name", "patternType"])?;
+        let kind = text(resource, "type")?.unwrap_or_default();
+        let name = text(resource, "name")?.unwrap_or_default();
         if !["topic", "group", "cluster", "transactionalId"].contains(&kind) {
-            return Err(self.problem(resource, "resource: its type is topic, group, cluster or transactionalId"));
+            return Err(problem(resource, "resource: its type is topic, group, cluster or transactionalId"));
         }
         if name.is_empty() && kind != "cluster" {
-            return Err(self.problem(resource, "resource: it has no name"));
+            return Err(problem(resource, "resource: it has no name"));
         }
-        let is_prefix = match scalar(resource, "patternType") {
+        let is_prefix = match text(resource, "patternType")? {
             None | Some("literal") => false,
             Some("prefix") => true,
             Some(other) => {
-                return Err(self.problem(resource, &format!("patternType: {other} is neither literal nor prefix")));
+                return Err(problem(resource, &format!("patternType: {other} is neither literal nor prefix")));
             }
         };
-        let denies = match scalar(node, "type") {
+        let denies = match text(node, "type")? {
             None | Some("allow") => false,
             Some("deny") => true,
-            Some(other) => return Err(self.problem(node, &format!("type: {other} is neither allow nor deny"))),
+            Some(other) => return Err(problem(node, &format!("type: {other} is neither allow nor deny"))),
         };
         let listed = match get(node, "operations").map(|operations| &operations.value) {
-            Some(Value::List(items)) => items.iter().filter_map(text_of).map(str::to_owned).collect(),
-            _ => Vec::new(),
+            None | Some(Value::Null) => Some(Vec::new()),
+            Some(Value::List(items)) => items.iter().map(text_of).collect(),
+            Some(_) => None,
         };
-        let operations: Vec<String> = scalar(node, "operation").map(str::to_owned).into_iter().chain(listed).collect();
+        let listed = listed.ok_or_else(|| problem(node, "operations: a list of names is needed"))?;
+        let operations: Vec<String> = text(node, "operation")?.into_iter().chain(listed).map(str::to_owned).collect();
         if operations.is_empty() {
-            return Err(self.problem(node, "a rule has operations"));
+            return Err(problem(node, "a rule has operations"));
         }
-        let host = scalar(node, "host").unwrap_or("*").into();
-        Ok(DeclaredRule {
-            place: self.at(node),
-            kind: kind.into(),
-            name: name.into(),
-            is_prefix,
-            operations,
-            host,
-            denies,
-        })
+        let (place, host) = (self.at(node.line), text(node, "host")?.unwrap_or("*").into());
+        Ok(DeclaredRule { place, kind: kind.into(), name: name.into(), is_prefix, operations, host, denies })
     }
 
-    fn quotas(&self, node: &Node) -> Result<BTreeMap<&'static str, f64>, Problem> {
-        let mut quotas = BTreeMap::new();
-        for (key, node) in self.entries(Some(node))? {
-            let name = match key.as_str() {
-                "producerByteRate" => "producer_byte_rate",
-                "consumerByteRate" => "consumer_byte_rate",
-                "requestPercentage" => "request_percentage",
-                "controllerMutationRate" => "controller_mutation_rate",
-                other => return Err(self.problem(node, &format!("{other}: no quota that is known here"))),
-            };
-            let limit = text_of(node).and_then(|text| text.parse().ok()).filter(|limit: &f64| limit.is_finite());
-            let limit = limit.filter(|limit| *limit > 0.0);
-            quotas
-                .insert(name, limit.ok_or_else(|| self.problem(node, &format!("{key}: a number above 0 is needed")))?);
+    fn at(&self, line: usize) -> Place {
+        Place { file: self.file.into(), line }
+    }
+}
+
+fn quotas(node: &Node) -> Result<BTreeMap<&'static str, f64>, Mistake> {
+    check(node, &QUOTA_KEYS)?;
+    let mut quotas = BTreeMap::new();
+    for (key, name) in QUOTA_KEYS.into_iter().zip(QUOTAS) {
+        let Some(node) = get(node, key) else { continue };
+        let limit = text_of(node).and_then(|text| text.parse().ok());
+        let limit = limit.filter(|limit: &f64| limit.is_finite() && *limit > 0.0);
+        quotas.insert(name, limit.ok_or_else(|| problem(node, &format!("{key}: a number above 0 is needed")))?);
+    }
+    Ok(quotas)
+}
+
+fn check(node: &Node, known: &[&str]) -> Result<(), Mistake> {
+    keys::check(node, known, KAFKA_USER.homes)
+}
+
+/// The value of `key` in a map that may have no other key.
+fn only<'n>(node: Option<&'n Node>, key: &str) -> Result<Option<&'n Node>, Mistake> {
+    node.map_or(Ok(None), |node| check(node, &[key]).map(|()| get(node, key)))
+}
+
+/// An optional scalar. A list or a map must not count as absent: the default, such as any host, may grant more.
+fn text<'n>(node: &'n Node, key: &str) -> Result<Option<&'n str>, Mistake> {
+    match get(node, key) {
+        Some(value) if matches!(value.value, Value::List(_) | Value::Map(_)) => {
+            Err((value.key_line, format!("{key}: a single value is needed")))
         }
-        Ok(quotas)
+        value => Ok(value.and_then(text_of)),
     }
+}
 
-    fn entries<'n>(&self, node: Option<&'n Node>) -> Result<&'n [(String, Node)], Problem> {
-        match node.map(|node| (&node.value, node)) {
-            None | Some((Value::Null, _)) => Ok(&[]),
-            Some((Value::Map(entries), _)) => Ok(entries),
-            Some((_, node)) => Err(self.problem(node, "not a map of settings")),
-        }
-    }
-
-    fn problem(&self, node: &Node, reason: &str) -> Problem {
-        (self.at(node), reason.into())
-    }
-
-    fn at(&self, node: &Node) -> Place {
-        Place { file: self.file.into(), line: node.line }
-    }
+fn problem(node: &Node, reason: &str) -> Mistake {
+    (node.line, reason.into())
 }
 
 #[cfg(test)]
@@ -381,5 +410,40 @@ items:
             let [Err((place, told))] = &found[..] else { panic!("{spec}: {found:?}") };
             assert!(place.line == line && told.contains(reason), "{spec}: {place} {told}");
         }
+    }
+
+    #[test]
+    fn a_misspelt_or_misplaced_key_is_an_error_at_every_level() {
+        let login = |rest: &str| format!("spec:\n  authentication:\n    type: scram-sha-512\n    {rest}\n");
+        let rule = |rule: &str| format!("spec:\n  authorization:\n    type: simple\n    acls: [{{{rule}}}]\n");
+        let reference = "password: {valueFrom: {secretKeyRef: {name: s, key: k}}}";
+        for (rest, line, words) in [
+            ("spec: {}\nauthorization:\n  type: simple\n".into(), 6, "it belongs under spec"),
+            ("  quotas: {}\n".into(), 5, "it belongs under spec"),
+            ("spec:\n  acls: []\n".into(), 6, "it belongs under authorization"),
+            ("spec:\n  authorization: {type: simple, acl: []}\n".into(), 6, "did you mean acls?"),
+            ("spec:\n  quotas: {producerBytesRate: 1}\n".into(), 6, "did you mean producerByteRate?"),
+            ("spec:\n  template:\n    quotas: {}\n".into(), 7, "it belongs under spec"),
+            (login("pasword: {}"), 8, "did you mean password?"),
+            (login("password: hunter2"), 8, "secretKeyRef"),
+            (login(&reference.replace("valueFrom", "valuefrom")), 8, "did you mean valueFrom?"),
+            (login(&reference.replace("key:", "kye:")), 8, "did you mean key?"),
+            (login(&format!("{reference}\n---\nkind: Secret\nmetadata: {{name: s}}\nhunter2: k")), 8, "line 12"),
+            (rule("resource: {type: topic, name: t, patterntype: prefix}, operation: Read"), 8, "mean patternType?"),
+            (rule("resource: {type: cluster, host: a}, operation: Alter"), 8, "it belongs in a rule"),
+            (rule("resource: {type: cluster}, operation: Alter, host: [a]"), 8, "host: a single value"),
+            (rule("resource: {type: cluster}, operation: Alter, type: [deny]"), 8, "type: a single value"),
+            (rule("resource: {type: cluster}, operations: [Alter, {type: deny}]"), 8, "a list of names"),
+            (format!("---\n{HEAD}"), 6, "already declared at f:1"),
+            (format!("---\n{}", HEAD.replace("KafkaUser", "KafkaUsers")), 7, "did you mean KafkaUser?"),
+            (format!("---\n{}", HEAD.replace("kind", "Kind")), 7, "did you mean kind?"),
+        ] {
+            let found = read(&format!("{HEAD}{rest}"));
+            let Some(Err((place, reason))) = found.last() else { panic!("{rest}: {found:?}") };
+            assert!(place.line == line && reason.contains(words) && !reason.contains("hunter2"), "{rest}: {found:?}");
+        }
+        let exported =
+            "  uid: 0a\nspec:\n  template: {secret: {metadata: {labels: {a: b}}}}\nstatus: {username: u, secret: u}\n";
+        assert!(matches!(read(&format!("{HEAD}{exported}"))[..], [Ok(_)]));
     }
 }

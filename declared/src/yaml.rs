@@ -21,7 +21,17 @@ const MERGE: &str = "<<";
 pub(crate) struct Node {
     /// From 1.
     pub(crate) line: usize,
+    /// The line of its key in a map; otherwise `line`.
+    pub(crate) key_line: usize,
+    /// Whether it has an anchor, and so may be there only to be referred to.
+    pub(crate) is_anchored: bool,
     pub(crate) value: Value,
+}
+
+impl Node {
+    pub(crate) fn new(line: usize, value: Value) -> Node {
+        Node { line, key_line: line, is_anchored: false, value }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,8 +56,26 @@ pub(crate) struct Unreadable {
 /// # Errors
 /// When it is not YAML, when a map has a key twice, and when it is deeper or larger than any list of topics.
 pub(crate) fn documents(text: &str) -> Result<Vec<Node>, Unreadable> {
+    // Concatenated files have byte-order marks in the middle.
+    let text = &text.replace("\n\u{feff}", "\n");
     // YAML's escapes name characters, JSON's the units of UTF-16, of which some characters have two.
     read(text).or_else(|error| joined_pairs(text).map_or(Err(error), |text| read(&text)))
+}
+
+pub(crate) fn get<'n>(node: &'n Node, key: &str) -> Option<&'n Node> {
+    let Value::Map(entries) = &node.value else { return None };
+    entries.iter().find(|(there, _)| there == key).map(|(_, node)| node)
+}
+
+pub(crate) fn scalar<'n>(node: &'n Node, key: &str) -> Option<&'n str> {
+    get(node, key).and_then(text_of)
+}
+
+pub(crate) fn text_of(node: &Node) -> Option<&str> {
+    match &node.value {
+        Value::Text(text) => Some(text),
+        _ => None,
+    }
 }
 
 fn read(text: &str) -> Result<Vec<Node>, Unreadable> {
@@ -107,6 +135,7 @@ struct Open {
     node: Node,
     /// Of the entry whose value comes next.
     key: Option<String>,
+    key_line: usize,
     /// Those of a map so far.
     keys: HashSet<String>,
 }
@@ -137,10 +166,10 @@ impl Builder {
                 let is_plain = style == ScalarStyle::Plain && tag.is_none();
                 let is_null = is_plain && matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
                 let value = if is_null { Value::Null } else { Value::Text(text.into_owned()) };
-                self.add(Node { line, value }, anchor)
+                self.add(Node::new(line, value), anchor)
             }
-            Event::SequenceStart(anchor, _) => self.begin(Node { line, value: Value::List(Vec::new()) }, anchor),
-            Event::MappingStart(anchor, _) => self.begin(Node { line, value: Value::Map(Vec::new()) }, anchor),
+            Event::SequenceStart(anchor, _) => self.begin(Node::new(line, Value::List(Vec::new())), anchor),
+            Event::MappingStart(anchor, _) => self.begin(Node::new(line, Value::Map(Vec::new())), anchor),
             Event::SequenceEnd | Event::MappingEnd => match self.open.pop() {
                 Some(open) => {
                     let anchor = open.anchor;
@@ -151,7 +180,7 @@ impl Builder {
             Event::Alias(anchor) => match self.anchors.get(&anchor).cloned() {
                 Some(node) => {
                     self.weigh(count(&node), line)?;
-                    self.add(Node { line, ..node }, 0)
+                    self.add(Node::new(line, node.value), 0)
                 }
                 None => Err(unreadable(line, "an alias stands inside what it names")),
             },
@@ -168,7 +197,7 @@ impl Builder {
         if self.open.len() == DEPTH_MAX {
             return Err(unreadable(node.line, format!("more than {DEPTH_MAX} lists and maps in one another")));
         }
-        self.open.push(Open { anchor, node, key: None, keys: HashSet::new() });
+        self.open.push(Open { anchor, node, key: None, key_line: 0, keys: HashSet::new() });
         Ok(())
     }
 
@@ -179,8 +208,9 @@ impl Builder {
     }
 
     /// Puts a whole node where it belongs.
-    fn add(&mut self, node: Node, anchor: usize) -> Result<(), Unreadable> {
+    fn add(&mut self, mut node: Node, anchor: usize) -> Result<(), Unreadable> {
         if anchor != 0 {
+            node.is_anchored = true;
             self.anchors.insert(anchor, node.clone());
         }
         let Some(open) = self.open.last_mut() else {
@@ -188,13 +218,13 @@ impl Builder {
             return Ok(());
         };
         match (&mut open.node.value, open.key.take()) {
-            (Value::Map(entries), Some(key)) => entries.push((key, node)),
+            (Value::Map(entries), Some(key)) => entries.push((key, Node { key_line: open.key_line, ..node })),
             (Value::Map(_), None) => {
                 let Value::Text(key) = node.value else { return Err(unreadable(node.line, "a key that is no text")) };
                 if !open.keys.insert(key.clone()) {
                     return Err(unreadable(node.line, format!("{key} is here twice")));
                 }
-                open.key = Some(key);
+                (open.key, open.key_line) = (Some(key), node.line);
             }
             (Value::List(items), _) => items.push(node),
             (Value::Null | Value::Text(_), _) => return Err(unreadable(node.line, "a value inside a scalar")),

@@ -69,8 +69,9 @@ async fn find_all(cluster: &Cluster, wanted: &Topics, prepared: &mut Prepared) -
         if is_unknown {
             let new = wanted.create.as_ref().ok_or_else(|| {
                 LoadError::Workload(format!(
-                    "there is no topic {name}; `ottla perf produce --topic {name} --keep` makes one and fills it, and \
-                     without --topic a topic is made and filled for the occasion"
+                    "there is no topic {name}; `ottla perf produce {} --keep` makes one and fills it, and \
+                     without --topic a topic is made and filled for the occasion",
+                    security::escape::ShellOption("--topic", name)
                 ))
             })?;
             // Who is stopped now does not hear whether it was made.

@@ -3,11 +3,15 @@
 use std::fmt;
 use std::str::FromStr;
 
+use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
+use base64::{Engine, alphabet};
+
 /// A topic, directory or cluster id. [`Uuid::ZERO`] means "none" on the wire.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Uuid(pub [u8; 16]);
 
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+/// 22 characters carry 132 bits. Java's decoder ignores the last four, and hand-written cluster ids rely on that.
+const BASE64: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, NO_PAD.with_decode_allow_trailing_bits(true));
 
 impl Uuid {
     /// No id.
@@ -33,14 +37,7 @@ impl Uuid {
 
 impl fmt::Display for Uuid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut text = String::with_capacity(22);
-        for chunk in self.0.chunks(3) {
-            let word = chunk.iter().fold(0u32, |word, byte| word << 8 | u32::from(*byte)) << (8 * (3 - chunk.len()));
-            for i in 0..=chunk.len() {
-                text.push(char::from(ALPHABET[(word >> (18 - 6 * i)) as usize & 63]));
-            }
-        }
-        f.write_str(&text)
+        f.write_str(&BASE64.encode(self.0))
     }
 }
 
@@ -66,17 +63,7 @@ impl FromStr for Uuid {
     type Err = InvalidUuid;
 
     fn from_str(text: &str) -> Result<Uuid, InvalidUuid> {
-        let text = text.as_bytes();
-        if text.len() != 22 {
-            return Err(InvalidUuid);
-        }
-        let mut bits = 0u128;
-        for (i, character) in text.iter().enumerate() {
-            let value = ALPHABET.iter().position(|a| a == character).ok_or(InvalidUuid)? as u128;
-            // 22 characters carry 132 bits; the last four are padding.
-            bits = if i == 21 { bits << 2 | value >> 4 } else { bits << 6 | value };
-        }
-        Ok(Uuid(bits.to_be_bytes()))
+        BASE64.decode(text).ok().and_then(|bytes| bytes.try_into().ok()).map(Uuid).ok_or(InvalidUuid)
     }
 }
 
@@ -99,6 +86,14 @@ mod tests {
         for seed in 0..200u128 {
             let uuid = Uuid((seed.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c834)).to_be_bytes());
             assert_eq!(uuid.to_string().parse(), Ok(uuid));
+        }
+    }
+
+    #[test]
+    fn unused_bits_are_ignored_and_other_lengths_are_rejected() {
+        assert_eq!("AAAAAAAAAAAAAAAAAAAAAP".parse(), Ok(Uuid::ZERO));
+        for text in ["", &"A".repeat(21), &"A".repeat(23), "AAAAAAAAAAAAAAAAAAAAAA==", "AAAAAAAAAAAAAAAAAAAA+A"] {
+            assert_eq!(text.parse::<Uuid>(), Err(InvalidUuid), "{text}");
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Points in time as certificates write them.
 
+use chrono::{DateTime, Datelike, NaiveDate, Timelike};
+
 use crate::der::{Element, element};
 
 /// The last second of the year 9999, which also means "never".
@@ -16,39 +18,23 @@ pub(crate) fn time(element: Element<'_>) -> Option<i64> {
     if !text.bytes().all(|byte| byte.is_ascii_digit()) || text.len() < year_digits + 8 {
         return None;
     }
-    let mut year = century + text[..year_digits].parse::<i64>().ok()?;
+    let mut year = century + text[..year_digits].parse::<i32>().ok()?;
     if element.tag == 0x17 && year < 1950 {
         year += 100;
     }
-    let pair = |index: usize| -> Option<i64> {
+    let pair = |index: usize| -> Option<u32> {
         text.get(year_digits + 2 * index..year_digits + 2 * index + 2).map_or(Some(0), |pair| pair.parse().ok())
     };
-    let days = days_since_1970(year, pair(0)?, pair(1)?);
-    Some(((days * 24 + pair(2)?) * 60 + pair(3)?) * 60 + pair(4)?)
-}
-
-/// Years are counted from March, so that the odd day comes last.
-fn days_since_1970(year: i64, month: i64, day: i64) -> i64 {
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    year * 365 + year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400) + (month * 153 + 2) / 5 + day
-        - 719_469
+    let minute = NaiveDate::from_ymd_opt(year, pair(0)?, pair(1)?)?.and_hms_opt(pair(2)?, pair(3)?, 0)?;
+    // Added separately, because a leap second is written as 60.
+    Some(minute.and_utc().timestamp() + i64::from(pair(4)?))
 }
 
 /// Seconds since 1970, until 2049 with two digits for the year, as certificates must have it.
 pub(crate) fn write_time(seconds: i64) -> Vec<u8> {
-    let seconds = seconds.min(LAST);
-    let (days, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
-    // The year that has the day, which is the one of its middle or a neighbour.
-    let mut year = 1970 + days * 400 / 146_097;
-    while days_since_1970(year + 1, 1, 1) <= days {
-        year += 1;
-    }
-    while days_since_1970(year, 1, 1) > days {
-        year -= 1;
-    }
-    let month = (1..=12).rev().find(|month| days_since_1970(year, *month, 1) <= days).unwrap_or(1);
-    let day = days - days_since_1970(year, month, 1) + 1;
-    let rest = format!("{month:02}{day:02}{:02}{:02}{:02}Z", second / 3600, second / 60 % 60, second % 60);
+    let time = DateTime::from_timestamp(seconds.min(LAST), 0).unwrap_or_default();
+    let (year, month, day) = (time.year(), time.month(), time.day());
+    let rest = format!("{month:02}{day:02}{:02}{:02}{:02}Z", time.hour(), time.minute(), time.second());
     if (1950..2050).contains(&year) {
         element(0x17, &[format!("{:02}{rest}", year % 100).as_bytes()])
     } else {

@@ -13,6 +13,7 @@ mod client_security;
 mod der;
 mod der_time;
 mod distinguished_name;
+pub mod escape;
 mod exchange;
 mod http;
 mod jaas;

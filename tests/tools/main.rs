@@ -13,3 +13,4 @@ mod schema;
 mod secured;
 mod start;
 mod topic_apply;
+mod user_files;

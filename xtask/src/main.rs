@@ -2,8 +2,8 @@
 //!
 //! `oracle` starts a real Apache Kafka and its tools, `tidy` checks the rules of the house, `test` is the one
 //! command that decides whether a change is good, `image` builds the container image, `crash` kills a broker thousands
-//! of times. It uses only std and a gzip library: it compiles in seconds on a new machine, and it must not depend on the crates
-//! it judges.
+//! of times. It uses only std and libraries for gzip, tar and SHA-256: it compiles in seconds on a new machine, and it must
+//! not depend on the crates it judges.
 //!
 //! Start at [`main`]: one line per command.
 

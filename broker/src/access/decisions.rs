@@ -7,6 +7,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use protocol::messages::api_name;
+use security::escape::{self, ShellOption, ShellWord};
 use state::acl::{Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
 use state::cluster::AclBinding;
 use tracing::{Level, debug, enabled, info};
@@ -165,22 +166,23 @@ impl<'a> Decision<'a> {
     fn cure(&self, rules: &Rules) -> String {
         let principal = self.caller.principal.as_str();
         if let Rule::MatchingAcl(acl) = self.rule {
-            let (who, host) = (Quoted(&acl.principal), Quoted(&acl.host));
+            let (who, host) = (ShellOption("--deny-principal", &acl.principal), ShellOption("--deny-host", &acl.host));
             let what = Flags { operation: acl.operation, kind: acl.kind, name: &acl.name, pattern: acl.pattern };
-            return format!("`kafka-acls --remove --deny-principal {who} --deny-host {host} {what}` would end that");
+            return format!("`kafka-acls --remove {who} {host} {what}` would end that");
         }
         let Resource { kind, name } = self.resource;
         // Where any of them would do, one is enough.
         let name = if name == WILDCARD { "NAME" } else { name };
         let what = Flags { operation: self.operation, kind, name, pattern: PatternType::Literal };
-        let mut cure = format!("`kafka-acls --add --allow-principal {} {what}` would allow it", Quoted(principal));
+        let mut cure =
+            format!("`kafka-acls --add {} {what}` would allow it", ShellOption("--allow-principal", principal));
         let meant = |acl: &&AclBinding| {
             acl.permission == Permission::Allow
                 && self.is_about(acl)
                 && common_name(&acl.principal) == common_name(principal)
         };
         if let Some(acl) = rules.image.acls().find(meant) {
-            cure += &format!("; there is such an ACL for {}, which is another principal", Quoted(&acl.principal));
+            cure += &format!("; there is such an ACL for {}, which is another principal", ShellWord(&acl.principal));
         }
         cure
     }
@@ -190,7 +192,7 @@ impl Display for Decision<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Decision { is_allowed, caller, operation, resource, rule } = self;
         let outcome = if *is_allowed { "Allowed" } else { "Denied" };
-        let (principal, name) = (Plain(caller.principal.as_str()), Plain(resource.name));
+        let (principal, name) = (escape::line(caller.principal.as_str()), escape::line(resource.name));
         write!(f, "Principal = {principal} is {outcome} operation = {} from host = {}", operation.name(), caller.host)?;
         write!(f, " on resource = {}:LITERAL:{name} for request = ", resource.kind.name())?;
         let request = if caller.api_key == BY_HTTP { "HTTP" } else { api_name(caller.api_key) };
@@ -255,40 +257,16 @@ impl Display for Flags<'_> {
         for word in self.operation.name().split('_') {
             write!(f, "{}{}", &word[..1], word[1..].to_lowercase())?;
         }
-        let name = Quoted(self.name);
+        let named = |option| ShellOption(option, self.name);
         match self.kind {
-            ResourceType::Topic => write!(f, " --topic {name}"),
-            ResourceType::Group => write!(f, " --group {name}"),
+            ResourceType::Topic => write!(f, " {}", named("--topic")),
+            ResourceType::Group => write!(f, " {}", named("--group")),
             ResourceType::Cluster => f.write_str(" --cluster"),
-            ResourceType::TransactionalId => write!(f, " --transactional-id {name}"),
-            ResourceType::DelegationToken => write!(f, " --delegation-token {name}"),
-            ResourceType::User => write!(f, " --user-principal {name}"),
+            ResourceType::TransactionalId => write!(f, " {}", named("--transactional-id")),
+            ResourceType::DelegationToken => write!(f, " {}", named("--delegation-token")),
+            ResourceType::User => write!(f, " {}", named("--user-principal")),
         }?;
         if self.pattern == PatternType::Prefixed { f.write_str(" --resource-pattern-type prefixed") } else { Ok(()) }
-    }
-}
-
-/// A text of a client's, in one line.
-struct Plain<'a>(&'a str);
-
-impl Display for Plain<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0
-            .chars()
-            .try_for_each(|c| if c.is_control() { write!(f, "{}", c.escape_default()) } else { write!(f, "{c}") })
-    }
-}
-
-/// The same as a shell takes it for one word.
-struct Quoted<'a>(&'a str);
-
-impl Display for Quoted<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let is_bare = |c: char| c.is_ascii_alphanumeric() || "-_.:,=/@%+".contains(c);
-        if !self.0.is_empty() && self.0.chars().all(is_bare) {
-            return f.write_str(self.0);
-        }
-        write!(f, "'{}'", Plain(&self.0.replace('\'', r"'\''")))
     }
 }
 
@@ -380,7 +358,7 @@ mod tests {
     fn names_are_one_line_and_one_word() {
         let line = told(Vec::new(), "it's $(me)", Resource::group("a\nPrincipal = User:b"));
         assert!(!line.contains('\n') && line.contains(r"--allow-principal 'User:it'\''s $(me)'"), "{line}");
-        assert!(line.contains(r"--group 'a\nPrincipal = User:b'"), "{line}");
+        assert!(line.contains(r"--group $'a\nPrincipal = User:b'"), "{line}");
     }
 
     #[test]

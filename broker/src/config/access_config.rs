@@ -69,6 +69,12 @@ fn parse_super_users(text: &str) -> Result<BTreeSet<String>, String> {
         if user.contains(",User:") || user.contains(", User:") {
             return Err(format!("{user} is one user to Kafka; put semicolons between several"));
         }
+        if user.contains(['\n', '\r']) || user.contains(" User:") {
+            return Err(format!("{user:?} is one user to Kafka; put semicolons between several"));
+        }
+        if user.starts_with('#') {
+            return Err(format!("{user} is not written as User:NAME; the list cannot have comments"));
+        }
         match user.split_once(':') {
             Some((kind, name)) if !kind.is_empty() && !name.is_empty() => users.insert(user.to_owned()),
             _ => return Err(format!("{user} is not written as User:NAME")),
@@ -103,6 +109,10 @@ mod tests {
         let users = parse_super_users("User:CN=a,OU=b; User:alice;").unwrap();
         assert_eq!(users.iter().map(String::as_str).collect::<Vec<_>>(), ["User:CN=a,OU=b", "User:alice"]);
         assert!(parse_super_users("User:a,User:b").unwrap_err().contains("semicolons"));
+        for list in ["User:a\r\nUser:b", "User:a User:b"] {
+            assert!(parse_super_users(list).unwrap_err().contains("semicolons"), "{list}");
+        }
+        assert!(parse_super_users("User:a; #User:b").unwrap_err().contains("comments"));
         assert!(parse_super_users("admin").unwrap_err().contains("User:NAME"));
         assert!(parse_super_users("").unwrap().is_empty());
     }

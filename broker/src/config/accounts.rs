@@ -1,14 +1,17 @@
 //! Accounts that settings name: `ottla.users`, and the users of Bitnami's image. They log in on every listener with SASL.
 
 use std::collections::BTreeMap;
-use std::fs::File;
+use std::path::Path;
 
 use security::Secret;
 
-use super::source::ConfigSource;
+use super::source::{ConfigSource, visible};
 
 /// A file of users is not larger.
 const MAX_FILE_BYTES: u64 = 1 << 20;
+
+/// How comments begin in other kinds of files.
+const COMMENT_MARKS: [&str; 9] = ["#", ";", "!", "//", "/*", "--", "<!--", "REM ", "rem "];
 
 /// A name and a password.
 pub(super) type Account = (String, Secret);
@@ -38,44 +41,71 @@ impl ConfigSource {
     ///
     /// # Errors
     /// What is wrong, with its place, and without a password.
-    pub(super) fn read_users(&self) -> Result<Option<BTreeMap<String, Secret>>, String> {
+    pub(super) fn read_users(&self, warnings: &mut Vec<String>) -> Result<Option<BTreeMap<String, Secret>>, String> {
         let (listed, file) = ("ottla.users", "ottla.users.file");
         let is_set = |key: &str| self.get(key).filter(|setting| !setting.value.trim().is_empty());
         let mut users = BTreeMap::new();
         let told = |key: &'static str| move |problem: String| format!("{}: {problem}", self.place(key));
         if let Some(setting) = is_set(listed) {
-            let separator = if setting.value.contains('\n') { '\n' } else { ',' };
-            add(&mut users, setting.value.split(separator)).map_err(told(listed))?;
+            match setting.value.contains(['\n', '\r']) {
+                true => add_lines(&mut users, &setting.value).map_err(told(listed))?,
+                false => add(&mut users, "entry", setting.value.split(',')).map_err(told(listed))?,
+            }
         }
         if let Some(setting) = is_set(file) {
-            let text =
-                read(&setting.value).map_err(|problem| format!("{}: {problem}", setting.value)).map_err(told(file))?;
-            add(&mut users, text.lines().filter(|line| !line.starts_with('#'))).map_err(told(file))?;
+            let added = read(&setting.value).and_then(|text| add_lines(&mut users, &text));
+            added.map_err(|problem| format!("{}: {problem}", setting.value)).map_err(told(file))?;
+        }
+        for (name, password) in users.iter().map(|(name, password)| (name, password.reveal())) {
+            if password.trim() != password || password.contains(" #") {
+                warnings.push(format!(
+                    "the password of user {name} has white space at an end, or a # after a space; both are part of the \
+                     password: remove them if that is not intended"
+                ));
+            }
         }
         Ok((is_set(listed).is_some() || is_set(file).is_some()).then_some(users))
     }
 }
 
 fn read(path: &str) -> Result<String, String> {
-    let file = File::open(path).map_err(|error| error.to_string())?;
-    let bytes = declared::read_small(file, MAX_FILE_BYTES).map_err(|error| error.to_string())?;
-    declared::decode(&bytes.ok_or_else(|| format!("is longer than {MAX_FILE_BYTES} bytes"))?)
+    let text = declared::decode(&declared::read_file(Path::new(path), MAX_FILE_BYTES)?)?;
+    match declared::is_blank(&text) {
+        true => Err("the file is empty; write one name:password on each line".into()),
+        false => Ok(text),
+    }
+}
+
+/// Adds one user for each line that is not a comment.
+fn add_lines(users: &mut BTreeMap<String, Secret>, text: &str) -> Result<(), String> {
+    add(
+        users,
+        "line",
+        declared::lines(text).map(|line| if visible(line).trim_start().starts_with('#') { "" } else { line }),
+    )
 }
 
 /// Adds entries such as `alice:secret`. What follows the first colon is the password, whatever it holds.
-fn add<'a>(users: &mut BTreeMap<String, Secret>, entries: impl Iterator<Item = &'a str>) -> Result<(), String> {
-    for (at, entry) in entries.enumerate().filter(|(_, entry)| !entry.trim().is_empty()) {
-        // No word of an entry without a name is told: it may be the rest of a password.
+fn add<'a>(
+    users: &mut BTreeMap<String, Secret>,
+    unit: &str,
+    entries: impl Iterator<Item = &'a str>,
+) -> Result<(), String> {
+    for (index, entry) in entries.enumerate().filter(|(_, entry)| !declared::is_blank(entry)) {
+        let place = format!("{unit} {}", index + 1);
+        // No word of a malformed entry is logged: it may be the rest of a password.
         let (name, password) = entry.split_once(':').ok_or_else(|| {
             format!(
-                "entry {} is not written as name:password; a password with a comma stands in the file of \
-                 ottla.users.file, a user a line",
-                at + 1
+                "{place} is not written as name:password; a password with a comma stands in the file of \
+                 ottla.users.file, a user a line"
             )
         })?;
         let name = name.trim();
-        if name.is_empty() || password.trim().is_empty() {
-            return Err(format!("entry {} lacks a name or a password; write name:password", at + 1));
+        if name.is_empty() || declared::is_blank(password) {
+            return Err(format!("{place} lacks a name or a password; write name:password"));
+        }
+        if let Some(problem) = not_an_account(name, password) {
+            return Err(format!("{place} {problem}"));
         }
         if name == "*" || name == "ANONYMOUS" {
             return Err(format!("{name} is everybody, and no name for a user"));
@@ -85,6 +115,20 @@ fn add<'a>(users: &mut BTreeMap<String, Secret>, entries: impl Iterator<Item = &
         }
     }
     Ok(())
+}
+
+/// Why a text with a colon was probably not meant as an account. By default each account is a super user.
+fn not_an_account(name: &str, password: &str) -> Option<&'static str> {
+    let is_sentence = name.contains(' ') && password.starts_with(' ');
+    if COMMENT_MARKS.iter().any(|mark| name.starts_with(mark)) || is_sentence {
+        Some("looks like a comment; remove it, or put it on a line of its own that begins with #")
+    } else if name.starts_with(['"', '\'', '“', '‘', '{', '[']) || name.starts_with("- ") {
+        Some("begins with a quote, a bracket or a list mark; write just name:password")
+    } else if visible(name) != name.replace(' ', "") || name.contains(char::is_control) || password.contains('\0') {
+        Some("has an invisible character; type it again, and save it as UTF-8")
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]
@@ -125,5 +169,29 @@ mod tests {
             let error = users(&[format!("ottla.users={text}")]).unwrap_err();
             assert!(error.contains(words) && !error.contains("hunter"), "{text}: {error}");
         }
+    }
+
+    fn users_of_file(content: &str) -> Result<Vec<(String, String)>, String> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), content).unwrap();
+        users(&[format!("ottla.users.file={}", file.path().display())])
+    }
+
+    #[test]
+    fn a_comment_is_never_a_user() {
+        for indent in ["", " ", "\t", "\u{a0}", "\u{feff}", "\u{200b} ", "\u{3000}"] {
+            for end in ["\n", "\r\n", "\r"] {
+                let text = format!("alice:secret{end}{indent}#bob:old{end}{end}");
+                assert_eq!(users_of_file(&text), pairs(&[("alice", "secret")]), "{text:?}");
+                assert_eq!(users(&[format!("ottla.users={text}")]), pairs(&[("alice", "secret")]), "{text:?}");
+            }
+        }
+        for line in
+            ["// bob:hunter2", ";bob:hunter2", "!bob:hunter2", "Old users: hunter2", "\"bob:hunter2\"", "b\u{200b}ob:x"]
+        {
+            let error = users_of_file(&format!("alice:secret\n{line}\n")).unwrap_err();
+            assert!(error.contains(": line 2 ") && !error.contains("hunter2"), "{line}: {error}");
+        }
+        assert!(users(&["ottla.users=alice:secret, #bob:old".to_owned()]).unwrap_err().contains("entry 2 looks like"));
     }
 }

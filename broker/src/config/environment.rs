@@ -13,11 +13,10 @@
 //! kept, what cannot is refused with the cure.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 
 use super::image_security::{self, LOGIN_FILE};
 use super::secured::JAAS;
-use super::{registry_environment, table, unenforced};
+use super::{indirect, registry_environment, table, unenforced};
 
 /// Variables of Kafka's images that configure the JVM, the logging library or the image itself, and those that are read
 /// elsewhere.
@@ -68,9 +67,6 @@ const COMMANDS: &[(&str, &str)] = &[
 const HOST_NAME: &str = "KAFKA_ADVERTISED_HOST_NAME";
 const HOST_PORT: &str = "KAFKA_ADVERTISED_PORT";
 const LISTEN_PORT: &str = "KAFKA_PORT";
-
-/// A file that a variable names holds one value; one that is larger is something else.
-const MAX_VALUE_FILE_BYTES: u64 = 64 << 10;
 
 /// A setting out of the environment.
 #[derive(Debug, PartialEq, Eq)]
@@ -126,7 +122,7 @@ pub(crate) fn settings(variables: &[(String, String)]) -> Environment {
         let (key, value) = match value_in_file(&key) {
             None if key.ends_with(JAAS) => (key, Ok(without_escapes(value))),
             None => (key, Ok((*value).to_owned())),
-            Some(key) => (key, read_value(value)),
+            Some(key) => (key.clone(), indirect::read_value(&key, value)),
         };
         match value {
             Ok(value) => found.push(Found { key, value, variable: (*variable).to_owned() }),
@@ -196,13 +192,6 @@ fn value_in_file(key: &str) -> Option<String> {
     let is_key = |name: &str| table::broker_key(name).is_some() || image_security::is_known(name);
     let bare = key.strip_suffix(".file")?;
     (!is_key(key) && (is_key(bare) || unenforced::verdict(bare, "").is_some())).then(|| bare.to_owned())
-}
-
-fn read_value(path: &str) -> Result<String, String> {
-    let file = File::open(path).map_err(|error| error.to_string())?;
-    let bytes = declared::read_small(file, MAX_VALUE_FILE_BYTES).map_err(|error| error.to_string())?;
-    let bytes = bytes.ok_or_else(|| format!("is longer than {MAX_VALUE_FILE_BYTES} bytes, which no value is"))?;
-    Ok(declared::decode(&bytes)?.trim_end_matches(['\r', '\n']).to_owned())
 }
 
 /// `KAFKA_ADVERTISED_HOST_NAME`, with ports or without, in the words of today. Where `KAFKA_ADVERTISED_LISTENERS` is set

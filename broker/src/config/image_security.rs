@@ -4,7 +4,6 @@
 //! users with their passwords, and finds stores where they are mounted.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -85,12 +84,7 @@ impl Image<'_> {
 
     /// The text of a file that a setting names.
     fn read(&mut self, key: &str, path: &Path) -> Option<String> {
-        let read = || {
-            let file = File::open(path).map_err(|error| error.to_string())?;
-            let bytes = declared::read_small(file, MAX_FILE_BYTES).map_err(|error| error.to_string())?;
-            declared::decode(&bytes.ok_or_else(|| format!("is longer than {MAX_FILE_BYTES} bytes"))?)
-        };
-        let problem = match read() {
+        let problem = match declared::read_file(path, MAX_FILE_BYTES).and_then(|bytes| declared::decode(&bytes)) {
             Ok(text) => return Some(text),
             Err(problem) => problem,
         };
@@ -145,7 +139,7 @@ impl Image<'_> {
                     secrets.display()
                 ));
             } else if let Some(password) = self.read(name, &path) {
-                let value = password.trim_end_matches(['\r', '\n']).to_owned();
+                let value = declared::without_blank_end(&password).to_owned();
                 self.given.insert(key.to_owned(), Setting { value, origin });
             }
         }
@@ -209,7 +203,7 @@ impl Image<'_> {
     fn users_of_bitnami(&mut self, config: &mut ConfigSource) {
         let list = |key: &str| {
             let text = self.taken.get(key).map(|setting| &*setting.value).unwrap_or_default();
-            let parts = text.split([',', ';', ' ', '\t', '\n']).filter(|part| !part.is_empty());
+            let parts = text.split([',', ';', ' ', '\t', '\r', '\n']).filter(|part| !part.is_empty());
             parts.map(str::to_owned).collect::<Vec<_>>()
         };
         let (users, passwords) = (list("client.users"), list("client.passwords"));

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::fs::File;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -20,7 +19,7 @@ use super::peer_security::PeerSecurity;
 use super::roles::{Mode, Roles};
 use super::source::{ConfigSource, Origin, Setting, visible};
 use super::unenforced::{self, Verdict};
-use super::{cgroup, environment, first_topics, image_security, limits, one_listener, size, table};
+use super::{cgroup, environment, first_topics, image_security, indirect, limits, one_listener, size, table};
 
 /// A configuration file larger than this is something else.
 const MAX_FILE_BYTES: u64 = 1 << 20;
@@ -100,6 +99,7 @@ impl ConfigSource {
             }
         }
         reader.take_users();
+        reader.warn_of_empty_credentials();
         reader.warn_of_hidden_names();
         reader.config.cgroup_bytes = cgroup::memory_limit(Path::new("/"));
         reader.check_memory();
@@ -117,7 +117,7 @@ impl ConfigSource {
                 Err(problems) => reader.problems = problems,
             }
         }
-        let Reader { config, doubts, warnings, strangers, mut problems } = reader;
+        let Reader { config, doubts, warnings, strangers, mut problems, .. } = reader;
         let doubts = doubts.into_iter().chain(strangers);
         if problems.is_empty() {
             return Ok((config, doubts.chain(warnings).collect()));
@@ -171,6 +171,8 @@ struct Reader {
     doubts: Vec<String>,
     /// Names about logins that no broker has. Where clients have to log in, they leave nobody in; elsewhere they are refused.
     strangers: Vec<String>,
+    /// Settings that config providers have filled in completely.
+    provided: Vec<Setting>,
     warnings: Vec<String>,
     problems: Vec<String>,
 }
@@ -218,6 +220,9 @@ impl Reader {
             }
             given.entry(key).or_insert(setting);
         }
+        let resolution = indirect::resolve(&mut given, &input.environment);
+        self.provided = resolution.complete;
+        self.problems.extend(resolution.problems);
         given
     }
 
@@ -257,13 +262,23 @@ impl Reader {
 
     /// Takes who may log in.
     fn take_users(&mut self) {
-        match self.config.read_users() {
+        match self.config.read_users(&mut self.warnings) {
             Ok(Some(users)) => {
                 self.config.accounts.are_owners = true;
                 self.config.accounts.users.extend(users);
             }
             Ok(None) => {}
             Err(problem) => self.problems.push(problem),
+        }
+    }
+
+    /// Templates set variables to nothing on purpose, but a shell does the same for one that was never exported.
+    fn warn_of_empty_credentials(&mut self) {
+        for key in ["ottla.users", "ottla.users.file", "ottla.cluster.secret"] {
+            if self.config.get(key).is_some_and(|setting| setting.value.is_empty()) {
+                self.warnings
+                    .push(format!("{} is empty and protects nothing; set it or remove it", self.config.place(key)));
+            }
         }
     }
 
@@ -274,7 +289,7 @@ impl Reader {
             self.warnings.push(format!("{name} ({}) has no effect: {why}", setting.origin));
         }
         match key.parse(&setting.value) {
-            _ if key.kind == Kind::Password && setting.has_placeholder() => {
+            _ if key.kind == Kind::Password && setting.has_placeholder() && !self.provided.contains(&setting) => {
                 self.problems.push(unfilled(name, &setting))
             }
             Ok(_) => {
@@ -315,7 +330,7 @@ impl Reader {
             return;
         }
         match key.parse(&setting.value) {
-            _ if key.kind == Kind::Password && setting.has_placeholder() => {
+            _ if key.kind == Kind::Password && setting.has_placeholder() && !self.provided.contains(&setting) => {
                 self.problems.push(unfilled(name, &setting))
             }
             Err(problem) => self.problems.push(format!("{}: {problem}", setting.origin)),
@@ -377,7 +392,7 @@ impl Reader {
 /// What to tell whoever left a place free in a secret.
 fn unfilled(name: &str, setting: &Setting) -> String {
     format!(
-        "{name} ({}) has a ${{...}} that nothing fills in: write what it stands for, or name a file that has the whole value, \
+        "{name} ({}) has a ${{...}} that nothing fills in: write what it stands for, set config.providers, or name a file that has the whole value, \
          as in KAFKA_SSL_KEYSTORE_PASSWORD_FILE=/run/secrets/store",
         setting.origin
     )
@@ -392,11 +407,7 @@ fn suggestion(name: &str) -> String {
 }
 
 fn read_file(path: &Path) -> Result<Vec<properties::Property>, String> {
-    let file = File::open(path).map_err(|error| error.to_string())?;
-    let bytes = declared::read_small(file, MAX_FILE_BYTES).map_err(|error| error.to_string())?;
-    properties::parse(
-        &bytes.ok_or_else(|| format!("is longer than {MAX_FILE_BYTES} bytes, which no configuration is"))?,
-    )
+    properties::parse(&declared::read_file(path, MAX_FILE_BYTES)?)
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@ mod http_listener;
 mod identity;
 mod idle_keys;
 mod image_security;
+mod indirect;
 #[cfg(test)]
 mod kafka_keys;
 #[cfg(test)]

@@ -133,6 +133,8 @@ impl Secured<'_> {
             let module = self.jaas(own, *mechanism)?;
             if *mechanism == Mechanism::Plain {
                 plain_users = module.map(|module| module.users()).unwrap_or_default();
+                // `user_alice=""` is a template that was not filled in, not an account without a password.
+                plain_users.retain(|_, password| !password.reveal().is_empty());
             }
         }
         if mechanisms.contains(&Mechanism::Plain) && plain_users.is_empty() && !accounts.are_some() {

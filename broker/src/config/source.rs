@@ -64,18 +64,25 @@ impl Setting {
         Setting { value: if trimmed.is_empty() { value } else { trimmed }.into(), origin }
     }
 
-    /// Whether something else was to fill in a part: `${file:/run/secrets/kafka:password}`, `${KAFKA_PASSWORD}`. Nothing does,
-    /// and what is written there is known to everybody who knows the example.
+    /// Whether the value has a placeholder such as `${KAFKA_PASSWORD}`. Taken literally, it would be a well-known password.
     pub(super) fn has_placeholder(&self) -> bool {
+        self.placeholders().next().is_some()
+    }
+
+    /// The text inside each placeholder.
+    pub(super) fn placeholders(&self) -> impl Iterator<Item = &str> {
         let is_variable = |c: char| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_';
-        let mut names = self.value.split("${").skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
-        names.any(|name| name.len() > 2 && (name.contains(':') || name.chars().all(is_variable)))
+        let names = self.value.split("${").skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
+        names.filter(move |name| name.len() > 2 && (name.contains(':') || name.chars().all(is_variable)))
     }
 
     /// What `key` and its value have that people seldom mean. Kafka takes it as it stands, and so do we.
     pub(crate) fn doubt(&self, key: &str) -> Option<String> {
         let Setting { value, origin } = self;
         let is_quoted = |quote: char| value.len() > 1 && value.starts_with(quote) && value.ends_with(quote);
+        // `${env:NAME}` is for a config provider; `${NAME}` and `${NAME:-default}` are not.
+        let is_for_shell =
+            |rest: &str| rest.split('}').next().is_some_and(|name| !name.contains(':') || name.contains(":-"));
         let what = if value.contains(TYPOGRAPHIC_QUOTES) {
             "typographic quotes, which are taken as part of its value"
         } else if is_quoted('"') || is_quoted('\'') {
@@ -84,7 +91,8 @@ impl Setting {
             "a no-break space or another character that cannot be told from none"
         } else if value.contains(" #") {
             "a # behind a space, which begins no comment here but is part of its value"
-        } else if key.starts_with("log.dir") && (value.starts_with("~/") || value.contains("${")) {
+        } else if key.starts_with("log.dir") && (value.starts_with("~/") || value.split("${").skip(1).any(is_for_shell))
+        {
             "a ~ or ${...}, which nobody replaces: a directory is called so"
         } else {
             return None;

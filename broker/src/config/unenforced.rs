@@ -42,8 +42,7 @@ const NO_PASSWORDS: &str = "passwords are not written into the metadata";
 const LOGINS: &str = "it is for Java's clients; brokers need no more than a mechanism and what belongs to it";
 const FILE_NAMES: &str = "Kafka's images know it only without listener.name.NAME; there ssl.keystore.location, \
                           ssl.truststore.location and their passwords count";
-const PROVIDERS: &str = "nothing is fetched into settings; write values in place of their ${...}, or name a file that has one, as \
-                         in KAFKA_SSL_KEYSTORE_PASSWORD_FILE=/run/secrets/store, and remove it";
+const PROVIDERS: &str = "config providers are read at startup only; set them in the broker's file or environment";
 const EMPTY: &str = "it is empty";
 /// Why a setting for a single listener does nothing.
 pub(super) const ONE_LISTENER: &str = "all listeners have the same settings; set the key without listener.name.NAME";

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::fmt::{self, Debug};
 use std::time::Instant;
 
+use security::escape;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::fmt::format::{Format, Full, Writer};
@@ -62,7 +63,8 @@ where
         if !self.is_json {
             let mut line = String::new();
             self.text.format_event(context, Writer::new(&mut line), event)?;
-            return writeln!(writer, "{}", cut(line.trim_end_matches('\n')));
+            // A name that a client chose must not start a line of its own or drive the reader's terminal.
+            return writeln!(writer, "{}", cut(&escape::line(line.trim_end_matches('\n'))));
         }
         write!(writer, "{{\"time\":\"")?;
         SystemTime.format_time(&mut writer)?;
@@ -99,7 +101,7 @@ impl JsonFields<'_, '_> {
     fn text(&mut self, field: &Field, text: &str) {
         // A text always has a form in JSON.
         let quoted = serde_json::to_string(&cut(text)).unwrap_or_default();
-        self.member(field, format_args!("{quoted}"));
+        self.member(field, format_args!("{}", escape::line(&quoted)));
     }
 }
 

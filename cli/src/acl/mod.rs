@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use clap::{Args, Subcommand};
 use client::{Cluster, Connection};
 use protocol::ErrorCode;
+use security::escape::{self, ShellOperand, ShellOption, ShellWord};
 use serde::Serialize;
 
 use self::decide::{Verdict, Wish, decide};
@@ -124,7 +125,8 @@ impl From<&Rule> for ShownRule {
 pub(crate) fn sentence((place, entry): &Rule) -> String {
     let ShownRule { permission, operation, resource, host, .. } = ShownRule::from(&(place.clone(), entry.clone()));
     let whence = if host == EVERYTHING { String::new() } else { format!(" from {host}") };
-    format!("{permission} {} {operation} {resource}{whence}", shown_principal(&entry.principal))
+    let text = format!("{permission} {} {operation} {resource}{whence}", shown_principal(&entry.principal));
+    escape::line(&text).into_owned()
 }
 
 async fn list(connection: &Connection, args: &AclListArgs) -> Outcome {
@@ -210,7 +212,8 @@ async fn remove(connection: &Connection, args: &AclRemoveArgs) -> Outcome {
     if going.is_empty() {
         let user = &args.user;
         return Err(Failure::Input(format!(
-            "there is no such rule for {user}; `ottla acl list --user {user}` shows them"
+            "there is no such rule for {user}; `ottla acl list {}` shows them",
+            ShellOption("--user", user)
         )));
     }
     let removed = acls::delete(connection, &going).await?;
@@ -271,6 +274,7 @@ async fn check(cluster: &Cluster, connection: &Connection, args: &AclCheckArgs) 
 }
 
 fn missing(user: &str, operation: &str, resource: &str) -> String {
+    let (user, resource) = (ShellOperand(user), ShellWord(resource));
     format!("no rule allows it; `ottla acl allow {user} {operation} {resource}` adds one")
 }
 

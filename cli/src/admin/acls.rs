@@ -6,6 +6,7 @@ use client::{ClientError, Connection};
 use protocol::messages::create_acls::{AclCreation, CreateAclsRequest};
 use protocol::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use protocol::messages::describe_acls::DescribeAclsRequest;
+use security::escape;
 
 /// What a number of the wire is called, by that number.
 type Names = &'static [&'static str];
@@ -127,6 +128,7 @@ pub(crate) struct Place {
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Place { resource, name, pattern } = self;
+        let name = escape::line(name);
         write!(f, "ResourcePattern(resourceType={resource}, name={name}, patternType={pattern})")
     }
 }
@@ -143,6 +145,7 @@ pub(crate) struct Entry {
 impl fmt::Display for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Entry { principal, host, operation, permission } = self;
+        let (principal, host) = (escape::line(principal), escape::line(host));
         write!(f, "(principal={principal}, host={host}, operation={operation}, permissionType={permission})")
     }
 }

@@ -7,6 +7,7 @@ use client::condition::Topology;
 use client::{ClientError, Cluster, Connection, TopicPartition, condition, fetch_committed};
 use protocol::messages::list_groups::ListedGroup;
 use protocol::messages::metadata::MetadataResponse;
+use security::escape::ShellOperand;
 use tokio::time::timeout;
 
 use super::brokers::Visited;
@@ -86,6 +87,7 @@ struct Lag {
 
 fn warning(name: &str, group: &Lag) -> Finding {
     let what = format!("{name} ({}) is {} records behind", group.state, group.records);
+    let name = ShellOperand(name);
     let cure = if group.state == "Empty" {
         format!(
             "no member reads: start its consumers, or delete the group if nobody needs it (`ottla group describe {name}`)"

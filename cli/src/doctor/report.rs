@@ -17,8 +17,8 @@ fn word(level: Level) -> &'static str {
 
 fn line(finding: &Finding) -> String {
     let cure = finding.cure.as_ref().map(|cure| format!("; cure: {cure}")).unwrap_or_default();
-    // What a stranger on the wire said must not become lines of ours.
-    let text = format!("{}{cure}", finding.what).replace(['\n', '\r'], " ");
+    // Text from the network must not start a line of its own.
+    let text = format!("{}{cure}", finding.what).replace(['\n', '\r', '\t'], " ");
     format!("{:<4}  {:<10}  {text}\n", word(finding.level), finding.check)
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use client::Cluster;
+use security::escape;
 
 use super::flags::{Flag, Parsed, switch, value};
 use super::properties::Properties;
@@ -288,7 +289,7 @@ async fn describe(cluster: &Cluster, entity: &Entity<'_>, all: bool) -> Outcome 
         return say(&format!("The {kind} '{name}' doesn't exist and doesn't have dynamic config.\n"));
     }
     for name in names {
-        say(&match (name.as_str(), all) {
+        say(&match (&*escape::line(&name), all) {
             ("", _) => format!("Default configs for {} in the cluster are:\n", entity.kinds),
             (name, true) => format!("All configs for {} {name} are:\n", singular(entity.kinds)),
             (name, false) => format!("Dynamic configs for {} {name} are:\n", singular(entity.kinds)),
@@ -296,7 +297,7 @@ async fn describe(cluster: &Cluster, entity: &Entity<'_>, all: bool) -> Outcome 
         let own = own_source(entity.kind, &name);
         let described = configs::describe(cluster, entity.kind, &name).await?;
         let mut text = String::new();
-        let or_null = |value: &Option<String>| value.clone().unwrap_or_else(|| "null".into());
+        let or_null = |value: &Option<String>| escape::line(value.as_deref().unwrap_or("null")).into_owned();
         for config in described.configs.iter().filter(|config| all || config.config_source == own) {
             let synonyms: Vec<String> = config
                 .synonyms

@@ -54,8 +54,11 @@ pub(crate) async fn run_with_schemas(parsed: &Parsed) -> Outcome {
 
 async fn print(parsed: &Parsed, formatter: &str) -> Outcome {
     let file = Properties::load(parsed.value("command-config")?)?;
-    let of_file = file.get("group.id").map(str::to_owned);
-    let mut settings = file.add(parsed.values("command-property"))?;
+    let written_group = file.get("group.id").map(|id| id.trim().to_owned());
+    let mut settings = file.add(parsed.values("command-property"))?.resolve()?;
+    // A reference is compared with --group by its resolved value.
+    let of_file = written_group
+        .and_then(|id| if id.contains("${") { settings.get("group.id").map(str::to_owned) } else { Some(id) });
     one_group([of_file.as_deref(), settings.get("group.id"), parsed.value("group")?])?;
     let mut args = read_args(parsed, &mut settings)?;
     *args.settings = read_settings(parsed, &mut settings)?;

@@ -60,7 +60,8 @@ pub(crate) async fn run_with_protobuf(parsed: &Parsed) -> Outcome {
 async fn produce(parsed: &Parsed, reader: &str) -> Outcome {
     let topic = parsed.required("topic")?;
     let bootstrap = parsed.required("bootstrap-server")?;
-    let mut settings = Properties::load(parsed.value("command-config")?)?.add(parsed.values("command-property"))?;
+    let mut settings =
+        Properties::load(parsed.value("command-config")?)?.add(parsed.values("command-property"))?.resolve()?;
     let reader = Reader::new(parsed, reader)?;
     let codec = match parsed.value("compression-codec")? {
         Some(codec) => Some(codec.to_string()),

@@ -28,7 +28,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     };
     let number = |text: &String| text.parse::<u32>().map_err(|_| Failure::Usage(format!("{text} is not a number")));
     let (count, seconds) = (number(count)? as usize, number(seconds)?);
-    let mut properties = Properties::load(parsed.value("config")?)?;
+    let mut properties = Properties::of_client(parsed.value("config")?)?;
     if let Some(protocol) = parsed.value("security-protocol")? {
         properties = properties.add(std::iter::once(format!("security.protocol={protocol}").as_str()))?;
     }

@@ -1,5 +1,7 @@
 //! Moments written by a pattern of Java's SimpleDateFormat: the letters that are digits, in UTC.
 
+use chrono::{DateTime, Datelike};
+
 use crate::failure::Failure;
 
 /// A letter may stand there so often: far more than any number has digits.
@@ -84,15 +86,10 @@ fn unknown(pattern: &str, letter: &str) -> Failure {
 
 /// Year, month and day, from the days since 1970-01-01.
 fn date(days: i64) -> (i64, i64, i64) {
-    // Years begin in March, so that the leap day is the last one; eras have 400 years.
-    let shifted = days + 719_468;
-    let (era, of_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
-    let year_of_era = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * month + 2) / 5 + 1;
-    let month = if month < 10 { month + 3 } else { month - 9 };
-    (year_of_era + era * 400 + i64::from(month <= 2), month, day)
+    // chrono ends at the year 262,142 and an i64 timestamp does not. The calendar repeats every 400 years.
+    const CYCLE_DAYS: i64 = 146_097;
+    let date = DateTime::from_timestamp(days.rem_euclid(CYCLE_DAYS) * 86_400, 0).unwrap_or_default();
+    (i64::from(date.year()) + days.div_euclid(CYCLE_DAYS) * 400, date.month().into(), date.day().into())
 }
 
 #[cfg(test)]

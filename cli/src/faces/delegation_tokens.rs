@@ -119,7 +119,7 @@ fn list(things: impl Iterator<Item = String>) -> String {
 
 fn table(tokens: &[Token], date: &DateFormat) -> String {
     let row = |cells: [&str; 8]| {
-        let [id, hmac, owner, requester, renewers, issued, expires, max] = cells;
+        let [id, hmac, owner, requester, renewers, issued, expires, max] = cells.map(security::escape::line);
         format!(
             "\n{id:<15} {hmac:<30} {owner:<15} {requester:<15} {renewers:<25} {issued:<15} {expires:<15} {max:<15}\n"
         )

@@ -10,6 +10,7 @@ use super::flags::{Flag, Parsed, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect};
 use crate::admin::records;
 use crate::failure::{Failure, Outcome};
+use crate::json_file;
 use crate::output::say;
 use crate::small_file::read_text;
 
@@ -58,6 +59,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
 }
 
 fn read(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+    json_file::check_keys(text, "partitions", &["topic", "partition", "offset"])?;
     let offsets: Offsets = serde_json::from_str(text)
         .map_err(|error| Failure::Input(format!("The input string is not a valid JSON: {error}")))?;
     if offsets.version != 1 {

@@ -117,7 +117,7 @@ impl Shape {
 
 pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     let Asked { bootstrap, topic, count, acks, file, shape } = Asked::read(parsed)?;
-    let mut settings = Properties::load(file)?;
+    let mut settings = Properties::of_client(file)?;
     let cluster = connect_with(bootstrap, &mut settings).await?;
     settings.mention_unused("kafka-e2e-latency");
     let places = places(&cluster, topic).await?;

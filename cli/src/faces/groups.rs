@@ -1,6 +1,7 @@
 //! `kafka-groups`.
 
 use protocol::messages::list_groups::ListedGroup;
+use security::escape;
 
 use super::flags::{Flag, Parsed, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect};
@@ -47,7 +48,10 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     });
     let cells = found.iter().flat_map(|group| [&group.group_id, &group.group_type, &group.protocol_type]);
     let width = cells.map(String::len).max().unwrap_or(0).max(WIDTH);
-    let line = |name: &str, kind: &str, protocol: &str| format!("{name:<width$} {kind:<width$} {protocol:<width$}\n");
+    let line = |name: &str, kind: &str, protocol: &str| {
+        let [name, kind, protocol] = [name, kind, protocol].map(escape::line);
+        format!("{name:<width$} {kind:<width$} {protocol:<width$}\n")
+    };
     let row = |group: &ListedGroup| {
         let kind = &group.group_type;
         let (first, rest) = kind.split_at(kind.len().min(1));

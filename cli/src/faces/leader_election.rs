@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 
 use client::TopicPartition;
 use protocol::ErrorCode;
-use serde_json::Value;
+use serde::Deserialize;
 
 use super::errors::exception;
 use super::flags::{Flag, Parsed, switch, value};
 use super::{connect, joined};
 use crate::admin::elections::{self, Kind};
 use crate::failure::{Failure, Outcome};
+use crate::json_file;
 use crate::output::say;
 use crate::small_file::read_text;
 
@@ -87,17 +88,27 @@ fn check(parsed: &Parsed) -> Result<Kind, Failure> {
     }
 }
 
+#[derive(Deserialize)]
+struct Election {
+    partitions: Option<Vec<Partition>>,
+}
+
+#[derive(Deserialize)]
+struct Partition {
+    topic: String,
+    partition: i32,
+}
+
 fn read(text: &str) -> Result<Vec<TopicPartition>, Failure> {
     let refused = |text: &str| Failure::Input(text.into());
-    let json: Value = serde_json::from_str(text).map_err(|_| refused("Replica election data is empty"))?;
-    let listed = json.get("partitions").and_then(Value::as_array);
-    let listed = listed.ok_or_else(|| refused("Replica election data is missing \"partitions\" field"))?;
+    json_file::check_keys(text, "partitions", &["topic", "partition"])?;
+    let election: Election = serde_json::from_str(text).map_err(|error| match text.contains('{') {
+        true => refused(&format!("Replica election data is not valid: {error}")),
+        false => refused("Replica election data is empty"),
+    })?;
+    let listed = election.partitions.ok_or_else(|| refused("Replica election data is missing \"partitions\" field"))?;
     let (mut places, mut twice) = (BTreeSet::new(), BTreeSet::new());
-    for item in listed {
-        let partition = item.get("partition").and_then(Value::as_i64).and_then(|number| i32::try_from(number).ok());
-        let (Some(topic), Some(partition)) = (item.get("topic").and_then(Value::as_str), partition) else {
-            return Err(Failure::Input(format!("Replica election data: {item} has no \"topic\" and \"partition\"")));
-        };
+    for Partition { topic, partition } in listed {
         let place = TopicPartition::new(topic, partition);
         if !places.insert(place.clone()) {
             twice.insert(place);
@@ -120,7 +131,7 @@ mod tests {
     fn partitions_are_read_and_each_is_there_once() {
         let one = r#"{"topic":"t","partition":0}"#;
         assert_eq!(read(&format!(r#"{{"partitions":[{one}]}}"#)).unwrap(), [TopicPartition::new("t", 0)]);
-        for bad in ["x", "{}", r#"{"partitions":[{"topic":"t"}]}"#] {
+        for bad in ["x", "{}", r#"{"partitions":[{"topic":"t"}]}"#, r#"{"partitions":[],"partitions":[]}"#] {
             assert!(read(bad).is_err(), "{bad}");
         }
         let twice = read(&format!(r#"{{"partitions":[{one},{one}]}}"#)).unwrap_err().to_string();

@@ -219,20 +219,20 @@ fn work(call: &FaceCall, settings: BrokerSettings) -> Outcome {
 
 /// Connects as `--bootstrap-server` and `--command-config` say, once.
 async fn connect_at_once(parsed: &Parsed) -> Result<Cluster, Failure> {
-    let mut properties = Properties::load(parsed.value("command-config")?)?;
+    let mut properties = Properties::of_client(parsed.value("command-config")?)?;
     properties.set("default.api.timeout.ms", "0");
     connect_with(parsed.required("bootstrap-server")?, &mut properties).await
 }
 
 /// Connects as `--bootstrap-server` and `--command-config` say.
 async fn connect(parsed: &Parsed) -> Result<Cluster, Failure> {
-    let mut properties = Properties::load(parsed.value("command-config")?)?;
+    let mut properties = Properties::of_client(parsed.value("command-config")?)?;
     connect_with(parsed.required("bootstrap-server")?, &mut properties).await
 }
 
 /// Finds who answers for the cluster: a broker, or the controller, as `--bootstrap-server` or `--bootstrap-controller` say.
 async fn cluster_endpoint(parsed: &Parsed) -> Result<Endpoint, Failure> {
-    let mut properties = Properties::load(parsed.value("command-config")?)?;
+    let mut properties = Properties::of_client(parsed.value("command-config")?)?;
     let client_id = properties.take("client.id");
     let client_id = client_id.as_deref().unwrap_or(crate::CLIENT_ID);
     let patience = Patience::of(&mut properties);
@@ -284,7 +284,9 @@ async fn connect_with(bootstrap: &str, properties: &mut Properties) -> Result<Cl
 /// How to connect: as the settings of a face say, else as the environment does for all tools.
 fn security_of(properties: &mut Properties) -> Result<Arc<ClientSecurity>, Failure> {
     match std::env::var(CONFIG_VARIABLE) {
-        Ok(path) if !path.is_empty() && !properties.has_security() => Properties::load(Some(&path))?.take_security(),
+        Ok(path) if !path.is_empty() && !properties.has_security() => {
+            Properties::of_client(Some(&path))?.take_security()
+        }
         _ => properties.take_security(),
     }
 }

@@ -55,10 +55,18 @@ impl Payload {
             return Err(Failure::Input(text));
         }
         say(&format!("Reading payloads from: {}\n", absolute.display()))?;
-        let text = std::fs::read_to_string(path).map_err(unreadable)?;
-        // As Java splits: nothing at the end counts for nothing.
-        let values = text.trim_end_matches(delimiter).split(delimiter);
-        let values: Vec<Bytes> = values.map(|value| Bytes::copy_from_slice(value.as_bytes())).collect();
+        let text = declared::decode(&std::fs::read(path).map_err(unreadable)?);
+        let text = text.map_err(|cause| Failure::Input(format!("{}: {cause}", absolute.display())))?;
+        let text = declared::without_blank_end(&text);
+        let value = |value: &str| Bytes::copy_from_slice(value.as_bytes());
+        let values: Vec<Bytes> = match delimiter {
+            "\n" => declared::lines(text).map(value).collect(),
+            // Like Java's split, this drops empty values at the end.
+            _ => text.trim_end_matches(delimiter).split(delimiter).map(value).collect(),
+        };
+        if values.is_empty() {
+            return Err(Failure::Input(format!("{}: has only blank lines", absolute.display())));
+        }
         say(&format!("Number of records read: {}\n", values.len()))?;
         Ok(Payload::File(values))
     }

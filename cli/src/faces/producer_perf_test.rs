@@ -56,7 +56,8 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     }
     let topic_name = parsed.required("topic")?;
     let load = load(parsed)?;
-    let mut settings = Properties::load(parsed.value("command-config")?)?.add(parsed.values("command-property"))?;
+    let mut settings =
+        Properties::load(parsed.value("command-config")?)?.add(parsed.values("command-property"))?.resolve()?;
     let of_settings = settings.take("bootstrap.servers");
     let bootstrap = parsed.value("bootstrap-server")?.map(str::to_owned).or(of_settings);
     let missing =

@@ -3,25 +3,70 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use declared::providers::Providers;
 use security::ClientSecurity;
 
 use crate::failure::Failure;
 use crate::small_file;
+
+const PROTOCOL: &str = "security.protocol";
 
 /// Settings, of which each is asked for once, so that those nobody asked for can be named.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Properties(BTreeMap<String, String>);
 
 impl Properties {
-    /// The file that a flag names, if it was given.
+    /// The settings of a client, from the file that a flag names.
+    ///
+    /// # Errors
+    /// As [`Properties::load`] and [`Properties::resolve`].
+    pub(crate) fn of_client(path: Option<&str>) -> Result<Properties, Failure> {
+        Properties::load(path)?.resolve()
+    }
+
+    /// Prepares the settings of a client as Kafka does: resolves config provider references and trims white space.
+    /// Settings that a tool sends to the cluster are not resolved.
+    ///
+    /// # Errors
+    /// A provider or a reference that does not work, and a misspelt `security.protocol`, which would mean plaintext.
+    pub(crate) fn resolve(self) -> Result<Properties, Failure> {
+        let text = |os: std::ffi::OsString| os.to_string_lossy().into_owned();
+        let environment: Vec<_> = std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect();
+        let written = self.0.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
+        let providers = Providers::new(&written, &environment).map_err(Failure::Input)?;
+        let mut settings = BTreeMap::new();
+        for (key, value) in self.0.iter().filter(|(key, _)| !providers.keys.contains(*key)) {
+            let invalid = |cause: &str| Failure::Input(format!("{key} {cause}"));
+            if !self.0.contains_key(PROTOCOL) && declared::nearest(key, &[PROTOCOL]).is_some() {
+                return Err(invalid(&format!("is not known; did you mean {PROTOCOL}?")));
+            }
+            let value = match providers.resolve(value).map_err(|cause| invalid(&cause))? {
+                Some(resolved) if key == PROTOCOL && resolved.blank_reference.is_some() => {
+                    return Err(invalid("has a reference that is empty"));
+                }
+                Some(resolved) => resolved.value,
+                None => value.clone(),
+            };
+            // This key is librdkafka's, which keeps white space.
+            let value = if key == "sasl.password" { &value } else { value.trim_matches(|c| c <= ' ') };
+            settings.insert(key.clone(), value.to_owned());
+        }
+        Ok(Properties(settings))
+    }
+
+    /// The file that a flag names, if it was given, as it is written.
     ///
     /// # Errors
     /// When it cannot be read.
     pub(crate) fn load(path: Option<&str>) -> Result<Properties, Failure> {
         let mut properties = Properties::default();
         if let Some(path) = path {
-            let read = declared::properties::parse(&small_file::read(path)?);
-            let read = read.map_err(|reason| Failure::Input(format!("{path}: {reason}")))?;
+            let invalid = |reason: String| Failure::Input(format!("{path}: {reason}"));
+            let read = declared::properties::parse(&small_file::read(path)?).map_err(invalid)?;
+            // Otherwise every setting of a damaged file would be an unknown one, and be ignored.
+            if let Some(garbled) = read.iter().find(|property| property.key.trim_matches('\0').contains('\0')) {
+                return Err(invalid(format!("line {} is not text: save the file as UTF-8", garbled.line)));
+            }
             properties.0.extend(read.into_iter().map(|property| (property.key, property.value)));
         }
         Ok(properties)
@@ -73,6 +118,11 @@ impl Properties {
     /// When it is not possible as it stands: better than to send in the clear what was meant to be encrypted.
     pub(crate) fn take_security(&mut self) -> Result<Arc<ClientSecurity>, Failure> {
         let security = ClientSecurity::read(&|key| self.0.get(key).cloned()).map_err(Failure::Input)?;
+        if !self.0.contains_key(PROTOCOL) && self.has_security() {
+            eprintln!(
+                "Warning: {PROTOCOL} is not set, so the connection is PLAINTEXT and ssl.* and sasl.* do not apply to it"
+            );
+        }
         self.0.retain(|key, _| !is_about_security(key));
         for warning in security.tls.iter().flat_map(|tls| tls.warnings()) {
             eprintln!("{warning}");
@@ -125,5 +175,23 @@ mod tests {
         assert!(with(&["security.protocol=SASL_SSL"]).take_security().is_err(), "a login without a user");
         assert_eq!(with(&["nothing"]).get("nothing"), Some(""), "as Kafka's tools take it");
         assert!(Properties::default().add(["=x"].into_iter()).is_err());
+    }
+
+    #[test]
+    fn a_client_gets_resolved_and_trimmed_values() {
+        let secrets = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(secrets.path(), "id=me\r\n").unwrap();
+        let reference = format!("client.id=${{file:{}:id}}", secrets.path().display());
+        let class = "config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider";
+        let resolved = |settings: &[&str]| {
+            let properties = Properties::default().add(settings.iter().copied()).unwrap();
+            properties.resolve().map(|all| format!("{:?}", all.0)).map_err(|failure| failure.to_string())
+        };
+        let all = resolved(&["config.providers=file", class, &reference, "acks=1 "]);
+        assert_eq!(all.as_deref(), Ok(r#"{"acks": "1", "client.id": "me"}"#));
+        assert!(resolved(&[&reference]).unwrap_err().contains("config.providers does not list file"));
+        for key in ["security.protocl=SSL", "SECURITY_PROTOCOL=SSL", "security.protocol\u{a0}=SSL"] {
+            assert!(resolved(&[key]).unwrap_err().contains("did you mean security.protocol?"), "{key}");
+        }
     }
 }

@@ -10,7 +10,7 @@ use super::scram_configs;
 use crate::admin::configs::Change;
 use crate::admin::quotas;
 use crate::failure::{Failure, Outcome};
-use crate::output::say;
+use crate::output::{say, say_line};
 
 const OF_CLIENTS: [&str; 4] =
     ["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"];
@@ -62,7 +62,7 @@ pub(super) async fn describe(cluster: &Cluster, chosen: &[Chosen<'_>]) -> Outcom
         let entity: Vec<String> = KINDS.into_iter().filter_map(part).collect();
         let values: Vec<String> =
             described.values.iter().map(|(key, value)| format!("{key}={}", as_java(*value))).collect();
-        say(&format!("Quota configs for {} are {}\n", entity.join(", "), values.join(", ")))?;
+        say_line(&format!("Quota configs for {} are {}", entity.join(", "), values.join(", ")))?;
     }
     scram_configs::describe(cluster, chosen).await
 }

@@ -8,7 +8,7 @@ use super::{errors, joined};
 use crate::admin::configs::Change;
 use crate::admin::scram::{self, ITERATIONS, Password};
 use crate::failure::{Failure, Outcome};
-use crate::output::say;
+use crate::output::{say, say_line};
 
 /// Whether a setting is a credential.
 pub(super) fn is_credential(key: &str) -> bool {
@@ -82,7 +82,7 @@ pub(super) async fn describe(cluster: &Cluster, chosen: &[Chosen<'_>]) -> Outcom
             Ok(credentials) => {
                 let told = credentials.iter().map(|(mechanism, count)| format!("{mechanism}=iterations={count}"));
                 let told = joined(told, ", ");
-                say(&format!("SCRAM credential configs for user-principal '{user}' are {told}\n"))?;
+                say_line(&format!("SCRAM credential configs for user-principal '{user}' are {told}"))?;
             }
             Err(error) if scram::is_absence(&error) => {}
             Err(error) => say(&format!(

@@ -1,11 +1,13 @@
 //! Tables as the newer ones of Kafka's tools print them.
 
+use security::escape;
+
 /// Columns as wide as their widest cell, a tab behind each.
 pub(crate) fn table<const N: usize>(rows: &[[String; N]]) -> String {
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let width = |column: usize| rows.iter().map(|row| escape::line(&row[column]).chars().count()).max().unwrap_or(0);
     let widths: [usize; N] = std::array::from_fn(width);
     let line = |row: &[String; N]| {
-        let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:<width$}\t"));
+        let cells = row.iter().zip(widths).map(|(cell, width)| format!("{:<width$}\t", escape::line(cell)));
         cells.chain(std::iter::once("\n".to_string())).collect::<String>()
     };
     rows.iter().map(line).collect()

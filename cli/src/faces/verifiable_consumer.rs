@@ -109,7 +109,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
         is_verbose: parsed.has("verbose"),
         left: usize::try_from(max_messages).ok(),
     };
-    let mut settings = Properties::load(parsed.value("command-config")?)?;
+    let mut settings = Properties::of_client(parsed.value("command-config")?)?;
     let cluster = connect_with(bootstrap, &mut settings).await?;
     settings.mention_unused("kafka-verifiable-consumer");
     let mut interrupts = Interrupts::new()?;

@@ -70,7 +70,7 @@ struct Numbered {
 
 pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     let mut load = Load::read(parsed)?;
-    let mut settings = Properties::load(parsed.value("command-config")?)?;
+    let mut settings = Properties::of_client(parsed.value("command-config")?)?;
     let acks = match number(parsed, FACE, "acks")?.unwrap_or(-1) {
         -1 => Acks::All,
         0 => Acks::None,

@@ -5,13 +5,13 @@ use client::Cluster;
 use super::arguments::{GroupDeleteArgs, GroupDeleteOffsetsArgs};
 use crate::admin::{groups, places};
 use crate::failure::{Outcome, keep};
-use crate::output::say;
+use crate::output::{say, say_line};
 
 pub(super) async fn groups(cluster: &Cluster, args: &GroupDeleteArgs) -> Outcome {
     let mut failure = Ok(());
     for group in &args.groups {
         match groups::delete(cluster, group).await {
-            Ok(()) => say(&format!("deleted group {group}\n"))?,
+            Ok(()) => say_line(&format!("deleted group {group}"))?,
             Err(error) => keep(&mut failure, error),
         }
     }

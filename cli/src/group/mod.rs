@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use client::{
     ClientError, Cluster, CommittedOffset, StartOffset, TopicPartition, fetch_committed, list_offsets, written_at,
 };
+use security::escape;
 use serde::Serialize;
 
 use self::arguments::GroupDescribeArgs;
@@ -198,9 +199,9 @@ fn duration(ms: i64) -> String {
 }
 
 fn show(group: &Description) -> String {
-    let mut text = format!("group {}  {}", group.group, group.state);
+    let mut text = format!("group {}  {}", escape::line(&group.group), group.state);
     if !group.assignor.is_empty() {
-        text.push_str(&format!("  assignor {}", group.assignor));
+        text.push_str(&format!("  assignor {}", escape::line(&group.assignor)));
     }
     let (coordinator, members) = (&group.coordinator, group.members.len());
     text.push_str(&format!("  coordinator {coordinator}  members {members}  type {}\n", group.group_type));

@@ -123,7 +123,7 @@ fn show(registry: &Registry, args: &SchemaShowArgs) -> Outcome {
         }
     };
     if args.raw {
-        return say(&format!("{}\n", version.schema));
+        return crate::output::say_data(&format!("{}\n", version.schema));
     }
     print_as(args.output, &version, described)
 }
@@ -141,7 +141,7 @@ fn described(version: &Version) -> String {
     for reference in &version.references {
         text.push_str(&format!("{} is {} version {}\n", reference.name, reference.subject, reference.version));
     }
-    text + &readable(&version.schema)
+    text + &readable(&version.schema).replace("\r\n", "\n")
 }
 
 /// What the registry is sent of a schema in a file.

@@ -6,6 +6,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use security::percent_encoded;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -24,6 +25,7 @@ const IMPORT: &str = "IMPORT";
 
 /// A subject, a context such as `:.team:`, or all subjects, whose name is empty.
 #[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Scope {
     subject: String,
     /// What was set for it.
@@ -106,19 +108,22 @@ fn files(directory: &Path) -> Result<Vec<std::path::PathBuf>, Failure> {
 }
 
 fn read(from: &str) -> Result<Vec<Scope>, Failure> {
-    let wrong =
-        |place: &str, error: serde_json::Error| Failure::Input(format!("{place}: no export of schemas: {error}"));
     if from == PIPE {
-        let mut text = Vec::new();
-        io::stdin().read_to_end(&mut text)?;
-        return serde_json::from_slice(&text).map_err(|error| wrong("standard input", error));
+        let mut bytes = Vec::new();
+        io::stdin().read_to_end(&mut bytes)?;
+        return parse("standard input", &bytes);
     }
     let scope = |path: std::path::PathBuf| {
         let name = path.display().to_string();
-        let text = fs::read(&path).map_err(|error| Failure::Input(format!("{name}: {error}")))?;
-        serde_json::from_slice(&text).map_err(|error| wrong(&name, error))
+        parse(&name, &fs::read(&path).map_err(|error| Failure::Input(format!("{name}: {error}")))?)
     };
     files(Path::new(from))?.into_iter().map(scope).collect()
+}
+
+/// PowerShell's `>` saves an export as UTF-16, and editors add byte-order marks.
+fn parse<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<T, Failure> {
+    let text = declared::decode(bytes).map_err(|cause| Failure::Input(format!("{name}: {cause}")))?;
+    serde_json::from_str(&text).map_err(|error| Failure::Input(format!("{name}: no export of schemas: {error}")))
 }
 
 pub(super) fn import(registry: &Registry, from: &str) -> Outcome {

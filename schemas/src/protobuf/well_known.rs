@@ -1,6 +1,7 @@
 //! Times, spans of time and paths of fields, as JSON has them.
 
-const SECONDS_PER_DAY: i64 = 86_400;
+use chrono::{DateTime, Datelike, NaiveDate, Timelike};
+
 /// The first second of the year 1 and the last of 9999.
 const SECONDS: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
 const DURATION_MAX_SECONDS: u64 = 315_576_000_000;
@@ -10,9 +11,9 @@ pub(super) fn timestamp(seconds: i64, nanos: i32) -> Option<String> {
     if !SECONDS.contains(&seconds) || !(0..1_000_000_000).contains(&nanos) {
         return None;
     }
-    let (year, month, day) = date(seconds.div_euclid(SECONDS_PER_DAY));
-    let second = seconds.rem_euclid(SECONDS_PER_DAY);
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
+    let time = DateTime::from_timestamp(seconds, 0)?;
+    let (year, month, day) = (time.year(), time.month(), time.day());
+    let (hour, minute, second) = (time.hour(), time.minute(), time.second());
     let fraction = fraction(nanos.unsigned_abs());
     Some(format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{fraction}Z"))
 }
@@ -27,27 +28,6 @@ fn fraction(nanos: u32) -> String {
     }
 }
 
-/// The day as people count it. Years begin in March here, so that the odd day is the last one.
-fn date(days: i64) -> (i64, i64, i64) {
-    let days = days + 719_468;
-    let era = days.div_euclid(146_097);
-    let day_of_era = days.rem_euclid(146_097);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month + 2) / 5 + 1;
-    let month = if month < 10 { month + 3 } else { month - 9 };
-    (year_of_era + era * 400 + i64::from(month <= 2), month, day)
-}
-
-fn days(year: i64, month: i64, day: i64) -> i64 {
-    let year = year - i64::from(month <= 2);
-    let era = year.div_euclid(400);
-    let year_of_era = year.rem_euclid(400);
-    let day_of_year = (153 * (month + if month > 2 { -3 } else { 9 }) + 2) / 5 + day - 1;
-    era * 146_097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year - 719_468
-}
-
 /// Seconds and nanoseconds of a time in RFC 3339.
 pub(super) fn parse_timestamp(text: &str) -> Option<(i64, i32)> {
     let (date_text, rest) = text.split_once(['T', 't'])?;
@@ -58,10 +38,9 @@ pub(super) fn parse_timestamp(text: &str) -> Option<(i64, i32)> {
     let (time, fraction) = time.split_once('.').unwrap_or((time, "0"));
     let mut parts = time.split(':').map(digits);
     let (hour, minute, second) = (parts.next()??, parts.next()??, parts.next()??);
-    let is_date = (1..=12).contains(&month) && day >= 1 && date(days(year, month, day)) == (year, month, day);
-    if !is_date || hour > 23 || minute > 59 || second > 59 {
-        return None;
-    }
+    let small = |number: i64| u32::try_from(number).ok();
+    let date = NaiveDate::from_ymd_opt(year.try_into().ok()?, small(month)?, small(day)?)?;
+    let local = date.and_hms_opt(small(hour)?, small(minute)?, small(second)?)?;
     let offset = if zone.eq_ignore_ascii_case("z") {
         0
     } else {
@@ -69,7 +48,7 @@ pub(super) fn parse_timestamp(text: &str) -> Option<(i64, i32)> {
         let seconds = digits(hours)? * 3600 + digits(minutes)? * 60;
         if zone.starts_with('-') { -seconds } else { seconds }
     };
-    let seconds = days(year, month, day) * SECONDS_PER_DAY + hour * 3600 + minute * 60 + second - offset;
+    let seconds = local.and_utc().timestamp() - offset;
     SECONDS.contains(&seconds).then_some((seconds, nanos(fraction)?))
 }
 

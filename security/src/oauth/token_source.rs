@@ -50,7 +50,10 @@ impl TokenSource {
             TokenSource::File(path) => {
                 let text = std::fs::read_to_string(path);
                 let text = text.map_err(|error| format!("the token cannot be read: {}: {error}", path.display()))?;
-                Ok(Secret::new(text.trim()))
+                match text.trim_start_matches('\u{feff}').trim() {
+                    "" => Err(format!("the token file {} is empty", path.display())),
+                    token => Ok(Secret::new(token)),
+                }
             }
             TokenSource::Endpoint(endpoint) => endpoint.token(now_unix_ms),
             TokenSource::Unsecured { claims, life_seconds } => {

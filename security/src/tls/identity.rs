@@ -10,6 +10,7 @@ use super::settings::TlsSettings;
 use super::signatures::is_signed_with;
 use super::source::Source;
 use crate::certificate::{Certificate, CertificateFacts};
+use crate::escape::ShellWord;
 use crate::stores::{self, Budget, Fault, Lock, Store, is_locked};
 
 /// More hosts than one listener has names.
@@ -47,9 +48,9 @@ fn candidates<const N: usize>(passwords: [Option<&str>; N]) -> Vec<&str> {
 
 /// A fault with the setting, the file and the cure.
 pub(super) fn sentence(source: &Source, fault: &Fault, has_password: bool) -> String {
-    let (name, path) = (source.name(), source.path());
+    let (name, path) = (source.name(), ShellWord(source.path()));
     match fault {
-        Fault::Other { found, cure } => format!("{name} {found}: {}", cure.replace("FILE", path)),
+        Fault::Other { found, cure } => format!("{name} {found}: {}", cure.replace("FILE", &path.to_string())),
         Fault::Locked { format, what: Lock::Store } => {
             let setting = source.password_setting;
             if has_password {
@@ -137,7 +138,7 @@ impl Identity {
 
 /// `text` is a source of PEM, where key and certificates can be apart.
 fn what_lacks(place: &str, text: Option<&Source>, certificates: usize, keys: usize) -> String {
-    let path = text.map_or("", Source::path);
+    let path = ShellWord(text.map_or("", Source::path));
     match (certificates, keys) {
         (_, MAX_KEYS..) if keys > MAX_KEYS => {
             format!(

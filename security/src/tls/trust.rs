@@ -66,7 +66,7 @@ impl Trust {
             return Err(format!(
                 "{name} has no certificate to trust: put in the one of the authority, as with `keytool -importcert -alias ca \
                  -file ca.crt -keystore {}`, or name a PEM file that has it",
-                source.path()
+                crate::escape::ShellWord(source.path())
             ));
         }
         let hints = all.subjects();
@@ -187,7 +187,9 @@ impl Trust {
                 )
             }
             CertificateError::UnknownIssuer => {
-                let cure = match Path::new(path).extension().and_then(OsStr::to_str) {
+                let extension = Path::new(path).extension().and_then(OsStr::to_str);
+                let path = crate::escape::ShellWord(path);
+                let cure = match extension {
                     // The system's own: others would trust it, too.
                     _ if !name.starts_with("ssl.") => {
                         "name a file with that authority's certificate in ssl.truststore.location".to_owned()

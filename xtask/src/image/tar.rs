@@ -1,9 +1,8 @@
 //! A tar archive (POSIX ustar), byte for byte the same for the same entries.
 
-const BLOCK_BYTES: usize = 512;
-/// What the header has room for.
-const NAME_BYTES: usize = 100;
-const PREFIX_BYTES: usize = 155;
+use std::io;
+
+use ::tar::{Builder, EntryType, Header};
 
 /// What an entry is.
 pub(crate) enum Kind<'a> {
@@ -23,14 +22,14 @@ pub(crate) struct Access {
 
 /// An archive in memory; images are small.
 pub(crate) struct Tar {
-    bytes: Vec<u8>,
+    builder: Builder<Vec<u8>>,
     /// Seconds since 1970 that every entry was last modified at.
     mtime_s: u64,
 }
 
 impl Tar {
     pub(crate) fn new(mtime_s: u64) -> Tar {
-        Tar { bytes: Vec::new(), mtime_s }
+        Tar { builder: Builder::new(Vec::new()), mtime_s }
     }
 
     /// Adds an entry. `path` is relative, without a slash at its end.
@@ -38,64 +37,34 @@ impl Tar {
     /// # Errors
     /// The path or the link's target does not fit into a ustar header.
     pub(crate) fn add(&mut self, path: &str, access: Access, kind: &Kind<'_>) -> Result<(), String> {
-        let (flag, target, content): (u8, &str, &[u8]) = match kind {
-            Kind::Directory => (b'5', "", b""),
-            Kind::File(content) => (b'0', "", content),
-            Kind::Link(target) => (b'2', target, b""),
+        self.append(path, access, kind).map_err(|error| format!("{path}: {error}"))
+    }
+
+    fn append(&mut self, path: &str, access: Access, kind: &Kind<'_>) -> io::Result<()> {
+        let mut header = Header::new_ustar();
+        let (entry_type, path, content): (_, _, &[u8]) = match kind {
+            Kind::Directory => (EntryType::Directory, format!("{path}/"), b""),
+            Kind::File(content) => (EntryType::Regular, path.to_owned(), content),
+            Kind::Link(target) => {
+                header.set_link_name_literal(target)?;
+                (EntryType::Symlink, path.to_owned(), b"")
+            }
         };
-        let path = if flag == b'5' { format!("{path}/") } else { path.to_owned() };
-        let (prefix, name) = split(&path).ok_or_else(|| format!("{path}: too long a path for a tar archive"))?;
-        if target.len() > NAME_BYTES {
-            return Err(format!("{path}: too long a link for a tar archive: {target}"));
-        }
-        let mut header = [0u8; BLOCK_BYTES];
-        put(&mut header, 0, name.as_bytes());
-        put(&mut header, 100, octal(u64::from(access.mode), 7).as_bytes());
-        put(&mut header, 108, octal(u64::from(access.uid), 7).as_bytes());
-        put(&mut header, 116, octal(u64::from(access.gid), 7).as_bytes());
-        put(&mut header, 124, octal(content.len() as u64, 11).as_bytes());
-        put(&mut header, 136, octal(self.mtime_s, 11).as_bytes());
-        put(&mut header, 156, &[flag]);
-        put(&mut header, 157, target.as_bytes());
-        put(&mut header, 257, b"ustar\x0000");
-        put(&mut header, 345, prefix.as_bytes());
-        // The checksum counts its own field as blanks.
-        put(&mut header, 148, b"        ");
-        let sum: u64 = header.iter().map(|byte| u64::from(*byte)).sum();
-        put(&mut header, 148, format!("{}\0 ", octal(sum, 6)).as_bytes());
-        self.bytes.extend(header);
-        self.bytes.extend_from_slice(content);
-        self.pad();
-        Ok(())
+        header.set_entry_type(entry_type);
+        header.set_path(path)?;
+        header.set_mode(access.mode);
+        header.set_uid(access.uid.into());
+        header.set_gid(access.gid.into());
+        header.set_size(content.len() as u64);
+        header.set_mtime(self.mtime_s);
+        header.set_cksum();
+        self.builder.append(&header, content)
     }
 
     /// The archive with the two empty blocks at its end.
-    pub(crate) fn finish(mut self) -> Vec<u8> {
-        self.bytes.extend([0; 2 * BLOCK_BYTES]);
-        self.bytes
+    pub(crate) fn finish(self) -> Vec<u8> {
+        self.builder.into_inner().expect("writing to a Vec cannot fail")
     }
-
-    fn pad(&mut self) {
-        self.bytes.resize(self.bytes.len().next_multiple_of(BLOCK_BYTES), 0);
-    }
-}
-
-fn put(header: &mut [u8; BLOCK_BYTES], at: usize, bytes: &[u8]) {
-    header[at..at + bytes.len()].copy_from_slice(bytes);
-}
-
-fn octal(number: u64, digits: usize) -> String {
-    format!("{number:0digits$o}")
-}
-
-/// Prefix and name: the path cut at a slash where both parts fit.
-fn split(path: &str) -> Option<(&str, &str)> {
-    if path.len() <= NAME_BYTES {
-        return Some(("", path));
-    }
-    let fits = |at: &usize| *at <= PREFIX_BYTES && path.len() - at - 1 <= NAME_BYTES;
-    let cut = path.trim_end_matches('/').match_indices('/').map(|(at, _)| at).find(fits)?;
-    Some((&path[..cut], &path[cut + 1..]))
 }
 
 #[cfg(test)]
@@ -120,7 +89,7 @@ mod tests {
             .spawn()
             .expect("tar is everywhere");
         let bytes = tar.finish();
-        assert_eq!(bytes.len() % BLOCK_BYTES, 0);
+        assert_eq!(bytes.len() % 512, 0);
         std::io::Write::write_all(&mut child.stdin.take().expect("piped"), &bytes).expect("tar reads");
         let output = child.wait_with_output().expect("tar ends");
         let listed = String::from_utf8_lossy(&output.stdout);

@@ -127,6 +127,14 @@ const TABLE: &[Row] = &[
         when: When::Each,
     },
     Row {
+        name: "deny",
+        command: &["tests/dependencies/run"],
+        needs: &["git"],
+        budget_s: 300,
+        lane: Lane::Beside,
+        when: When::Each,
+    },
+    Row {
         name: "integration",
         command: &[
             "cargo",

@@ -8,7 +8,7 @@ use super::super::flags::Parsed;
 use super::{chosen, complain};
 use crate::admin::{groups, places, topics};
 use crate::failure::{Failure, Outcome};
-use crate::output::say;
+use crate::output::{say, say_line};
 
 /// In the place of a partition, when it is about all of a topic.
 const NO_PARTITION: &str = "-";
@@ -25,11 +25,11 @@ pub(super) async fn groups(cluster: &Cluster, parsed: &Parsed) -> Outcome {
     let names: Vec<String> = deleted.iter().map(|id| format!("'{id}'")).collect();
     let names = names.join(", ");
     if refused.is_empty() {
-        return say(&format!("Deletion of requested consumer groups ({names}) was successful.\n"));
+        return say_line(&format!("Deletion of requested consumer groups ({names}) was successful."));
     }
     complain("Deletion of some consumer groups failed:")?;
     for (id, error) in refused {
-        say(&format!("* Group '{id}' could not be deleted due to: {}\n", exception(&error)))?;
+        say_line(&format!("* Group '{id}' could not be deleted due to: {}", exception(&error)))?;
     }
     if deleted.is_empty() {
         return Ok(());

@@ -6,6 +6,7 @@ use std::fmt::Write;
 
 use client::{ClientError, Cluster, CommittedOffset, TopicPartition, fetch_committed};
 use protocol::ErrorCode;
+use security::escape;
 
 use super::super::flags::Parsed;
 use super::chosen;
@@ -50,9 +51,9 @@ pub(super) async fn run(cluster: &Cluster, parsed: &Parsed) -> Outcome {
 /// What people should know about the state, which is not among what programs read.
 fn say_state(group: &Group) -> Result<(), Failure> {
     match group.state.as_str() {
-        "Empty" => eprintln!("\nConsumer group '{}' has no active members.", group.id),
+        "Empty" => eprintln!("\nConsumer group '{}' has no active members.", escape::line(&group.id)),
         "PreparingRebalance" | "CompletingRebalance" | "Assigning" | "Reconciling" => {
-            eprintln!("\nWarning: Consumer group '{}' is rebalancing.", group.id);
+            eprintln!("\nWarning: Consumer group '{}' is rebalancing.", escape::line(&group.id));
         }
         _ => {}
     }
@@ -112,7 +113,7 @@ fn offsets_table(
     let host = width(&mut rows.iter().filter_map(|row| row.member).map(|member| member.host.as_str()));
     let name = group.id.len().max(WIDTH);
     let line = |cells: [&str; 10]| {
-        let [group, of, partition, epoch, current, end, lag, member, at, client] = cells;
+        let [group, of, partition, epoch, current, end, lag, member, at, client] = cells.map(escape::line);
         let epoch = if verbose { format!("{epoch:<15} ") } else { String::new() };
         format!(
             "\n{group:<name$} {of:<topic$} {partition:<10} {epoch}{current:<15} {end:<15} {lag:<15} \
@@ -204,8 +205,8 @@ fn show_members(group: &Group, verbose: bool) -> String {
     // Members of both protocols are in a group that is moving from one to the other.
     let is_mixed = ["true", "false"].iter().all(|known| cells.iter().any(|cells| cells.upgraded == *known));
     let line = |of_member: [&str; 6], more: [&str; 5]| {
-        let [group, id, instance_id, at, client_id, count] = of_member;
-        let [epoch, assigned, target_epoch, target_assigned, upgraded] = more;
+        let [group, id, instance_id, at, client_id, count] = of_member.map(escape::line);
+        let [epoch, assigned, target_epoch, target_assigned, upgraded] = more.map(escape::line);
         let instance_id = if has_instances { format!("{instance_id:<instance$} ") } else { String::new() };
         let mut line =
             format!("{group:<name$} {id:<consumer$} {instance_id}{at:<host$} {client_id:<client$} {count:<15} ");
@@ -245,7 +246,7 @@ async fn show_state(cluster: &Cluster, group: &Group, verbose: bool) -> Result<S
     let place = coordinator.len().max(25);
     let name = group.id.len().max(WIDTH);
     let line = |cells: [&str; 7]| {
-        let [group, at, assignor, state, epoch, target_epoch, members] = cells;
+        let [group, at, assignor, state, epoch, target_epoch, members] = cells.map(escape::line);
         let epochs = if verbose { format!("{epoch:<15} {target_epoch:<25} ") } else { String::new() };
         format!("\n{group:<name$} {at:<place$} {assignor:<20} {state:<20} {epochs}{members}")
     };

@@ -2,6 +2,7 @@
 
 use client::Cluster;
 use protocol::messages::list_groups::ListedGroup;
+use security::escape;
 
 use super::super::flags::{Parsed, split};
 use crate::admin::groups;
@@ -23,11 +24,11 @@ pub(super) async fn run(cluster: &Cluster, parsed: &Parsed) -> Outcome {
     });
     let (with_type, with_state) = (parsed.has("type"), parsed.has("state"));
     if !with_type && !with_state {
-        return say(&found.iter().map(|group| format!("{}\n", group.group_id)).collect::<String>());
+        return say(&found.iter().map(|group| format!("{}\n", escape::line(&group.group_id))).collect::<String>());
     }
     let width = found.iter().map(|group| group.group_id.chars().count()).max().unwrap_or(0).max(15) + 10;
     let line = |name: &str, kind: &str, state: &str| {
-        let mut line = format!("{name:<width$}");
+        let mut line = format!("{:<width$}", escape::line(name));
         if with_type {
             line.push_str(&format!(" {kind:<20}"));
         }

@@ -4,6 +4,7 @@ mod delete;
 mod describe;
 mod list;
 mod reset;
+mod reset_file;
 
 use client::Cluster;
 
@@ -151,7 +152,7 @@ fn check(parsed: &Parsed, action: &'static str) -> Outcome {
 
 /// Kafka's errors about single groups go to standard output.
 fn complain(text: &str) -> Outcome {
-    say(&format!("\nError: {text}\n"))
+    say(&format!("\nError: {}\n", security::escape::line(text)))
 }
 
 /// The groups that `--group` and `--all-groups` choose.

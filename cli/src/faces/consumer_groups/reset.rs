@@ -4,18 +4,17 @@ use std::collections::BTreeMap;
 
 use client::{ClientError, Cluster, StartOffset, TopicPartition, fetch_committed, list_offsets};
 use protocol::ErrorCode;
+use security::escape;
 
 use super::super::errors::exception;
 use super::super::flags::Parsed;
 use super::super::when;
+use super::reset_file::{self, Plan};
 use super::{SCENARIOS, chosen, complain};
 use crate::admin::{groups, offsets, places};
 use crate::failure::{Failure, Outcome};
-use crate::output::say;
+use crate::output::{say, say_data};
 use crate::small_file::read_text;
-
-/// Where each partition is to be moved to.
-type Plan = BTreeMap<TopicPartition, i64>;
 
 pub(super) async fn run(cluster: &Cluster, parsed: &Parsed) -> Outcome {
     if !SCENARIOS.iter().any(|scenario| parsed.has(scenario)) {
@@ -33,6 +32,8 @@ pub(super) async fn run(cluster: &Cluster, parsed: &Parsed) -> Outcome {
             "WARN: No action will be performed as the --execute option is missing; say --dry-run if that is what you want"
         );
     }
+    let only_group = parsed.values("group").next().filter(|_| parsed.values("group").count() == 1);
+    let of_file = parsed.value("from-file")?.map(|path| read_file(path, only_group)).transpose()?;
     let mut plans = BTreeMap::new();
     for id in chosen(cluster, parsed).await? {
         let state = match groups::describe(cluster, &id).await {
@@ -47,14 +48,17 @@ pub(super) async fn run(cluster: &Cluster, parsed: &Parsed) -> Outcome {
             plans.insert(id, Plan::new());
             continue;
         }
-        let plan = plan(cluster, parsed, &id).await?;
-        if parsed.has("execute") && !plan.is_empty() {
-            groups::commit(cluster, &id, &plan).await?;
-        }
+        let plan = match &of_file {
+            Some(of_file) => checked(cluster, of_file.get(&id).cloned(), &id).await?,
+            None => plan(cluster, parsed, &id).await?,
+        };
         plans.insert(id, plan);
     }
-    let is_alone = parsed.values("group").count() == 1;
-    say(&if parsed.has("export") { export(&plans, is_alone) } else { table(&plans) })
+    // Only now, so that an error in the plan of one group leaves all groups unchanged.
+    for (id, plan) in plans.iter().filter(|(_, plan)| parsed.has("execute") && !plan.is_empty()) {
+        groups::commit(cluster, id, plan).await?;
+    }
+    if parsed.has("export") { say_data(&reset_file::write(&plans, only_group.is_none())) } else { say(&table(&plans)) }
 }
 
 fn table(plans: &BTreeMap<String, Plan>) -> String {
@@ -63,6 +67,7 @@ fn table(plans: &BTreeMap<String, Plan>) -> String {
     let topic = places().map(|place| place.topic.len()).max().unwrap_or(0).max(15);
     let mut text = format!("\n{:<group$} {:<topic$} {:<10} {}", "GROUP", "TOPIC", "PARTITION", "NEW-OFFSET");
     for (id, plan) in plans {
+        let id = escape::line(id);
         for (place, offset) in plan {
             text.push_str(&format!("\n{id:<group$} {:<topic$} {:<10} {offset}", place.topic, place.partition));
         }
@@ -71,30 +76,26 @@ fn table(plans: &BTreeMap<String, Plan>) -> String {
     text
 }
 
-fn export(plans: &BTreeMap<String, Plan>, is_alone: bool) -> String {
-    let mut text = String::new();
-    for (id, plan) in plans {
-        for (place, offset) in plan {
-            let group = if is_alone { String::new() } else { format!("{id},") };
-            text.push_str(&format!("{group}{},{},{offset}\n", place.topic, place.partition));
-        }
-    }
-    text.push('\n');
-    text
+/// Kafka's tool exits with 0 after most errors. A refused file exits with 1, so that a script does not go on as if the
+/// offsets had been reset.
+fn read_file(path: &str, only_group: Option<&str>) -> Result<BTreeMap<String, Plan>, Failure> {
+    let read = read_text(path).map_err(|failure| failure.to_string());
+    let read = read.and_then(|text| reset_file::read(&text, only_group).map_err(|cause| format!("{path}: {cause}")));
+    read.or_else(|cause| {
+        complain(&format!("Executing consumer group command failed due to {cause}")).and(Err(Failure::Said))
+    })
+}
+
+/// What a file plans for a group, checked against the cluster.
+async fn checked(cluster: &Cluster, plan: Option<Plan>, id: &str) -> Result<Plan, Failure> {
+    let Some(plan) = plan else {
+        return complain(&format!("No reset plan for group {id} found")).map(|()| Plan::new());
+    };
+    check_places(cluster, &plan.keys().cloned().collect::<Vec<_>>()).await?;
+    within_range(cluster, plan).await
 }
 
 async fn plan(cluster: &Cluster, parsed: &Parsed, id: &str) -> Result<Plan, Failure> {
-    if let Some(path) = parsed.value("from-file")? {
-        let is_alone = parsed.values("group").count() == 1;
-        let mut plans = read_plans(&read_text(path)?, is_alone.then_some(id))?;
-        return match plans.remove(id) {
-            Some(plan) => {
-                check_places(cluster, &plan.keys().cloned().collect::<Vec<_>>()).await?;
-                within_range(cluster, plan).await
-            }
-            None => complain(&format!("No reset plan for group {id} found")).map(|()| Plan::new()),
-        };
-    }
     let places: Vec<TopicPartition> = match parsed.has("all-topics") {
         true => fetch_committed(cluster, id, None).await?.into_keys().collect(),
         false => places::find(cluster, parsed.values("topic")).await?,
@@ -187,23 +188,6 @@ fn within_another(error: ClientError) -> ClientError {
     }
 }
 
-/// Lines of `topic,partition,offset`, after a group where several are meant.
-fn read_plans(text: &str, alone: Option<&str>) -> Result<BTreeMap<String, Plan>, Failure> {
-    let mut plans: BTreeMap<String, Plan> = BTreeMap::new();
-    for (number, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
-        let invalid = || Failure::Input(format!("line {}: expected topic,partition,offset: {line}", number + 1));
-        let cells: Vec<&str> = line.split(',').map(|cell| cell.trim().trim_matches('"')).collect();
-        let (group, topic, partition, offset) = match (cells[..].as_ref(), alone) {
-            ([topic, partition, offset], Some(group)) => (group, topic, partition, offset),
-            ([group, topic, partition, offset], _) => (*group, topic, partition, offset),
-            _ => return Err(invalid()),
-        };
-        let place = TopicPartition::new(*topic, partition.parse().map_err(|_| invalid())?);
-        plans.entry(group.into()).or_default().insert(place, offset.parse().map_err(|_| invalid())?);
-    }
-    Ok(plans)
-}
-
 /// Moves offsets that are outside of the log to its nearer end.
 async fn within_range(cluster: &Cluster, mut plan: Plan) -> Result<Plan, Failure> {
     let places: Vec<TopicPartition> = plan.keys().cloned().collect();
@@ -222,19 +206,4 @@ async fn within_range(cluster: &Cluster, mut plan: Plan) -> Result<Plan, Failure
         }
     }
     Ok(plan)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn files_hold_one_group_or_several() {
-        let plans = read_plans("t,0,5\nt,1,6\n", Some("g")).unwrap();
-        assert_eq!(plans["g"].len(), 2);
-        let plans = read_plans("g,t,0,5\nh,\"t\",1,6\n", None).unwrap();
-        assert_eq!(plans["h"][&TopicPartition::new("t", 1)], 6);
-        assert!(read_plans("t,0\n", Some("g")).is_err());
-        assert!(read_plans("t,0,5\n", None).is_err());
-    }
 }

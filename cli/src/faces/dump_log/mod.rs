@@ -5,7 +5,7 @@ mod indexes;
 mod segment;
 mod state_files;
 
-use std::io::{self, BufWriter, Write};
+use std::io::{self, Write};
 use std::path::Path;
 
 use self::decoder::Decoder;
@@ -56,7 +56,7 @@ pub(crate) fn run(parsed: &Parsed) -> Outcome {
         verify_only: parsed.has("verify-index-only"),
         max_message_bytes: parsed.number("max-message-size")?.unwrap_or(DEFAULT_MESSAGE_BYTES),
     };
-    let mut out = BufWriter::new(io::stdout());
+    let mut out = crate::output::data();
     let mut complaints = Complaints::new();
     let outcome =
         parsed.required("files")?.split(',').try_for_each(|file| dump(&mut out, file, &show, &check, &mut complaints));

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::super::joined;
 use super::LogDirs;
 use crate::failure::{Failure, Outcome};
+use crate::json_file;
 use crate::output::commas;
 
 /// Leaves the directory to the broker.
@@ -69,6 +70,7 @@ fn broken(error: &serde_json::Error) -> Failure {
 /// # Errors
 /// When it is no plan.
 pub(super) fn read(text: &str) -> Result<Vec<Placed>, Failure> {
+    json_file::check_keys(text, "partitions", &["topic", "partition", "replicas", "log_dirs"])?;
     let plan: Plan = serde_json::from_str(text).map_err(|error| broken(&error))?;
     is_known(plan.version)?;
     let placed = |partition: Partition| {
@@ -93,6 +95,7 @@ pub(super) fn read(text: &str) -> Result<Vec<Placed>, Failure> {
 /// # Errors
 /// When it names none, or one twice.
 pub(super) fn read_topics(text: &str) -> Result<Vec<String>, Failure> {
+    json_file::check_keys(text, "topics", &["topic"])?;
     let topics: Topics = serde_json::from_str(text).map_err(|error| broken(&error))?;
     is_known(topics.version)?;
     let names: Vec<String> = topics.topics.into_iter().map(|topic| topic.topic).collect();

@@ -1,0 +1,119 @@
+//! The parts that all Kubernetes objects share: kind, metadata, status and lists.
+
+use crate::keys::{self, Homes, Mistake, nearest};
+use crate::yaml::{Node, Value, get, scalar};
+
+const STRIMZI_GROUP: &str = "kafka.strimzi.io";
+/// How deep lists of objects may be nested.
+const LIST_DEPTH_MAX: usize = 4;
+const OBJECT_KEYS: [&str; 5] = ["apiVersion", "kind", "metadata", "spec", "status"];
+const LIST_KEYS: [&str; 4] = ["apiVersion", "kind", "metadata", "items"];
+/// The fields of ObjectMeta, including those that only older API servers return.
+const METADATA_KEYS: [&str; 17] = [
+    "name",
+    "namespace",
+    "labels",
+    "annotations",
+    "generateName",
+    "uid",
+    "resourceVersion",
+    "generation",
+    "creationTimestamp",
+    "deletionTimestamp",
+    "deletionGracePeriodSeconds",
+    "ownerReferences",
+    "finalizers",
+    "managedFields",
+    "selfLink",
+    "clusterName",
+    "initializers",
+];
+
+/// One of Strimzi's custom resources.
+pub(crate) struct Resource {
+    pub(crate) kind: &'static str,
+    pub(crate) versions: &'static [&'static str],
+    pub(crate) homes: Homes,
+}
+
+impl Resource {
+    /// Whether `node` is an object of this kind. Objects of other kinds or other operators are not.
+    ///
+    /// # Errors
+    /// When it is one, or is evidently meant to be, and anything outside its `spec` is wrong.
+    pub(crate) fn matches(&self, node: &Node) -> Result<bool, Mistake> {
+        let (kind, api_version) = (scalar(node, "kind"), scalar(node, "apiVersion"));
+        let (group, version) =
+            api_version.and_then(|text| text.split_once('/')).unwrap_or((api_version.unwrap_or(""), ""));
+        let is_like_strimzi = group.contains("strimzi") || nearest(group, &[STRIMZI_GROUP]).is_some();
+        let is_meant = match kind {
+            Some(kind) => nearest(kind, &[self.kind]).is_some() && (is_like_strimzi || version.is_empty()),
+            None => is_like_strimzi || (get(node, "metadata").is_some() && get(node, "spec").is_some()),
+        };
+        if !is_meant {
+            return Ok(false);
+        }
+        keys::check(node, &OBJECT_KEYS, self.homes)?;
+        let line_of = |key| get(node, key).map_or(node.line, |value| value.key_line);
+        match kind {
+            None => return Err((node.line, "the object has no kind".into())),
+            Some(kind) if kind != self.kind => {
+                return Err((line_of("kind"), format!("kind {kind} is not known; did you mean {}?", self.kind)));
+            }
+            Some(_) => {}
+        }
+        if group != STRIMZI_GROUP || !self.versions.contains(&version) {
+            let known: Vec<_> = self.versions.iter().map(|version| format!("{STRIMZI_GROUP}/{version}")).collect();
+            let problem = api_version.map_or("is missing".into(), |text| format!("{text} is not known"));
+            return Err((line_of("apiVersion"), format!("apiVersion {problem}; expected {}", known.join(" or "))));
+        }
+        if let Some(metadata) = get(node, "metadata") {
+            self.check_metadata(metadata)?;
+        }
+        get(node, "status").map_or(Ok(()), |status| self.check_status(status))?;
+        Ok(true)
+    }
+
+    pub(crate) fn check_metadata(&self, metadata: &Node) -> Result<(), Mistake> {
+        keys::check(metadata, &METADATA_KEYS, self.homes)?;
+        for (part, map) in ["labels", "annotations"].into_iter().filter_map(|part| Some((part, get(metadata, part)?))) {
+            let is_nested = |(_, value): &&(String, Node)| matches!(value.value, Value::Map(_) | Value::List(_));
+            if let Some((key, value)) = keys::entries(map)?.iter().find(is_nested) {
+                return Err((value.key_line, format!("{key}: {part} hold only text; check its indentation")));
+            }
+        }
+        Ok(())
+    }
+
+    /// Operators add fields to the status in each release, so only keys that belong elsewhere are errors.
+    fn check_status(&self, status: &Node) -> Result<(), Mistake> {
+        for (key, value) in keys::entries(status)? {
+            let home = self.homes.iter().find(|(_, keys)| keys.contains(&key.as_str()));
+            if let Some((home, _)) = home.filter(|_| key != "topicName") {
+                return Err((value.key_line, format!("{key}: not known in status; it belongs {home}")));
+            }
+        }
+        Ok(())
+    }
+
+    /// The items of `node`, if it is a list of objects such as `kubectl get` prints, nested in `depth` others.
+    pub(crate) fn items<'n>(&self, node: &'n Node, depth: usize) -> Result<Option<&'n [Node]>, Mistake> {
+        let Some(of) = scalar(node, "kind").and_then(|kind| kind.strip_suffix("List")) else { return Ok(None) };
+        let may_hold_ours = of.is_empty() || of == self.kind;
+        if may_hold_ours {
+            keys::check(node, &LIST_KEYS, self.homes)?;
+        }
+        match get(node, "items").map(|items| &items.value) {
+            Some(Value::List(_)) if depth == LIST_DEPTH_MAX => Err((node.line, "lists in lists in lists".into())),
+            Some(Value::List(items)) => Ok(Some(items)),
+            _ if !may_hold_ours => Ok(None),
+            None | Some(Value::Null) => Ok(Some(&[])),
+            Some(_) => Err((node.line, "items: a list is needed".into())),
+        }
+    }
+}
+
+/// `metadata.name`, or nothing.
+pub(crate) fn name_of(node: &Node) -> &str {
+    get(node, "metadata").and_then(|metadata| scalar(metadata, "name")).unwrap_or_default()
+}
