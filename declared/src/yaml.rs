@@ -178,6 +178,9 @@ impl Builder {
                 None => Err(unreadable(line, "something ends that has not begun")),
             },
             Event::Alias(anchor) => match self.anchors.get(&anchor).cloned() {
+                Some(node) if self.open.len() + depth(&node) > DEPTH_MAX => {
+                    Err(unreadable(line, format!("an alias nests lists and maps more than {DEPTH_MAX} levels deep")))
+                }
                 Some(node) => {
                     self.weigh(count(&node), line)?;
                     self.add(Node::new(line, node.value), 0)
@@ -230,6 +233,15 @@ impl Builder {
             (Value::Null | Value::Text(_), _) => return Err(unreadable(node.line, "a value inside a scalar")),
         }
         Ok(())
+    }
+}
+
+/// The levels of lists and maps in a node. Each alias of an alias can add to them without any nesting in the text.
+fn depth(node: &Node) -> usize {
+    match &node.value {
+        Value::Null | Value::Text(_) => 0,
+        Value::List(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
+        Value::Map(entries) => 1 + entries.iter().map(|(_, node)| depth(node)).max().unwrap_or(0),
     }
 }
 
@@ -294,6 +306,16 @@ mod tests {
         let refused = documents(&bomb).unwrap_err();
         assert!(refused.reason.contains("200000 values"), "{refused:?}");
         assert!(documents("a: &a [*a]\n").is_err(), "a list inside itself");
+    }
+
+    #[test]
+    fn aliases_cannot_nest_without_limit() {
+        let chain = |links: usize| {
+            let aliases = (1..links).map(|at| format!("- &a{at} [[*a{}]]\n", at - 1));
+            std::iter::once("- &a0 x\n".to_owned()).chain(aliases).collect::<String>()
+        };
+        assert!(documents(&chain(30)).is_ok());
+        assert!(documents(&chain(40)).unwrap_err().reason.contains("levels deep"));
     }
 
     #[test]

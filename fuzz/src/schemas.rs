@@ -1,10 +1,15 @@
 //! What must hold of whatever somebody registers as a schema, of any two that are compared, and of payloads.
 
+#[path = "generated.rs"]
+mod generated;
+
 use schemas::document::Value;
 use schemas::{Kind, Schema, Strictness};
 
 /// Stands between the parts of an input. No text has it.
 const SEPARATOR: u8 = 0xff;
+/// Starts an input that names one of [`generated::SHAPES`] in one byte, and its size in two.
+const GENERATED: u8 = b'G';
 const JSON: &str = include_str!("../../schemas/tests/golden/json_schema.jsonl");
 const PROTOBUF: &str = include_str!("../../schemas/tests/protobuf/golden.jsonl");
 const AVRO: [&str; 7] = [
@@ -29,6 +34,7 @@ pub(super) fn seeds() -> Vec<Vec<u8>> {
         }
     }
     seeds.extend(AVRO.windows(2).map(|texts| input(b'A', texts)));
+    seeds.push(vec![GENERATED, 0, 0, 20]);
     seeds
 }
 
@@ -39,6 +45,10 @@ fn input(letter: u8, texts: &[&str]) -> Vec<u8> {
 
 /// Reads both, compares them in both ways and reads the payload with the first. Says whether the first is a schema.
 pub(super) fn check(bytes: &[u8]) -> bool {
+    if let [GENERATED, shape, high, low] = *bytes {
+        let shape = &generated::SHAPES[usize::from(shape) % generated::SHAPES.len()];
+        return check_generated(shape, usize::from(u16::from_be_bytes([high, low])) % 2000 + 1);
+    }
     let Some((letter, rest)) = bytes.split_first() else { return false };
     let kind = match letter {
         b'J' => Kind::Json,
@@ -66,6 +76,19 @@ pub(super) fn check(bytes: &[u8]) -> bool {
         // What was read can mostly be written; where a union could mean several things it cannot.
         let _ = schema.encode(&[0], &json);
     }
+    true
+}
+
+/// Any verdict will do, as long as there is one.
+fn check_generated(shape: &generated::Shape, size: usize) -> bool {
+    let parse = |text: &str| Schema::parse(shape.kind, text, &[], Strictness::New);
+    let (text, payload) = ((shape.schema)(size), (shape.payload)(size));
+    let Ok(schema) = parse(&text) else { return false };
+    assert!(!schema.normalized_text().is_empty(), "{}", shape.name);
+    if let Ok(other) = parse(&text.replace("string", "integer")) {
+        schema.differences(&other);
+    }
+    let _ = (schema.tags(), schema.decode(&[0], &payload), schema.encode(&[0], &String::from_utf8_lossy(&payload)));
     true
 }
 

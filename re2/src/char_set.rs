@@ -9,6 +9,9 @@ const LAST: u32 = 0x10_ffff;
 const FIRST_BEYOND_ASCII: u32 = 0x80;
 /// What case folding has beyond ASCII for letters of ASCII: the Kelvin sign and the long s.
 const FOLDS_INTO_ASCII: [(u32, char); 2] = [(0x212a, 'k'), (0x17f, 's')];
+/// A class can repeat `\pL` thousands of times. With this many ranges, more than an expression can spell out, duplicates
+/// are removed.
+const REPEATED_RANGES_MAX: usize = 100_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct CharSet {
@@ -37,6 +40,10 @@ impl CharSet {
     pub(super) fn add(&mut self, other: &CharSet) {
         self.ascii |= other.ascii;
         self.beyond.extend(&other.beyond);
+        if self.beyond.len() > REPEATED_RANGES_MAX {
+            self.beyond.sort_unstable();
+            self.beyond.dedup();
+        }
     }
 
     /// With what differs in case only. Beyond ASCII that is looked at for single characters, not for ranges.

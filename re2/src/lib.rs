@@ -18,6 +18,13 @@ const TEXT_BYTES_MAX: usize = 64 << 10;
 /// Groups within groups. RE2 has no limit; its reader, like ours, takes a frame of the stack for each.
 const NEST_MAX: u32 = 250;
 
+const TOO_LARGE: &str = "expression too large";
+
+/// Whether an error of [`Pattern::within`] says that a higher limit might be enough.
+pub fn is_too_large(error: &str) -> bool {
+    error == TOO_LARGE || error.contains("size limit")
+}
+
 /// An expression that has to match a whole text.
 #[derive(Clone, Debug)]
 pub struct Pattern(Regex);
@@ -37,13 +44,13 @@ impl Pattern {
     /// What is wrong with it.
     pub fn within(pattern: &str, bytes_max: usize) -> Result<Pattern, String> {
         if pattern.len() > TEXT_BYTES_MAX {
-            return Err("expression too large".to_owned());
+            return Err(TOO_LARGE.to_owned());
         }
-        let translated = translate::translate(pattern)?;
-        let whole = RegexBuilder::new(&format!(r"\A(?:{translated})\z"))
-            .size_limit(bytes_max.min(PATTERN_BYTES_MAX))
-            .nest_limit(NEST_MAX)
-            .build();
+        let bytes_max = bytes_max.min(PATTERN_BYTES_MAX);
+        // A class such as `\pL` is written out in kilobytes. A range takes less than three times its compiled size as text.
+        let translated = translate::translate(pattern, 3 * bytes_max + 4 * pattern.len())?;
+        let whole =
+            RegexBuilder::new(&format!(r"\A(?:{translated})\z")).size_limit(bytes_max).nest_limit(NEST_MAX).build();
         whole.map(Pattern).map_err(|error| error.to_string())
     }
 

@@ -73,8 +73,8 @@ struct Translator<'a> {
 /// The same expression for `regex-lite`. Whether its parts fit into the limits is left to that.
 ///
 /// # Errors
-/// What is wrong with it.
-pub(super) fn translate(pattern: &str) -> Result<String, Refusal> {
+/// What is wrong with it, or that the result is longer than `max_bytes`.
+pub(super) fn translate(pattern: &str, max_bytes: usize) -> Result<String, Refusal> {
     let mut translator = Translator {
         rest: pattern,
         out: String::with_capacity(pattern.len()),
@@ -87,6 +87,9 @@ pub(super) fn translate(pattern: &str) -> Result<String, Refusal> {
     };
     while let Some(next) = translator.take() {
         translator.follows_repetition = translator.piece(next)?;
+        if translator.out.len() > max_bytes {
+            return Err(super::TOO_LARGE);
+        }
     }
     if translator.groups.is_empty() { Ok(translator.out) } else { Err(MISSING_PAREN) }
 }

@@ -7,6 +7,7 @@
 mod coordinator_records;
 pub mod csv;
 mod filter;
+mod json_text;
 mod record_json;
 mod sought;
 

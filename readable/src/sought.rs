@@ -7,6 +7,10 @@ use std::cmp::Ordering;
 use serde_json::{Number, Value};
 
 use crate::filter::{Condition, Filter, Operator, PartName, Place, Step};
+use crate::json_text;
+
+/// Steps of a path into a large text, each of which scans it. The parser of trees has the same limit.
+const LARGE_STEPS_MAX: usize = 128;
 
 /// A key, a value, or the value of a header.
 #[derive(Debug)]
@@ -15,7 +19,7 @@ pub struct Part<'a> {
     /// What its schema makes of it.
     decoded: Option<&'a str>,
     text: OnceCell<Cow<'a, str>>,
-    /// Read when somebody asks for it; none if it is no JSON.
+    /// Read when somebody asks for it; none if it is no JSON, or too large for a tree.
     json: OnceCell<Option<Value>>,
 }
 
@@ -34,6 +38,8 @@ pub struct Sought<'a> {
 enum Seen<'s, 'a> {
     Part(&'s Part<'a>),
     Json(&'s Value),
+    /// An array or an object that is too large for a tree.
+    Large(&'s str),
 }
 
 impl<'a> Part<'a> {
@@ -58,12 +64,21 @@ impl<'a> Part<'a> {
         quoted.and_then(Value::as_str).unwrap_or(written)
     }
 
+    fn json_bytes(&self) -> &[u8] {
+        self.decoded.map_or(self.bytes, str::as_bytes)
+    }
+
     fn json(&self) -> Option<&Value> {
-        let read = || match self.decoded {
-            Some(json) => serde_json::from_str(json).ok(),
-            None => serde_json::from_slice(self.bytes).ok(),
-        };
-        self.json.get_or_init(read).as_ref()
+        let small = || Some(self.json_bytes()).filter(|json| !json_text::is_large(json));
+        self.json.get_or_init(|| serde_json::from_slice(small()?).ok()).as_ref()
+    }
+
+    fn any_at(&self, path: &[Step], is_so: &dyn Fn(Seen<'_, '_>) -> bool) -> bool {
+        match self.json() {
+            Some(json) => any_in(json, path, is_so),
+            None if path.len() > LARGE_STEPS_MAX || !json_text::is_large(self.json_bytes()) => false,
+            None => json_text::validated(self.json_bytes()).is_some_and(|json| any_in_text(json, path, is_so)),
+        }
     }
 }
 
@@ -79,7 +94,7 @@ impl Sought<'_> {
         let of_part = |part: &Option<Part<'_>>| match part {
             None => place.path.is_empty() && is_so(Seen::Json(&Value::Null)),
             Some(part) if place.path.is_empty() => is_so(Seen::Part(part)),
-            Some(part) => part.json().is_some_and(|json| any_in(json, &place.path, is_so)),
+            Some(part) => part.any_at(&place.path, is_so),
         };
         match &place.part {
             PartName::Key => of_part(&self.key),
@@ -98,6 +113,21 @@ fn any_in(json: &Value, path: &[Step], is_so: &dyn Fn(Seen<'_, '_>) -> bool) -> 
         (Step::Each, Value::Array(items)) => items.iter().any(|json| any_in(json, rest, is_so)),
         (Step::Each, Value::Object(fields)) => fields.values().any(|json| any_in(json, rest, is_so)),
         _ => false,
+    }
+}
+
+/// [`any_in`] for valid JSON text, of which only parts that are small enough become trees.
+fn any_in_text(json: &str, path: &[Step], is_so: &dyn Fn(Seen<'_, '_>) -> bool) -> bool {
+    if !json_text::is_large(json.as_bytes()) {
+        return serde_json::from_str(json).is_ok_and(|json| any_in(&json, path, is_so));
+    }
+    let Some((step, rest)) = path.split_first() else { return is_so(Seen::Large(json)) };
+    let below = |child: json_text::Child<'_>| any_in_text(child.value, rest, is_so);
+    let mut children = json_text::children(json);
+    match step {
+        Step::Name(name) => children.filter(|child| child.has_name(name)).last().is_some_and(below),
+        Step::Index(index) => json.starts_with('[') && children.nth(*index).is_some_and(below),
+        Step::Each => children.any(below),
     }
 }
 
@@ -138,6 +168,7 @@ impl Seen<'_, '_> {
         match self {
             Seen::Part(part) => part.contains(text),
             Seen::Json(Value::String(found)) => found.contains(text),
+            Seen::Large(json) => json.contains(text),
             Seen::Json(json) => json.to_string().contains(text),
         }
     }
@@ -146,6 +177,7 @@ impl Seen<'_, '_> {
     fn order(&self, literal: &Value) -> Option<Ordering> {
         match (self, literal) {
             (Seen::Json(json), _) => order(json, literal),
+            (Seen::Large(_), _) => None,
             (Seen::Part(part), Value::String(text)) => Some(part.words().cmp(text)),
             (Seen::Part(part), _) => part.json().and_then(|json| order(json, literal)),
         }
@@ -215,6 +247,21 @@ mod tests {
         ] {
             assert!(!finds(filter, Some("k1"), Some(VALUE)), "{filter}");
         }
+    }
+
+    #[test]
+    fn records_that_are_too_large_for_a_tree_are_searched_too() {
+        let items = r#"{"n": 1}, "#.repeat(20_000);
+        let value =
+            format!(r#" {{"id": 6, "items": [ {items} {{"n": 2, "s": "a,]"}} ], "i\u0064": 7, "none": null}} "#);
+        assert!(json_text::is_large(value.as_bytes()));
+        for filter in ["value.id == 7", "value.items[*].n == 2", r#"value.items[20000].s == "a,]""#, "value.items"] {
+            assert!(finds(filter, None, Some(&value)), "{filter}");
+        }
+        for filter in ["value.id == 6", "value.items[*].n == 3", "value.items[20001]", "value[0]", "value.none"] {
+            assert!(!finds(filter, None, Some(&value)), "{filter}");
+        }
+        assert!(!finds("value.id == 7", None, Some(&format!("{value}x"))));
     }
 
     #[test]

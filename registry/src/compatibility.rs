@@ -1,5 +1,8 @@
 //! Whether a schema may follow those that a subject has.
 
+use std::collections::BTreeSet;
+
+use schemas::document::Value;
 use schemas::{Difference, Kind, Strictness};
 
 use crate::Registry;
@@ -151,37 +154,45 @@ fn message(kind: Kind, difference: &Difference, [reader, writer]: [&str; 2]) -> 
 }
 
 fn reserved_fields(new: &Definition, old: Option<&Definition>) -> Vec<String> {
-    let reserved = |definition: &Definition| -> Vec<String> {
-        let names = definition.metadata.as_ref().and_then(|metadata| metadata.properties.get(RESERVED));
-        let names = names.map(String::as_str).unwrap_or_default().split(',').map(str::trim);
-        names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
-    };
-    let kept = reserved(new);
-    let removed = old.map(reserved).unwrap_or_default().into_iter().filter(|name| !kept.contains(name));
+    let kept: BTreeSet<&str> = reserved_names(new).collect();
+    let removed = old.into_iter().flat_map(reserved_names).filter(|name| !kept.contains(name));
     let removed = removed.map(|name| {
         let place = "removed from its metadata which is present in the old schema's metadata.";
         format!("The new schema has reserved field {name} {place}")
     });
-    let used = kept.iter().filter(|name| has_field(new, name));
+    let fields = if kept.is_empty() { BTreeSet::new() } else { top_fields(new) };
+    let used = reserved_names(new).filter(|name| fields.contains(*name));
     let used = used.map(|name| format!("The new schema has field that conflicts with the reserved field {name}."));
-    removed.chain(used).collect()
+    removed.chain(used).take(DIFFERENCES_MAX).collect()
 }
 
-/// Whether a record has a field at its top. In Protobuf that is the first message.
-fn has_field(definition: &Definition, name: &str) -> bool {
-    let document = schemas::document::Value::parse(&definition.text).ok();
+fn reserved_names(definition: &Definition) -> impl Iterator<Item = &str> {
+    let names = definition.metadata.as_ref().and_then(|metadata| metadata.properties.get(RESERVED));
+    names.map(String::as_str).unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty())
+}
+
+/// The names of the fields at the top of a record. In Protobuf that is the first message.
+fn top_fields(definition: &Definition) -> BTreeSet<String> {
+    let document = Value::parse(&definition.text).ok();
     let document = document.as_ref();
     match definition.schema_type {
         SchemaType::Known(Kind::Avro) => {
             let fields = document.and_then(|document| document.get("fields")?.as_array()).unwrap_or_default();
-            fields.iter().any(|field| field.get("name").and_then(|name| name.as_str()) == Some(name))
+            fields.iter().filter_map(|field| field.get("name")?.as_str()).map(str::to_owned).collect()
         }
         SchemaType::Known(Kind::Protobuf) => {
             // The stored text has a field a line, and two spaces a level.
-            let message = definition.text.lines().skip_while(|line| !line.starts_with("message ")).skip(1);
-            let mut fields = message.take_while(|line| *line != "}").filter(|line| !line.starts_with("   "));
-            fields.any(|line| !line.starts_with("  option ") && line.contains(&format!(" {name} = ")))
+            let is_message = |line: &str| {
+                ["message ", "export message ", "local message "].iter().any(|start| line.starts_with(start))
+            };
+            let message = definition.text.lines().skip_while(|line| !is_message(line)).skip(1);
+            let lines = message.take_while(|line| *line != "}");
+            let fields = lines.filter(|line| !line.starts_with("   ") && !line.starts_with("  option "));
+            fields.filter_map(|line| line.split_once(" = ")?.0.rsplit(' ').next()).map(str::to_owned).collect()
         }
-        _ => document.and_then(|document| document.get("properties")?.get(name)).is_some(),
+        _ => {
+            let properties = document.and_then(|document| document.get("properties")).map(Value::members);
+            properties.unwrap_or_default().iter().map(|(name, _)| name.clone()).collect()
+        }
     }
 }

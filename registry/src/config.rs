@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use crate::error::Error;
+use crate::footprint::optional_bytes;
 use crate::json::{Fields, Object};
 use crate::metadata::Metadata;
 use crate::rules::RuleSet;
@@ -198,6 +199,13 @@ impl Config {
             default_rules: choose(sent, "defaultRuleSet", self.default_rules, update.default_rules),
             override_rules: choose(sent, "overrideRuleSet", self.override_rules, update.override_rules),
         }
+    }
+
+    pub(crate) fn heap_bytes(&self) -> usize {
+        let metadata =
+            [&self.default_metadata, &self.override_metadata].into_iter().flatten().map(Metadata::heap_bytes);
+        let rules = [&self.default_rules, &self.override_rules].into_iter().flatten().map(RuleSet::heap_bytes);
+        optional_bytes([&self.alias, &self.alias_for_deks, &self.group]) + metadata.chain(rules).sum::<usize>()
     }
 
     /// Whether something is added to every schema, so that what is sent is not yet what is stored.

@@ -5,9 +5,10 @@ use std::sync::OnceLock;
 
 use md5::{Digest as _, Md5};
 use schemas::document::Value;
-use schemas::{Invalid, Kind, Schema};
+use schemas::{Invalid, Kind, Schema, allocation_bytes};
 
 use crate::error::Error;
+use crate::footprint::text_bytes;
 use crate::json::{Fields, Object};
 use crate::metadata::Metadata;
 use crate::rules::RuleSet;
@@ -132,6 +133,18 @@ impl Normalized {
 }
 
 impl Definition {
+    /// The memory of a definition in an `Arc`.
+    pub(crate) fn retained_bytes(&self) -> usize {
+        let names =
+            self.references.iter().map(|reference| text_bytes(&reference.name) + text_bytes(&reference.subject));
+        let references = allocation_bytes(size_of_val(&*self.references)) + names.sum::<usize>();
+        let metadata =
+            self.metadata.as_ref().map_or(0, |one| allocation_bytes(size_of::<Metadata>()) + one.heap_bytes());
+        let rules = self.rules.as_ref().map_or(0, |one| allocation_bytes(size_of::<RuleSet>()) + one.heap_bytes());
+        let texts = text_bytes(&self.text) + text_bytes(self.schema_type.name());
+        allocation_bytes(16 + size_of::<Definition>()) + texts + references + metadata + rules
+    }
+
     pub(crate) fn new(
         schema_type: SchemaType,
         text: String,

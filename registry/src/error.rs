@@ -2,6 +2,9 @@
 
 use crate::http::Response;
 
+/// The code of a write that was refused for lack of memory. Confluent's registry has none for that.
+pub(crate) const OVER_MEMORY_LIMIT: u32 = 42290;
+
 /// An answer that is not what was asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Error {
@@ -141,6 +144,21 @@ impl Error {
 
     pub(crate) fn too_large() -> Error {
         Error::new(42209, "Register operation failed because schema is too large".to_owned())
+    }
+
+    pub(crate) fn attachments_too_large(max_bytes: usize) -> Error {
+        Error::new(
+            42209,
+            format!("The metadata and rules are too large: they take more than {max_bytes} bytes of memory"),
+        )
+    }
+
+    pub(crate) fn over_memory_limit(needed_bytes: usize, available_bytes: usize) -> Error {
+        let message = format!(
+            "The Schema Registry has used its share of ottla.memory.limit: this change needs {needed_bytes} bytes and \
+             {available_bytes} are available. Delete subjects permanently, or raise ottla.memory.limit"
+        );
+        Error::new(OVER_MEMORY_LIMIT, message)
     }
 
     pub(crate) fn invalid_rules(why: &str) -> Error {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use schemas::document::Quoted;
 
-use crate::error::Error;
+use crate::error::{Error, OVER_MEMORY_LIMIT};
 use crate::json::Object;
 
 /// What answers are, unless the client asks for a more general type.
@@ -129,6 +129,11 @@ impl Response {
 
     pub(crate) fn of_type(self, media_type: &'static str) -> Response {
         if self.content_type == MEDIA_TYPE { Response { content_type: media_type, ..self } } else { self }
+    }
+
+    /// Whether this refuses a write that exceeds [`crate::MemoryLimits::growth_bytes`].
+    pub fn is_over_memory_limit(&self) -> bool {
+        self.status == 422 && self.body.starts_with(&format!(r#"{{"error_code":{OVER_MEMORY_LIMIT},"#))
     }
 
     /// For a record that the topic does not take.

@@ -126,15 +126,20 @@ impl<'a> Fields<'a> {
     }
 
     pub(crate) fn list(self, name: &str) -> Result<&'a [Value], Error> {
-        match self.get(name) {
-            None => Ok(&[]),
-            Some(Value::Array(items)) => Ok(items),
-            Some(_) => Err(Error::malformed(&format!("{name} has to be a list"))),
-        }
+        self.get(name).map_or(Ok(&[]), |value| items(value, name))
     }
 
     pub(crate) fn members(self) -> &'a [(String, Value)] {
         self.0.members()
+    }
+}
+
+/// The items of a list; none for `null`.
+pub(crate) fn items<'a>(value: &'a Value, name: &str) -> Result<&'a [Value], Error> {
+    match value {
+        Value::Null => Ok(&[]),
+        Value::Array(items) => Ok(items),
+        _ => Err(Error::malformed(&format!("{name} has to be a list"))),
     }
 }
 

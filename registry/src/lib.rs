@@ -12,6 +12,7 @@ mod context;
 mod definition;
 mod delete;
 mod error;
+mod footprint;
 mod http;
 mod json;
 mod list;
@@ -63,6 +64,20 @@ pub struct Settings {
     pub cluster_id: String,
     /// `schema.compatibility.level`: what subjects have for which nothing was said.
     pub compatibility: Level,
+}
+
+/// The memory that the broker has left for one request.
+#[derive(Clone, Copy, Debug)]
+pub struct MemoryLimits {
+    /// By how much [`Registry::retained_bytes`] may rise. Deletions, and requests that write nothing, need none.
+    pub growth_bytes: usize,
+    /// The schemas in one response to `GET /schemas`. A client that asks for more is told which page size fits.
+    pub list_bytes: usize,
+}
+
+impl MemoryLimits {
+    /// For a broker without a memory limit.
+    pub const NONE: MemoryLimits = MemoryLimits { growth_bytes: usize::MAX, list_bytes: usize::MAX };
 }
 
 /// A record of `_schemas`.
@@ -120,21 +135,46 @@ impl Registry {
         self.next_offset
     }
 
+    /// An upper estimate of the heap memory of all subjects, versions and settings. It takes constant time.
+    pub fn retained_bytes(&self) -> usize {
+        self.store.retained_bytes()
+    }
+
+    /// An upper estimate of the cache of parsed schemas, which holds 6 MiB or one larger schema and 3 MiB.
+    pub fn cached_bytes(&self) -> usize {
+        self.schemas.retained_bytes()
+    }
+
     /// What the caller of a request has to be allowed, all of it. Ask before [`Registry::handle`].
     pub fn rights(&self, request: &Request<'_>) -> Vec<Right> {
         let Ok(call) = Call::parse(request) else { return Vec::new() };
         let mut rights = self.rights_of(&call);
-        rights.extend(self.rights_to_references(&call, request.body));
+        rights.extend(self.rights_of_body(&call, request.body));
         rights
     }
 
     /// Answers a request, or says what has to be written first. `leads` means that this broker leads the partition, and that
     /// all that was ever written to it has been applied.
     pub fn handle(&self, request: &Request<'_>, leads: bool) -> Outcome {
+        self.handle_within(request, leads, MemoryLimits::NONE)
+    }
+
+    /// [`Registry::handle`] for a broker with limited memory.
+    pub fn handle_within(&self, request: &Request<'_>, leads: bool, limits: MemoryLimits) -> Outcome {
         let outcome = Call::parse(request).and_then(|call| {
             request.check_content_type()?;
             let media_type = request.answer_type()?;
-            self.answer(&call, request, leads).map(|outcome| (outcome, media_type))
+            let outcome = self.answer(&call, request, leads, limits)?;
+            if let Outcome::Write { records, .. } = &outcome
+                && call.route.may_grow()
+                && limits.growth_bytes < usize::MAX
+            {
+                let needed_bytes = self.store.growth_bytes(records);
+                if needed_bytes > limits.growth_bytes {
+                    return Err(Error::over_memory_limit(needed_bytes, limits.growth_bytes));
+                }
+            }
+            Ok((outcome, media_type))
         });
         match outcome {
             Ok((Outcome::Answer(answer), media_type)) => Outcome::Answer(answer.of_type(media_type)),
@@ -146,7 +186,7 @@ impl Registry {
         }
     }
 
-    fn answer(&self, call: &Call, request: &Request<'_>, leads: bool) -> Result<Outcome, Error> {
+    fn answer(&self, call: &Call, request: &Request<'_>, leads: bool, limits: MemoryLimits) -> Result<Outcome, Error> {
         let query = &call.query;
         let real = |subject: &str| self.unaliased(&normalized(subject));
         match &call.route {
@@ -160,11 +200,11 @@ impl Registry {
             Route::DeleteConfig { scope } => self.delete_config(&normalized(scope)),
             Route::PutMode { scope } => self.put_mode(&normalized(scope), query, request),
             Route::DeleteMode { scope } => self.delete_mode(&normalized(scope), query),
-            _ => self.read(call, request).map(Outcome::Answer),
+            _ => self.read(call, request, limits).map(Outcome::Answer),
         }
     }
 
-    fn read(&self, call: &Call, request: &Request<'_>) -> Result<Response, Error> {
+    fn read(&self, call: &Call, request: &Request<'_>, limits: MemoryLimits) -> Result<Response, Error> {
         let query = &call.query;
         let lists_associations = matches!(call.route, Route::Schemas | Route::Associations);
         if lists_associations && query.all("lifecycle").any(|one| !["STRONG", "WEAK", "NONE"].contains(&one)) {
@@ -180,7 +220,7 @@ impl Registry {
             Route::Methods { allowed } => Ok(Response::text(allowed.clone())),
             Route::Associations => Ok(Response::json("[]".to_owned())),
             Route::Contexts => self.list_contexts(query),
-            Route::Schemas => self.list_schemas(call, request),
+            Route::Schemas => self.list_schemas(call, request, limits.list_bytes),
             Route::SchemaById { id, part } => self.get_id(*id, *part, call, request),
             Route::SchemaByGuid { guid, part } => self.get_guid(guid, *part, query, request),
             Route::Subjects => self.list_subjects(call, request),

@@ -1,6 +1,7 @@
 //! Lists: of subjects, of versions, of schemas, of contexts.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::Registry;
 use crate::answer::Found;
@@ -57,7 +58,7 @@ impl Registry {
     }
 
     /// `GET /schemas`
-    pub(crate) fn list_schemas(&self, call: &Call, request: &Request<'_>) -> Result<Response, Error> {
+    pub(crate) fn list_schemas(&self, call: &Call, request: &Request<'_>, max_bytes: usize) -> Result<Response, Error> {
         let query = &call.query;
         let prefix = call.prefix.as_deref().unwrap_or_default();
         let aliases = if query.is("aliases") { self.aliases(prefix) } else { BTreeMap::new() };
@@ -84,9 +85,14 @@ impl Registry {
         });
         let versions = versions.filter(|(_, version)| has_rules(version));
         let versions: Vec<_> = query.page(SCHEMAS_MAX)?.of(versions).collect();
-        let bytes: usize = versions.iter().map(|(_, version)| version.definition.text.len()).sum();
-        if bytes > LIST_MAX_BYTES {
-            let limit = versions.len() * LIST_MAX_BYTES / bytes;
+        // Many subjects can share one definition, so the list can be much larger than the store.
+        let entry_bytes = |(name, version): &(&Arc<str>, &Version)| {
+            let aliases = aliases.get(&***name).into_iter().flatten().map(|alias| alias.len());
+            name.len() + version.definition.retained_bytes() + aliases.sum::<usize>()
+        };
+        let (bytes, max_bytes) = (versions.iter().map(entry_bytes).sum::<usize>(), max_bytes.min(LIST_MAX_BYTES));
+        if bytes > max_bytes && versions.len() > 1 {
+            let limit = (versions.len() * max_bytes / bytes).max(1);
             return Err(Error::malformed(&format!(
                 "These schemas have {bytes} bytes: ask for some {limit} at a time, with limit and offset"
             )));

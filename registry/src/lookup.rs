@@ -134,7 +134,9 @@ impl Registry {
         if !has_same_references && !is_resolved {
             return false;
         }
-        if new.text == old.text {
+        let is_legacy =
+            candidate.legacy_text.as_deref() == Some(&*old.text) && self.may_have_legacy_text(subject, version);
+        if new.text == old.text || is_legacy {
             return true;
         }
         let is_avro = new.schema_type == SchemaType::Known(Kind::Avro);

@@ -7,7 +7,8 @@ use md5::{Digest as _, Md5};
 use schemas::document::Quoted;
 
 use crate::error::Error;
-use crate::json::{Fields, Object, text, texts};
+use crate::footprint::{map_bytes, set_bytes, text_bytes, tree_bytes};
+use crate::json::{Fields, Object, items, text, texts};
 
 /// Clients that ask for "latest or this version" find the version here.
 pub(crate) const CONFLUENT_VERSION: &str = "confluent:version";
@@ -23,8 +24,8 @@ pub(crate) struct Metadata {
 impl Metadata {
     pub(crate) fn read(fields: Fields<'_>) -> Result<Metadata, Error> {
         let mut metadata = Metadata::default();
-        for (path, _) in fields.object("tags")?.map_or(&[][..], Fields::members) {
-            let tags = fields.object("tags")?.map_or(Ok(&[][..]), |tags| tags.list(path))?;
+        for (path, tags) in fields.object("tags")?.map_or(&[][..], Fields::members) {
+            let tags = items(tags, path)?;
             let tags = tags.iter().map(|tag| text(tag, "a tag")).collect::<Result<_, _>>()?;
             metadata.tags.insert(path.clone(), tags);
         }
@@ -37,10 +38,17 @@ impl Metadata {
         Ok(metadata)
     }
 
+    pub(crate) fn heap_bytes(&self) -> usize {
+        let tags: usize = self.tags.iter().map(|(path, tags)| text_bytes(path) + set_bytes(tags)).sum();
+        let paths = tree_bytes::<(String, BTreeSet<String>)>(self.tags.len());
+        paths + tags + map_bytes(&self.properties) + set_bytes(&self.sensitive)
+    }
+
     /// Both together; where they differ, `newer` wins.
     pub(crate) fn merged(older: Option<Metadata>, newer: Option<Metadata>) -> Option<Metadata> {
-        let (Some(mut merged), Some(newer)) = (older.clone(), newer.clone()) else {
-            return newer.or(older);
+        let (mut merged, newer) = match (older, newer) {
+            (Some(older), Some(newer)) => (older, newer),
+            (older, newer) => return newer.or(older),
         };
         merged.tags.extend(newer.tags);
         merged.properties.extend(newer.properties);

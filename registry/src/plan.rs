@@ -1,5 +1,6 @@
 //! Records that are going to be written together.
 
+use crate::context::IdRecord;
 use crate::http::Response;
 use crate::records::{self, Key};
 use crate::store::Store;
@@ -12,11 +13,18 @@ pub(crate) struct Plan {
     records: Vec<Record>,
     /// Versions that are no longer there afterwards, at least not as they are.
     gone: Vec<(String, u32)>,
+    /// The scope whose record of ids is already among the records.
+    ids_scope: Option<String>,
 }
 
 impl Plan {
     pub(crate) fn write(&mut self, record: Record) {
         self.records.push(record);
+    }
+
+    pub(crate) fn write_ids(&mut self, scope: String, record: IdRecord) {
+        self.records.insert(0, records::ids(&scope, record));
+        self.ids_scope = Some(scope);
     }
 
     /// Deletes a key in all its forms.
@@ -42,11 +50,12 @@ impl Plan {
         let mut scopes: Vec<String> = self.gone.iter().map(|(subject, _)| Name::parse(subject).scope()).collect();
         scopes.sort_unstable();
         scopes.dedup();
+        scopes.retain(|scope| Some(scope) != self.ids_scope.as_ref());
         let gone: Vec<(&str, u32)> = self.gone.iter().map(|(subject, version)| (subject.as_str(), *version)).collect();
         for scope in scopes {
             let context = store.context(&scope).filter(|context| !context.remembers_last_id_without(&gone));
             if let Some(context) = context {
-                self.records.insert(0, records::last_id(&scope, context.last_id()));
+                self.records.insert(0, records::ids(&scope, context.id_record()));
             }
         }
         Outcome::Write { records: self.records, answer }

@@ -4,6 +4,7 @@ use schemas::document::Value;
 
 use crate::Record;
 use crate::config::{Config, Mode};
+use crate::context::IdRecord;
 use crate::definition::{Definition, Reference, SchemaType};
 use crate::json::{Fields, Object};
 use crate::metadata::Metadata;
@@ -162,8 +163,23 @@ pub(crate) fn context(context: &str) -> Record {
 }
 
 /// The record that keeps ids from being given twice.
-pub(crate) fn last_id(scope: &str, id: u32) -> Record {
-    Key::LastId { scope: scope.to_owned() }.with(Object::new().value("lastId", id).end())
+pub(crate) fn ids(scope: &str, record: IdRecord) -> Record {
+    let mut object = Object::new();
+    object.value("lastId", record.last_id).maybe("wrappedId", record.wrapped_id);
+    Key::LastId { scope: scope.to_owned() }.with(object.maybe("exactProtobufFrom", record.exact_protobuf_from).end())
+}
+
+/// The reverse of [`ids`].
+pub(crate) fn read_ids(fields: Fields<'_>) -> IdRecord {
+    IdRecord {
+        last_id: read_id(fields, "lastId").unwrap_or(0),
+        wrapped_id: read_id(fields, "wrappedId"),
+        exact_protobuf_from: read_id(fields, "exactProtobufFrom"),
+    }
+}
+
+pub(crate) fn read_id(fields: Fields<'_>, name: &str) -> Option<u32> {
+    fields.number(name).ok()??.try_into().ok()
 }
 
 #[cfg(test)]

@@ -2,19 +2,21 @@
 
 use std::sync::Arc;
 
-use schemas::Strictness;
+use schemas::{Kind, Strictness};
 
 use crate::answer::Found;
-use crate::definition::Definition;
+use crate::config::Config;
+use crate::context::{Context, IdRecord};
+use crate::definition::{Definition, SchemaType};
 use crate::error::Error;
 use crate::http::{Request, Response};
 use crate::lookup::Lookup;
 use crate::plan::Plan;
 use crate::query::Query;
 use crate::records;
-use crate::store::Version;
+use crate::store::{Store, Version};
 use crate::subject::{Name, is_valid};
-use crate::submission::Submission;
+use crate::submission::{Candidate, Submission};
 use crate::{Outcome, Registry};
 
 /// Versions and ids are whole numbers of 32 bits to all clients.
@@ -130,12 +132,11 @@ impl Registry {
                 return Ok((found(same.number, same.id), Plan::default()));
             }
         }
+        if *candidate.definition.text != *submission.text {
+            self.check_readable(subject, &candidate.definition)?;
+        }
         if !takes_as_is && !force {
-            let live: Vec<&Version> = versions.iter().filter(|version| version.is_live()).collect();
-            let messages = self.incompatibilities(subject, &config, &candidate, &live)?;
-            if !messages.is_empty() {
-                return Err(Error::incompatible(subject, &messages));
-            }
+            self.check_compatible(subject, &config, &candidate)?;
         }
         let version = match u32::try_from(submission.version) {
             Ok(0) | Err(_) => next_version,
@@ -145,9 +146,33 @@ impl Registry {
         if version > NUMBER_MAX {
             return Err(Error::not_permitted(format!("Subject {subject} has used up its version numbers")));
         }
+        let is_new_id = id.is_none();
         let id = self.id_for(subject, id, &candidate.definition)?;
-        let plan = self.plan_version(subject, version, id, &candidate.definition);
+        let mut plan = self.plan_version(subject, version, id, &candidate.definition)?;
+        if is_new_id {
+            self.plan_ids(subject, id, &candidate.definition, &mut plan);
+        }
         Ok((found(version, id), plan))
+    }
+
+    fn check_compatible(&self, subject: &str, config: &Config, candidate: &Candidate) -> Result<(), Error> {
+        let live: Vec<&Version> = self.store.versions(subject).iter().filter(|version| version.is_live()).collect();
+        let messages = self.incompatibilities(subject, config, candidate, &live)?;
+        if messages.is_empty() { Ok(()) } else { Err(Error::incompatible(subject, &messages)) }
+    }
+
+    /// Updates the context's record of ids, if issuing this id changes more than the highest one.
+    fn plan_ids(&self, subject: &str, id: u32, definition: &Definition, plan: &mut Plan) {
+        let before = self.store.context(subject).map(Context::id_record).unwrap_or_default();
+        let is_protobuf = definition.schema_type == SchemaType::Known(Kind::Protobuf);
+        let after = IdRecord {
+            last_id: before.last_id,
+            wrapped_id: if id < before.last_id { Some(id) } else { before.wrapped_id },
+            exact_protobuf_from: before.exact_protobuf_from.or(is_protobuf.then_some(id)),
+        };
+        if after != before {
+            plan.write_ids(Name::parse(subject).scope(), after);
+        }
     }
 
     /// What was not sent is taken from the latest version.
@@ -170,7 +195,7 @@ impl Registry {
     fn id_for(&self, subject: &str, id: Option<u32>, definition: &Definition) -> Result<u32, Error> {
         let context = self.store.context(subject);
         let Some(id) = id else {
-            let next = context.map_or(Some(1), crate::context::Context::next_id);
+            let next = context.map_or(Some(1), Context::next_id);
             return next.ok_or_else(|| Error::not_permitted("This context has used up its ids".to_owned()));
         };
         let other = self.store.holders(subject, id).find(|holder| **holder.definition != *definition);
@@ -181,7 +206,7 @@ impl Registry {
         )))
     }
 
-    fn plan_version(&self, subject: &str, version: u32, id: u32, definition: &Definition) -> Plan {
+    fn plan_version(&self, subject: &str, version: u32, id: u32, definition: &Definition) -> Result<Plan, Error> {
         let mut plan = Plan::default();
         let context = Name::parse(subject).context;
         if !Name::parse(subject).is_in_default_context() && !self.store.is_named_context(context) {
@@ -197,7 +222,13 @@ impl Registry {
         if self.store.version(subject, version).is_some() {
             plan.replace_version(subject, version);
         }
-        plan.write(records::schema(subject, version, id, definition, false));
-        plan
+        let record = records::schema(subject, version, id, definition, false);
+        // The store skips records that it cannot read, and the client would hold an id that stands for nothing.
+        if Store::of_records(std::slice::from_ref(&record)).version(subject, version).is_none() {
+            let why = "Invalid schema: it cannot be stored, because its subject or the name or subject of a reference is empty or ambiguous";
+            return Err(Error::invalid_schema(why));
+        }
+        plan.write(record);
+        Ok(plan)
     }
 }

@@ -2,9 +2,11 @@
 
 use crate::Registry;
 use crate::answer::Found;
+use crate::config::Mode;
+use crate::json::Fields;
 use crate::route::{Call, Part, Route};
 use crate::subject::{Name, as_seen_from, normalized};
-use crate::submission::Submission;
+use crate::submission::{self, Submission};
 
 /// What is done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -68,18 +70,31 @@ impl Registry {
         }
     }
 
-    /// What a schema refers to can be read out of it.
-    pub(crate) fn rights_to_references(&self, call: &Call, body: &[u8]) -> Vec<Right> {
-        let (Route::Register { subject } | Route::Lookup { subject } | Route::Compatibility { subject, .. }) =
-            &call.route
-        else {
-            return Vec::new();
+    /// The permissions that depend on the body of a request.
+    ///
+    /// All subjects of a context share its ids, so choosing ids, and setting a mode that permits it, is a matter of the whole
+    /// registry.
+    pub(crate) fn rights_of_body(&self, call: &Call, body: &[u8]) -> Vec<Right> {
+        let of_registry = |operation| Right { operation, subjects: Vec::new() };
+        let subject = match &call.route {
+            Route::Register { subject } | Route::Lookup { subject } | Route::Compatibility { subject, .. } => subject,
+            Route::PutMode { .. } if mode_in(body).is_some_and(Mode::takes_as_is) => {
+                return vec![of_registry(Operation::WriteConfig)];
+            }
+            _ => return Vec::new(),
         };
+        let Ok(submission) = Submission::read(body) else { return Vec::new() };
         let parent = self.unaliased(&normalized(subject));
-        let references = Submission::read(body).map(|submission| submission.references).unwrap_or_default();
+        // What a schema refers to can be read out of it.
         let right =
             |subject: &str| Right { operation: Operation::Read, subjects: vec![as_seen_from(&parent, subject)] };
-        references.iter().map(|reference| right(&reference.subject)).collect()
+        let mut rights: Vec<Right> = submission.references.iter().map(|reference| right(&reference.subject)).collect();
+        // Other modes refuse to store a schema with an id, and these modes refuse one without.
+        let imports = submission.id.is_some() && self.mode_in_scope(&parent).takes_as_is();
+        if imports && matches!(call.route, Route::Register { .. }) {
+            rights.push(of_registry(Operation::Write));
+        }
+        rights
     }
 
     /// Who may read one subject with a schema has read the schema. Whether an id exists is no secret.
@@ -89,4 +104,10 @@ impl Registry {
         subjects.dedup();
         if subjects.is_empty() { Vec::new() } else { vec![Right { operation: Operation::Read, subjects }] }
     }
+}
+
+/// The mode that a request sets.
+fn mode_in(body: &[u8]) -> Option<Mode> {
+    let body = submission::body(body).ok()?;
+    Mode::named(&Fields::of(&body, "the body").ok()?.text("mode").ok()??)
 }

@@ -101,6 +101,14 @@ pub(crate) enum Route {
 }
 
 impl Route {
+    /// Whether its records can make the store larger.
+    pub(crate) fn may_grow(&self) -> bool {
+        matches!(
+            self,
+            Route::Register { .. } | Route::PostTags { .. } | Route::PutConfig { .. } | Route::PutMode { .. }
+        )
+    }
+
     /// Whether it always changes something, or says why not.
     pub(crate) fn writes(&self) -> bool {
         matches!(

@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use md5::{Digest as _, Md5};
+use schemas::allocation_bytes;
 use schemas::document::{Quoted, Value};
 
 use crate::error::Error;
+use crate::footprint::{map_bytes, optional_bytes, set_bytes};
 use crate::json::{Fields, Object, text};
 use crate::metadata::map;
 
@@ -137,6 +139,17 @@ impl RuleSet {
         })
     }
 
+    pub(crate) fn heap_bytes(&self) -> usize {
+        let rule_bytes = |rule: &Rule| {
+            let texts = [&rule.name, &rule.doc, &rule.rule_type, &rule.expr, &rule.on_success, &rule.on_failure];
+            optional_bytes(texts) + set_bytes(&rule.tags) + map_bytes(&rule.params)
+        };
+        let phase_bytes = |rules: &Vec<Rule>| {
+            allocation_bytes(rules.capacity() * size_of::<Rule>()) + rules.iter().map(rule_bytes).sum::<usize>()
+        };
+        [&self.migration, &self.domain, &self.encoding].into_iter().map(phase_bytes).sum()
+    }
+
     /// Whether it says nothing, as if it had not been sent.
     pub(crate) fn is_empty(&self) -> bool {
         *self == RuleSet::default()
@@ -167,8 +180,9 @@ impl RuleSet {
 
     /// Both together; a newer rule takes the place of an older one of its name.
     pub(crate) fn merged(older: Option<RuleSet>, newer: Option<RuleSet>) -> Option<RuleSet> {
-        let (Some(older), Some(newer)) = (older.clone(), newer.clone()) else {
-            return newer.or(older);
+        let (older, newer) = match (older, newer) {
+            (Some(older), Some(newer)) => (older, newer),
+            (older, newer) => return newer.or(older),
         };
         let merge = |older: Vec<Rule>, newer: Vec<Rule>| {
             let names: BTreeSet<Option<String>> = newer.iter().map(|rule| rule.name.clone()).collect();

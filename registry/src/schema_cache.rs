@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use schemas::{Import, Invalid, Schema, Strictness, TEXT_MAX_BYTES};
+use schemas::{Import, Invalid, Schema, Strictness, TEXT_MAX_BYTES, allocation_bytes};
 
 use crate::definition::{Definition, Guid, Reference, SchemaType};
 use crate::store::{Store, Version};
@@ -11,9 +11,10 @@ use crate::subject::{Name, as_seen_from};
 
 /// A schema refers to fewer, all in all.
 const REFERENCES_MAX: usize = 1000;
-/// Half of what is kept: schemas, and bytes of their texts with those they refer to.
-const HALF_SCHEMAS: usize = 500;
-const HALF_BYTES: usize = 4 * 1024 * 1024;
+/// Half of the cache's memory. One larger schema is kept too, because the records of a topic need it one after the other.
+const HALF_BYTES: usize = 3 * 1024 * 1024;
+/// An entry's share of the table and its `Arc`.
+const ENTRY_BYTES: usize = 256;
 
 type Understood = Result<Arc<Schema>, Invalid>;
 /// References mean something else in another context.
@@ -25,6 +26,7 @@ struct Halves {
     younger: HashMap<CacheKey, (Understood, usize)>,
     younger_bytes: usize,
     older: HashMap<CacheKey, (Understood, usize)>,
+    older_bytes: usize,
     generation: u64,
 }
 
@@ -37,17 +39,22 @@ impl Halves {
             return Some(schema.clone());
         }
         let (schema, bytes) = self.older.remove(key)?;
+        self.older_bytes -= bytes;
         self.put(key.clone(), schema.clone(), bytes);
         Some(schema)
     }
 
     fn put(&mut self, key: CacheKey, schema: Understood, bytes: usize) {
-        if self.younger.len() >= HALF_SCHEMAS || self.younger_bytes + bytes > HALF_BYTES {
+        if self.younger_bytes + bytes > HALF_BYTES {
             self.older = std::mem::take(&mut self.younger);
-            self.younger_bytes = 0;
+            self.older_bytes = std::mem::take(&mut self.younger_bytes);
         }
+        if bytes > HALF_BYTES && self.older_bytes > HALF_BYTES {
+            (self.older, self.older_bytes) = (HashMap::new(), 0);
+        }
+        // Two readers may have parsed the same schema at once.
         self.younger_bytes += bytes;
-        self.younger.insert(key, (schema, bytes));
+        self.younger_bytes -= self.younger.insert(key, (schema, bytes)).map_or(0, |(_, replaced)| replaced);
     }
 }
 
@@ -56,6 +63,11 @@ impl Halves {
 pub(crate) struct SchemaCache(Mutex<Halves>);
 
 impl SchemaCache {
+    pub(crate) fn retained_bytes(&self) -> usize {
+        let halves = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        halves.younger_bytes + halves.older_bytes
+    }
+
     /// A schema that somebody has stored under `subject`.
     pub(crate) fn schema(&self, store: &Store, subject: &str, definition: &Definition) -> Understood {
         let context = if definition.references.is_empty() { "" } else { Name::parse(subject).context };
@@ -67,11 +79,11 @@ impl SchemaCache {
         }
         // Others may look up theirs while this one is read.
         drop(halves);
-        let mut bytes = definition.text.len();
-        let schema = imports(store, subject, &definition.references, Strictness::Known).and_then(|imports| {
-            bytes += imports.iter().map(|import| import.text.len()).sum::<usize>();
-            parse(&definition.schema_type, &definition.text, &imports, Strictness::Known)
-        });
+        let schema = imports(store, subject, &definition.references, Strictness::Known)
+            .and_then(|imports| parse(&definition.schema_type, &definition.text, &imports, Strictness::Known));
+        let bytes =
+            schema.as_ref().map_or_else(|why| allocation_bytes(why.0.capacity()), |schema| schema.retained_bytes());
+        let bytes = bytes + ENTRY_BYTES + allocation_bytes(context.len());
         let mut halves = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         halves.put(key, schema.clone(), bytes);
         schema
@@ -112,7 +124,7 @@ pub(crate) fn imports(
 ) -> Result<Vec<Import>, Invalid> {
     let mut imports = Vec::new();
     let mut names = HashSet::new();
-    let mut bytes = 0;
+    let (mut bytes, mut names_bytes) = (0, 0);
     let mut open = vec![(subject.to_owned(), references, None::<Import>)];
     while let Some((parent, rest, _)) = open.last_mut() {
         let Some((reference, after)) = rest.split_first() else {
@@ -129,7 +141,8 @@ pub(crate) fn imports(
             return Err(Invalid(format!("No schema reference found for subject \"{subject}\" and version {version}")));
         };
         bytes += version.definition.text.len();
-        if names.len() > REFERENCES_MAX || bytes > TEXT_MAX_BYTES {
+        names_bytes += reference.name.len();
+        if names.len() > REFERENCES_MAX || bytes.max(names_bytes) > TEXT_MAX_BYTES {
             let limits = format!("{REFERENCES_MAX} schemas and {TEXT_MAX_BYTES} bytes");
             return Err(Invalid(format!("the schema refers to more than {limits}, all in all")));
         }

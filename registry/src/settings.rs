@@ -8,7 +8,7 @@ use crate::plan::Plan;
 use crate::query::Query;
 use crate::records::{self, Key};
 use crate::subject::{GLOBAL_SCOPE, Name, is_valid};
-use crate::submission::body;
+use crate::submission::{body, check_attachments};
 use crate::{Outcome, Registry};
 
 impl Registry {
@@ -25,6 +25,7 @@ impl Registry {
         let body = body(request.body)?;
         let fields = Fields::of(&body, "the body")?;
         let update = Config::read(fields, "compatibility")?;
+        check_attachments(update.heap_bytes())?;
         [&update.default_rules, &update.override_rules].into_iter().flatten().try_for_each(|rules| rules.check())?;
         if !is_valid(scope, true) {
             return Err(Error::invalid_subject(scope));

@@ -4,14 +4,16 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use schemas::allocation_bytes;
 use schemas::document::Value;
 
 use crate::Record;
 use crate::config::{Config, Mode};
 use crate::context::{Context, Holder};
 use crate::definition::{Definition, Guid};
+use crate::footprint::{table_entry_bytes, text_bytes, tree_entry_bytes, tree_root_bytes};
 use crate::json::Fields;
-use crate::records::{Key, SchemaValue};
+use crate::records::{Key, SchemaValue, read_id, read_ids};
 use crate::subject::{DEFAULT_CONTEXT, GLOBAL_SCOPE, Name, as_seen_from, is_within};
 
 /// Whether a version is there, and what would bring it back.
@@ -63,6 +65,8 @@ pub(crate) struct Store {
     foreign_keys: HashMap<Key, Vec<Vec<u8>>>,
     /// Grows when a reference may mean something else than before.
     generation: u64,
+    /// An upper estimate of the memory of all entries.
+    entries_bytes: usize,
 }
 
 impl Store {
@@ -86,15 +90,15 @@ impl Store {
         match key {
             Key::Schema { subject, version } => self.apply_schema(&subject, version, timestamp_ms, fields),
             Key::Config { scope } => match fields.map(|fields| Config::read(fields, "compatibilityLevel")) {
-                None => _ = self.configs.remove(&scope),
-                Some(Ok(config)) => _ = self.configs.insert(scope, config),
+                None => self.set_config(&scope, None),
+                Some(Ok(config)) => self.set_config(&scope, Some(config)),
                 Some(Err(_)) => {}
             },
             Key::Mode { scope } => match fields.map(|fields| fields.text("mode").ok().flatten()) {
-                None => _ = self.modes.remove(&scope),
+                None => self.set_mode(&scope, None),
                 Some(name) => {
                     if let Some(mode) = name.and_then(|name| Mode::named(&name)) {
-                        self.modes.insert(scope, mode);
+                        self.set_mode(&scope, Some(mode));
                     }
                 }
             },
@@ -105,24 +109,45 @@ impl Store {
             }
             Key::ClearSubject { scope } if fields.is_some() => self.forget_deleted(&scope),
             Key::ClearSubject { .. } => {}
-            Key::Context { context } if fields.is_some() => _ = self.named_contexts.insert(context),
-            Key::Context { context } => _ = self.named_contexts.remove(&context),
-            Key::LastId { scope } => {
-                let last =
-                    fields.and_then(|fields| fields.number("lastId").ok()?).and_then(|last| last.try_into().ok());
-                self.context_mut(Name::parse(&scope).context).record_last_id(last.unwrap_or(0));
+            Key::Context { context } => {
+                let bytes = tree_entry_bytes::<String>() + text_bytes(&context);
+                match fields {
+                    Some(_) => self.entries_bytes += if self.named_contexts.insert(context) { bytes } else { 0 },
+                    None => self.entries_bytes -= if self.named_contexts.remove(&context) { bytes } else { 0 },
+                }
             }
+            Key::LastId { scope } => {
+                self.context_mut(Name::parse(&scope).context).apply(fields.map(read_ids).unwrap_or_default());
+            }
+        }
+    }
+
+    fn set_config(&mut self, scope: &str, config: Option<Config>) {
+        self.entries_bytes -= self.configs.remove(scope).map_or(0, |old| config_bytes(scope, &old));
+        if let Some(config) = config {
+            self.entries_bytes += config_bytes(scope, &config);
+            self.configs.insert(scope.to_owned(), config);
+        }
+    }
+
+    fn set_mode(&mut self, scope: &str, mode: Option<Mode>) {
+        self.entries_bytes -= self.modes.remove(scope).map_or(0, |_| mode_bytes(scope));
+        if let Some(mode) = mode {
+            self.entries_bytes += mode_bytes(scope);
+            self.modes.insert(scope.to_owned(), mode);
         }
     }
 
     fn remember_form(&mut self, key: &Key, bytes: &[u8], has_value: bool) {
         if let Some(forms) = self.foreign_keys.get_mut(key) {
-            forms.retain(|form| form != bytes);
+            self.entries_bytes -= forms.extract_if(.., |form| form == bytes).count() * form_bytes(bytes);
             if forms.is_empty() {
                 self.foreign_keys.remove(key);
+                shrink_if_sparse(&mut self.foreign_keys);
             }
         }
         if has_value && key.bytes() != bytes {
+            self.entries_bytes += form_bytes(bytes);
             self.foreign_keys.entry(key.clone()).or_default().push(bytes.to_vec());
         }
     }
@@ -133,6 +158,10 @@ impl Store {
             return;
         };
         let Some(SchemaValue { id, definition, is_deleted, is_of_karapace }) = SchemaValue::read(fields) else {
+            // Earlier releases acknowledged some schemas whose records cannot be read. A client may have used the id.
+            if let Some(id) = read_id(fields, "id") {
+                self.context_mut(Name::parse(subject).context).mark_issued(id);
+            }
             return;
         };
         let context = self.context(subject);
@@ -145,45 +174,55 @@ impl Store {
         if is_taken {
             return;
         }
-        let known = [context, self.contexts.get(DEFAULT_CONTEXT)].into_iter().flatten().find_map(|context| {
-            let id = context.id_of(definition.guid)?;
-            context.holders(id).map(|holder| holder.definition).find(|known| ***known == definition).cloned()
-        });
+        let known = self.shared_definition(subject, &definition).cloned();
         let deletion = if is_deleted { Deletion::ByVersion } else { Deletion::Live };
         let definition = known.unwrap_or_else(|| Arc::new(definition));
         self.put_version(subject, Version { number: version, id, definition, timestamp_ms, deletion, is_of_karapace });
     }
 
+    /// An equal definition that the store already holds.
+    fn shared_definition(&self, subject: &str, definition: &Definition) -> Option<&Arc<Definition>> {
+        [self.context(subject), self.contexts.get(DEFAULT_CONTEXT)].into_iter().flatten().find_map(|context| {
+            let id = context.id_of(definition.guid)?;
+            context.holders(id).map(|holder| holder.definition).find(|known| ***known == *definition)
+        })
+    }
+
     fn put_version(&mut self, subject: &str, version: Version) {
-        let (number, id, definition) = (version.number, version.id, Arc::clone(&version.definition));
-        let is_same = self.version(subject, number).is_some_and(|old| old.id == id && old.definition == definition);
-        if !is_same {
-            self.remove_version(subject, number);
+        let versions = self.subjects.get_mut(subject).map_or(&mut [][..], Vec::as_mut_slice);
+        if let Ok(at) = versions.binary_search_by_key(&version.number, |old| old.number)
+            && let old = &mut versions[at]
+            && old.id == version.id
+            && old.definition == version.definition
+        {
+            *old = Version { definition: Arc::clone(&old.definition), ..version };
+            return;
         }
+        // Requests hold definitions only between records, so all other owners are versions in this store.
+        if Arc::strong_count(&version.definition) == 1 {
+            self.entries_bytes += version.definition.retained_bytes();
+        }
+        self.remove_version(subject, version.number);
+        self.entries_bytes += version_bytes(subject, &version.definition);
         let name = self.subjects.get_key_value(subject).map(|(name, _)| Arc::clone(name));
         let name = name.unwrap_or_else(|| {
             let name = Arc::from(subject);
             self.names.insert(Arc::clone(&name));
+            self.entries_bytes += subject_bytes(subject);
             name
         });
-        let versions = self.subjects.entry(Arc::clone(&name)).or_default();
-        match versions.binary_search_by_key(&number, |version| version.number) {
-            Ok(at) => versions[at] = version,
-            Err(at) => {
-                // Most subjects have few versions, and there are many subjects.
-                versions.reserve_exact(if versions.len() < 4 { 1 } else { versions.len() / 2 });
-                versions.insert(at, version);
-            }
-        }
-        if is_same {
-            return;
-        }
-        self.context_mut(Name::parse(subject).context).add(id, &name, number, &definition);
-        for reference in &definition.references {
+        self.context_mut(Name::parse(subject).context).add(version.id, &name, version.number, &version.definition);
+        for reference in &version.definition.references {
             let Ok(target) = u32::try_from(reference.version) else { continue };
             let target = (as_seen_from(subject, &reference.subject), target);
-            self.referrers.entry(target).or_default().insert((Arc::clone(&name), number));
+            self.referrers.entry(target).or_default().insert((Arc::clone(&name), version.number));
         }
+        let versions = self.subjects.entry(name).or_default();
+        // Most subjects have few versions, and there are many subjects.
+        if versions.len() == versions.capacity() {
+            versions.reserve_exact(if versions.len() < 4 { 1 } else { versions.len() / 2 });
+        }
+        versions.insert(versions.partition_point(|other| other.number < version.number), version);
     }
 
     fn remove_version(&mut self, subject: &str, number: u32) {
@@ -192,12 +231,21 @@ impl Store {
         let name = Arc::clone(name);
         let Some(versions) = self.subjects.get_mut(subject) else { return };
         let version = versions.remove(at);
+        if versions.len() < versions.capacity() / 2 {
+            versions.shrink_to_fit();
+        }
         if versions.is_empty() {
             self.subjects.remove(subject);
             self.names.remove(subject);
+            self.entries_bytes -= subject_bytes(subject);
+            shrink_if_sparse(&mut self.subjects);
         }
         self.generation += 1;
         self.context_mut(Name::parse(subject).context).remove(version.id, &name, number);
+        self.entries_bytes -= version_bytes(subject, &version.definition);
+        if Arc::strong_count(&version.definition) == 1 {
+            self.entries_bytes -= version.definition.retained_bytes();
+        }
         for reference in &version.definition.references {
             let Ok(target) = u32::try_from(reference.version) else { continue };
             let target = (as_seen_from(subject, &reference.subject), target);
@@ -205,6 +253,7 @@ impl Store {
                 referrers.remove(&(Arc::clone(&name), number));
                 if referrers.is_empty() {
                     self.referrers.remove(&target);
+                    shrink_if_sparse(&mut self.referrers);
                 }
             }
         }
@@ -233,9 +282,78 @@ impl Store {
 
     fn context_mut(&mut self, context: &str) -> &mut Context {
         if !self.contexts.contains_key(context) {
+            self.entries_bytes += Context::base_bytes(context);
             self.contexts.insert(Arc::from(context), Context::default());
         }
         self.contexts.entry(Arc::from(context)).or_default()
+    }
+}
+
+/// Keeps a table within the share that its entries are charged.
+fn shrink_if_sparse<K: Eq + std::hash::Hash, V>(table: &mut HashMap<K, V>) {
+    if table.len() < table.capacity() / 5 * 2 {
+        table.shrink_to_fit();
+    }
+}
+
+fn subject_bytes(subject: &str) -> usize {
+    let entries = table_entry_bytes::<(Arc<str>, Vec<Version>)>() + tree_entry_bytes::<Arc<str>>();
+    entries + allocation_bytes(16 + subject.len())
+}
+
+/// Without the definition, which versions may share.
+fn version_bytes(subject: &str, definition: &Definition) -> usize {
+    let context_bytes = Name::parse(subject).context.len() + 2;
+    let referrers = definition.references.iter().map(|reference| {
+        let entry = table_entry_bytes::<(VersionOf<String>, BTreeSet<VersionOf<Arc<str>>>)>();
+        entry + tree_root_bytes::<VersionOf<Arc<str>>>() + 2 * allocation_bytes(context_bytes + reference.subject.len())
+    });
+    size_of::<Version>() * 5 / 2 + Context::holder_bytes() + referrers.sum::<usize>()
+}
+
+fn config_bytes(scope: &str, config: &Config) -> usize {
+    tree_entry_bytes::<(String, Config)>() + text_bytes(scope) + config.heap_bytes()
+}
+
+fn mode_bytes(scope: &str) -> usize {
+    tree_entry_bytes::<(String, Mode)>() + text_bytes(scope)
+}
+
+fn form_bytes(form: &[u8]) -> usize {
+    table_entry_bytes::<(Key, Vec<Vec<u8>>)>() + 4 * size_of::<Vec<u8>>() + 2 * allocation_bytes(form.len())
+}
+
+/// The store's memory.
+impl Store {
+    /// The first nodes of the store's trees, and its smallest tables.
+    const BASE_BYTES: usize = 16 * 1024;
+
+    /// An upper estimate of the heap memory.
+    pub(crate) fn retained_bytes(&self) -> usize {
+        Store::BASE_BYTES + self.entries_bytes
+    }
+
+    /// A store that has only these records.
+    pub(crate) fn of_records(records: &[Record]) -> Store {
+        let mut store = Store::default();
+        records.iter().for_each(|record| store.apply(0, &record.key, record.value.as_deref()));
+        store
+    }
+
+    /// By how much [`Store::retained_bytes`] would rise with these records, at most.
+    pub(crate) fn growth_bytes(&self, records: &[Record]) -> usize {
+        let added = Store::of_records(records);
+        // The records' entries that replace or share what is already here.
+        let configs = added.configs().filter_map(|(scope, _)| Some(config_bytes(scope, self.config(scope)?)));
+        let modes = added.modes().filter(|scope| self.mode(scope).is_some()).map(mode_bytes);
+        let contexts = added.contexts.keys().filter(|name| self.contexts.contains_key(*name));
+        let subjects = added.subjects.iter().map(|(name, versions)| {
+            let shared = versions.iter().filter_map(|version| self.shared_definition(name, &version.definition));
+            let subject = if self.subjects.contains_key(name) { subject_bytes(name) } else { 0 };
+            subject + shared.map(|definition| definition.retained_bytes()).sum::<usize>()
+        });
+        let present = configs.chain(modes).chain(contexts.map(|name| Context::base_bytes(name))).chain(subjects);
+        added.entries_bytes.saturating_sub(present.sum())
     }
 }
 

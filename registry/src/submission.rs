@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use schemas::document::Value;
-use schemas::{Kind, Schema, Strictness, check_size};
+use schemas::{Budget, Invalid, Kind, Schema, Strictness, check_size, without_bom};
 
 use crate::Registry;
 use crate::definition::{Definition, Reference, SchemaType};
@@ -12,7 +12,13 @@ use crate::json::Fields;
 use crate::metadata::Metadata;
 use crate::rules::RuleSet;
 use crate::schema_cache::{imports, parse, referenced};
+use crate::store::Version;
 use crate::tags::TagChanges;
+
+/// The JSON values in the body of a request. The schema is one; each reference, tag, property and rule adds a few.
+const BODY_VALUES_MAX: usize = 40_000;
+/// The memory of the metadata and rules in one request.
+const ATTACHMENTS_MAX_BYTES: usize = 2 << 20;
 
 /// What the body of a request says.
 #[derive(Clone, Debug)]
@@ -37,10 +43,25 @@ pub(crate) fn body(bytes: &[u8]) -> Result<Value, Error> {
         return Err(Error::no_body());
     }
     let text = std::str::from_utf8(bytes).map_err(|_| Error::malformed("The body is not UTF-8"))?;
-    match Value::parse(text).map_err(|error| Error::malformed(&format!("The body is not JSON: {error}")))? {
+    let budget = Budget::new(2 * text.len() + 128 * BODY_VALUES_MAX);
+    let value = Value::parse_within(without_bom(text), &budget);
+    match value.map_err(|error| Error::malformed(&format!("The body is not JSON: {error}")))? {
         Value::Null => Err(Error::no_body()),
+        value if count_values(&value) > BODY_VALUES_MAX => {
+            Err(Error::malformed(&format!("The body has more than {BODY_VALUES_MAX} JSON values")))
+        }
         value => Ok(value),
     }
+}
+
+fn count_values(value: &Value) -> usize {
+    let members = value.members().iter().map(|(_, member)| member);
+    1 + value.as_array().unwrap_or_default().iter().chain(members).map(count_values).sum::<usize>()
+}
+
+/// Refuses metadata and rules of this size in memory: a request copies them several times.
+pub(crate) fn check_attachments(bytes: usize) -> Result<(), Error> {
+    if bytes > ATTACHMENTS_MAX_BYTES { Err(Error::attachments_too_large(ATTACHMENTS_MAX_BYTES)) } else { Ok(()) }
 }
 
 impl Submission {
@@ -50,7 +71,7 @@ impl Submission {
         let tags = TagChanges::read(fields, "schemaTagsToAdd", "schemaTagsToRemove")?;
         let rules = fields.object("ruleSet")?.map(RuleSet::read).transpose()?.filter(|rules| !rules.is_empty());
         rules.as_ref().map_or(Ok(()), RuleSet::check)?;
-        Ok(Submission {
+        let submission = Submission {
             // What the registry has changed tells its version.
             version: fields.number("version")?.unwrap_or(if tags.is_empty() { 0 } else { -1 }),
             id: fields.number("id")?.and_then(|id| u32::try_from(id).ok()),
@@ -65,7 +86,14 @@ impl Submission {
             text: fields.text("schema")?.unwrap_or_default(),
             tags,
             propagates_tags: fields.flag("propagateSchemaTags")? == Some(true),
-        })
+        };
+        submission.check_attachments()?;
+        Ok(submission)
+    }
+
+    pub(crate) fn check_attachments(&self) -> Result<(), Error> {
+        let metadata = self.metadata.as_ref().map_or(0, Metadata::heap_bytes);
+        check_attachments(metadata + self.rules.as_ref().map_or(0, RuleSet::heap_bytes))
     }
 
     /// Whether something else will be registered than was sent.
@@ -74,7 +102,7 @@ impl Submission {
     }
 
     pub(crate) fn has_text(&self) -> bool {
-        !self.text.trim().is_empty()
+        !without_bom(&self.text).trim().is_empty()
     }
 }
 
@@ -83,6 +111,8 @@ impl Submission {
 pub(crate) struct Candidate {
     pub(crate) schema: Arc<Schema>,
     pub(crate) definition: Definition,
+    /// The text that an earlier release or Confluent's registry has stored for the same request.
+    pub(crate) legacy_text: Option<String>,
 }
 
 impl Registry {
@@ -99,6 +129,9 @@ impl Registry {
             return Err(Error::invalid_schema("Empty schema"));
         }
         let imports = imports(&self.store, subject, references, strictness).map_err(invalid)?;
+        let normalize = normalize && !self.mode_in_scope(subject).takes_as_is();
+        let has_legacy = self.store.versions(subject).iter().any(|version| self.may_have_legacy_text(subject, version));
+        let legacy_text = has_legacy.then(|| schemas::protobuf::legacy_text(text, &imports, normalize)).flatten();
         let schema = parse(schema_type, text, &imports, strictness).map_err(invalid)?;
         let mut references = references.clone();
         for reference in references.iter_mut().filter(|reference| reference.version == -1) {
@@ -106,7 +139,6 @@ impl Registry {
                 reference.version = version.number.cast_signed();
             }
         }
-        let normalize = normalize && !self.mode_in_scope(subject).takes_as_is();
         if normalize {
             references.sort_by(|a, b| (&a.subject, a.version).cmp(&(&b.subject, b.version)));
             let mut distinct: Vec<Reference> = Vec::with_capacity(references.len());
@@ -118,19 +150,40 @@ impl Registry {
             references = distinct;
         }
         let text = if normalize { schema.normalized_text() } else { schema.text() };
+        // A Protobuf file of comments alone has no canonical text, and a record without a text is no schema.
+        if text.trim().is_empty() {
+            return Err(Error::invalid_schema("Empty schema"));
+        }
         // What is stored has to be read again.
         check_size(&text, &imports).map_err(|why| schema_type.invalid(&why))?;
         if self.config_in_scope(subject).validate_fields == Some(true) && has_reserved_prefix(schema_type, &text) {
             return Err(Error::invalid_schema("Invalid schema, details: #: Field names cannot start with $$ prefix"));
         }
         let (metadata, rules) = (submission.metadata.clone(), submission.rules.clone());
-        Ok(Candidate { schema, definition: Definition::new(schema_type.clone(), text, references, metadata, rules) })
+        let definition = Definition::new(schema_type.clone(), text, references, metadata, rules);
+        Ok(Candidate { schema, definition, legacy_text })
+    }
+
+    pub(crate) fn may_have_legacy_text(&self, subject: &str, version: &Version) -> bool {
+        let exact_from = || self.store.context(subject).and_then(|context| context.id_record().exact_protobuf_from);
+        version.definition.schema_type == SchemaType::Known(Kind::Protobuf)
+            && exact_from().is_none_or(|first| version.id < first)
+    }
+
+    /// Refuses a schema whose stored text could not be parsed again. Printing can nest an Avro schema more deeply, and a
+    /// Protobuf descriptor can have names that no text can spell.
+    pub(crate) fn check_readable(&self, subject: &str, definition: &Definition) -> Result<(), Error> {
+        let Definition { schema_type, text, references, .. } = definition;
+        imports(&self.store, subject, references, Strictness::Known)
+            .and_then(|imports| parse(schema_type, text, &imports, Strictness::Known))
+            .map(drop)
+            .map_err(|why| schema_type.invalid(&Invalid(format!("its canonical text cannot be read: {why}"))))
     }
 }
 
 /// Fields with this prefix belong to Confluent's tools. Only JSON Schema allows such names at all.
 fn has_reserved_prefix(schema_type: &SchemaType, text: &str) -> bool {
-    let document = Value::parse(text).ok().filter(|_| *schema_type == SchemaType::Known(Kind::Json));
+    let document = (*schema_type == SchemaType::Known(Kind::Json)).then(|| Value::parse(text).ok()).flatten();
     let properties = document.as_ref().and_then(|document| document.get("properties"));
     properties.is_some_and(|properties| properties.members().iter().any(|(name, _)| name.starts_with("$$")))
 }

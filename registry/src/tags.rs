@@ -123,6 +123,7 @@ impl Registry {
             tags: TagChanges::default(),
             propagates_tags: false,
         };
+        submission.check_attachments()?;
         self.change_tags(subject, &mut submission, &changes)?;
         let (found, plan) = self.register_new(subject, submission, false, false)?;
         Ok(plan.outcome(&self.store, Response::json(found.registered_json(&found.definition.text, request))))

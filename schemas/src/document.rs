@@ -2,8 +2,10 @@
 //!
 //! `serde_json` can do both, but only for the whole program at once, and then reads numbers of the metadata log another way.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fmt::{self, Write as _};
+
+use crate::budget::{Budget, allocation_bytes};
 
 /// Deeper documents are refused, so that whoever walks through one needs little stack.
 pub const DEPTH_MAX: usize = 256;
@@ -52,15 +54,33 @@ impl Value {
     /// # Errors
     /// When it is not JSON, or nested deeper than [`DEPTH_MAX`].
     pub fn parse(text: &str) -> Result<Value, SyntaxError> {
-        read(text, false)
+        Value::parse_within(text, &Budget::new(usize::MAX))
+    }
+
+    /// Reads an untrusted document, and charges its memory to a budget.
+    ///
+    /// # Errors
+    /// When it is not JSON, is nested deeper than [`DEPTH_MAX`], or exceeds the budget.
+    pub fn parse_within(text: &str, budget: &Budget) -> Result<Value, SyntaxError> {
+        read(Reader { text, at: 0, has_comments: false, budget })
     }
 
     /// The same, with comments as in Java, which Avro's library takes.
     ///
     /// # Errors
     /// The same.
-    pub fn parse_with_comments(text: &str) -> Result<Value, SyntaxError> {
-        read(text, true)
+    pub fn parse_with_comments(text: &str, budget: &Budget) -> Result<Value, SyntaxError> {
+        read(Reader { text, at: 0, has_comments: true, budget })
+    }
+
+    /// The heap memory of a copy of this value.
+    pub(crate) fn heap_bytes(&self) -> usize {
+        match self {
+            Value::Null | Value::Bool(_) => 0,
+            Value::Number(text) | Value::String(text) => allocation_bytes(text.len()),
+            Value::Array(items) => items_heap_bytes(items),
+            Value::Object(members) => members_heap_bytes(members),
+        }
     }
 
     /// The member of an object.
@@ -82,6 +102,24 @@ impl Value {
     pub fn as_array(&self) -> Option<&[Value]> {
         if let Value::Array(items) = self { Some(items) } else { None }
     }
+}
+
+/// The heap memory of a copy of an array's items.
+pub(crate) fn items_heap_bytes(items: &[Value]) -> usize {
+    let mut bytes = allocation_bytes(size_of_val(items));
+    for item in items {
+        bytes += item.heap_bytes();
+    }
+    bytes
+}
+
+/// The heap memory of a copy of an object's members.
+pub(crate) fn members_heap_bytes(members: &[(String, Value)]) -> usize {
+    let mut bytes = allocation_bytes(size_of_val(members));
+    for (name, value) in members {
+        bytes += allocation_bytes(name.len()) + value.heap_bytes();
+    }
+    bytes
 }
 
 /// Without white space, and with numbers as they were written.
@@ -142,11 +180,10 @@ impl fmt::Display for Quoted<'_> {
     }
 }
 
-fn read(text: &str, has_comments: bool) -> Result<Value, SyntaxError> {
-    let mut reader = Reader { text, at: 0, has_comments };
+fn read(mut reader: Reader<'_>) -> Result<Value, SyntaxError> {
     let read = reader.value(0).and_then(|value| {
         reader.skip_space()?;
-        if reader.at == text.len() { Ok(value) } else { Err("nothing may follow the value".to_owned()) }
+        if reader.at == reader.text.len() { Ok(value) } else { Err("nothing may follow the value".to_owned()) }
     });
     read.map_err(|why| reader.error(why))
 }
@@ -155,6 +192,7 @@ struct Reader<'a> {
     text: &'a str,
     at: usize,
     has_comments: bool,
+    budget: &'a Budget,
 }
 
 impl Reader<'_> {
@@ -163,6 +201,10 @@ impl Reader<'_> {
         let line_start = before.rfind('\n').map_or(0, |at| at + 1);
         let line = before.bytes().filter(|byte| *byte == b'\n').count() + 1;
         SyntaxError { line, column: before[line_start..].chars().count() + 1, why }
+    }
+
+    fn spend(&self, bytes: usize) -> Result<(), String> {
+        self.budget.spend(bytes).map_err(|why| why.0)
     }
 
     fn peek(&self) -> Option<u8> {
@@ -182,7 +224,7 @@ impl Reader<'_> {
     fn skip_comment(&mut self) -> Result<(), String> {
         let rest = &self.text[self.at..];
         let length = if rest.starts_with("//") {
-            rest.find('\n').unwrap_or(rest.len())
+            rest.find(['\n', '\r']).unwrap_or(rest.len())
         } else if rest.starts_with("/*") {
             rest.find("*/").ok_or("a comment has no end")? + 2
         } else {
@@ -228,12 +270,14 @@ impl Reader<'_> {
             return Ok(Value::Array(items));
         }
         loop {
+            self.spend(size_of::<Value>())?;
             items.push(self.value(depth + 1)?);
             self.skip_space()?;
             match self.peek() {
                 Some(b',') => self.at += 1,
                 Some(b']') => {
                     self.at += 1;
+                    items.shrink_to_fit();
                     return Ok(Value::Array(items));
                 }
                 _ => return Err("a comma or ] was expected".to_owned()),
@@ -260,6 +304,7 @@ impl Reader<'_> {
                 return Err("a colon was expected".to_owned());
             }
             self.at += 1;
+            self.spend(size_of::<(String, Value)>())?;
             members.push((name, self.value(depth + 1)?));
             self.skip_space()?;
             match self.peek() {
@@ -298,6 +343,7 @@ impl Reader<'_> {
                 return Err("digits were expected in the exponent".to_owned());
             }
         }
+        self.spend(allocation_bytes(self.at - start))?;
         Ok(Value::Number(self.text[start..self.at].to_owned()))
     }
 
@@ -321,6 +367,8 @@ impl Reader<'_> {
             match self.peek() {
                 Some(b'"') => {
                     self.at += 1;
+                    text.shrink_to_fit();
+                    self.spend(allocation_bytes(text.len()))?;
                     return Ok(text);
                 }
                 Some(b'\\') => text.push(self.escape()?),
@@ -369,7 +417,15 @@ impl Reader<'_> {
 }
 
 /// As a map would keep them that was filled in this order.
-fn last_of_each(members: Vec<(String, Value)>) -> Vec<(String, Value)> {
+fn last_of_each(mut members: Vec<(String, Value)>) -> Vec<(String, Value)> {
+    if members.len() > FEW_MEMBERS {
+        // Large objects rarely repeat a name, and are then not copied.
+        let names: HashSet<&str> = members.iter().map(|(name, _)| name.as_str()).collect();
+        if names.len() == members.len() {
+            members.shrink_to_fit();
+            return members;
+        }
+    }
     let mut kept: Vec<(String, Value)> = Vec::with_capacity(members.len());
     if members.len() <= FEW_MEMBERS {
         for (name, value) in members {
@@ -453,7 +509,9 @@ mod tests {
 
     #[test]
     fn comments_where_they_are_taken() {
-        assert_eq!(Value::parse_with_comments("/* a */ [1, // one\n 2]").unwrap().to_string(), "[1,2]");
-        assert!(Value::parse_with_comments("/* a").is_err());
+        let parse = |text| Value::parse_with_comments(text, &Budget::for_input(0));
+        assert_eq!(parse("/* a */ [1, // one\n 2]").unwrap().to_string(), "[1,2]");
+        assert_eq!(parse("// a\r[1, // one\r\n 2]").unwrap().to_string(), "[1,2]");
+        assert!(parse("/* a").is_err());
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{Invalid, Kind, Schema};
+use crate::{Budget, Invalid, Kind, Schema};
 
 /// What stands before a number of four bytes, and the payload behind it.
 const MAGIC: u8 = 0;
@@ -59,14 +59,27 @@ pub fn framed<'a>(payload: &'a [u8], header: Option<&'a [u8]>) -> Option<Framed<
 }
 
 impl Framed<'_> {
+    /// The length of the payload.
+    pub fn payload_bytes(&self) -> usize {
+        self.payload.len()
+    }
+
     /// The payload as JSON.
     ///
     /// # Errors
     /// When it was not written with this schema.
     pub fn decode(&self, schema: &Schema) -> Result<String, Invalid> {
+        self.decode_within(schema, &Budget::for_input(self.payload.len()))
+    }
+
+    /// [`Framed::decode`] with another limit on memory.
+    ///
+    /// # Errors
+    /// When it was not written with this schema, or exceeds the budget.
+    pub fn decode_within(&self, schema: &Schema, budget: &Budget) -> Result<String, Invalid> {
         let mut payload = self.payload;
         if schema.kind() != Kind::Protobuf {
-            return schema.decode(&[], payload);
+            return schema.decode_within(&[], payload, budget);
         }
         let wrong = || Invalid("it does not say which message it is".to_owned());
         let indexes = match self.in_header {
@@ -74,7 +87,7 @@ impl Framed<'_> {
             Some(mut header) => message_indexes(&mut header).ok_or_else(wrong)?,
             None => message_indexes(&mut payload).ok_or_else(wrong)?,
         };
-        schema.decode(&indexes, payload)
+        schema.decode_within(&indexes, payload, budget)
     }
 }
 
@@ -83,12 +96,20 @@ impl Framed<'_> {
 /// # Errors
 /// When the text does not fit the schema: where, and what was wanted.
 pub fn encode(id: u32, schema: &Schema, json: &str) -> Result<Vec<u8>, Invalid> {
+    encode_within(id, schema, json, &Budget::for_input(json.len()))
+}
+
+/// [`encode`] with another limit on memory.
+///
+/// # Errors
+/// When the text does not fit the schema, or exceeds the budget.
+pub fn encode_within(id: u32, schema: &Schema, json: &str, budget: &Budget) -> Result<Vec<u8>, Invalid> {
     let mut bytes = vec![MAGIC];
     bytes.extend(id.to_be_bytes());
     if schema.kind() == Kind::Protobuf {
         bytes.push(0);
     }
-    bytes.extend(schema.encode(&[], json)?);
+    bytes.extend(schema.encode_within(&[], json, budget)?);
     Ok(bytes)
 }
 

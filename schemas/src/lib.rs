@@ -4,6 +4,7 @@
 //! of Java, to the byte, and so are the verdicts on what may follow a schema. Nothing here does I/O.
 
 pub mod avro;
+mod budget;
 pub mod document;
 pub mod framing;
 mod java_order;
@@ -13,14 +14,15 @@ mod tags;
 
 use std::fmt;
 
+pub use budget::{Budget, allocation_bytes};
 pub use tags::{Entity, Tagged};
 
 /// Larger schemas are refused, bytes: of one text, and of all texts that it refers to.
 pub const TEXT_MAX_BYTES: usize = 1024 * 1024;
 
-/// The stack that a thread has to have for the deepest schemas that are taken. Code that is not optimized needs several times
-/// as much.
-pub const STACK_BYTES: usize = if cfg!(debug_assertions) { 4 * 1024 * 1024 } else { 512 * 1024 };
+/// The stack that a thread has to have for the deepest schemas that are taken. A debug build, even with the optimisation that
+/// this crate gets in the workspace, needs more.
+pub const STACK_BYTES: usize = if cfg!(debug_assertions) { 4 * 1024 * 1024 } else { 1024 * 1024 };
 
 /// The three kinds of schemas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -98,12 +100,28 @@ pub struct Difference {
 /// # Errors
 /// When it may not.
 pub fn check_size(text: &str, imports: &[Import]) -> Result<(), Invalid> {
-    let bytes = text.len() + imports.iter().map(|import| import.text.len()).sum::<usize>();
+    let bytes = input_bytes(text, imports);
     if bytes > TEXT_MAX_BYTES {
         let why = format!("the schema has {bytes} bytes with its references; {TEXT_MAX_BYTES} are allowed");
         return Err(Invalid(why));
     }
     Ok(())
+}
+
+/// The length of a schema with its references.
+fn input_bytes(text: &str, imports: &[Import]) -> usize {
+    text.len() + imports.iter().map(|import| import.text.len()).sum::<usize>()
+}
+
+/// The heap memory of a copy of these references.
+fn imports_heap_bytes(imports: &[Import]) -> usize {
+    let texts = imports.iter().map(|import| allocation_bytes(import.name.len()) + allocation_bytes(import.text.len()));
+    allocation_bytes(size_of_val(imports)) + texts.sum::<usize>()
+}
+
+/// Some Windows editors start a file with a byte order mark, which is not part of its content.
+pub fn without_bom(text: &str) -> &str {
+    text.strip_prefix('\u{feff}').unwrap_or(text)
 }
 
 /// A schema that was understood.
@@ -124,6 +142,7 @@ impl Schema {
     /// When it is no schema of this kind, refers to what `imports` lacks, or passes a limit.
     pub fn parse(kind: Kind, text: &str, imports: &[Import], strictness: Strictness) -> Result<Schema, Invalid> {
         check_size(text, imports)?;
+        let text = without_bom(text);
         Ok(match kind {
             Kind::Avro => Schema::Avro(avro::Schema::parse(text, imports, strictness)?),
             Kind::Json => Schema::Json(json::Schema::parse(text, imports, strictness)?),
@@ -138,6 +157,16 @@ impl Schema {
             Schema::Json(_) => Kind::Json,
             Schema::Protobuf(_) => Kind::Protobuf,
         }
+    }
+
+    /// An upper estimate of the memory that the schema holds, including the parts that are built on first use.
+    pub fn retained_bytes(&self) -> usize {
+        size_of::<Schema>()
+            + match self {
+                Schema::Avro(schema) => schema.heap_bytes(),
+                Schema::Json(schema) => schema.heap_bytes(),
+                Schema::Protobuf(schema) => schema.heap_bytes(),
+            }
     }
 
     /// The canonical text, by which schemas are told apart.
@@ -218,12 +247,20 @@ impl Schema {
     /// A payload as JSON text, without what stands before it in a record. Protobuf's is of the message at `indexes`.
     ///
     /// # Errors
-    /// When the payload was not written with this schema.
+    /// When the payload was not written with this schema, or exceeds [`Budget::for_input`].
     pub fn decode(&self, indexes: &[usize], payload: &[u8]) -> Result<String, Invalid> {
+        self.decode_within(indexes, payload, &Budget::for_input(payload.len()))
+    }
+
+    /// [`Schema::decode`] with another limit on the JSON text and on the parsed payload.
+    ///
+    /// # Errors
+    /// When the payload was not written with this schema, or exceeds the budget.
+    pub fn decode_within(&self, indexes: &[usize], payload: &[u8], budget: &Budget) -> Result<String, Invalid> {
         match self {
-            Schema::Avro(schema) => schema.decode(payload),
-            Schema::Json(schema) => schema.decode(payload),
-            Schema::Protobuf(schema) => schema.decode(indexes, payload),
+            Schema::Avro(schema) => schema.decode(payload, budget),
+            Schema::Json(schema) => schema.decode(payload, budget),
+            Schema::Protobuf(schema) => schema.decode(indexes, payload, budget),
         }
     }
 
@@ -232,10 +269,18 @@ impl Schema {
     /// # Errors
     /// When the text does not fit the schema: where, and what was wanted.
     pub fn encode(&self, indexes: &[usize], json: &str) -> Result<Vec<u8>, Invalid> {
+        self.encode_within(indexes, json, &Budget::for_input(json.len()))
+    }
+
+    /// [`Schema::encode`] with another limit on the parsed text and on the payload.
+    ///
+    /// # Errors
+    /// When the text does not fit the schema, or exceeds the budget.
+    pub fn encode_within(&self, indexes: &[usize], json: &str, budget: &Budget) -> Result<Vec<u8>, Invalid> {
         match self {
-            Schema::Avro(schema) => schema.encode(json),
-            Schema::Json(schema) => schema.encode(json),
-            Schema::Protobuf(schema) => schema.encode(indexes, json),
+            Schema::Avro(schema) => schema.encode(json, budget),
+            Schema::Json(schema) => schema.encode(json, budget),
+            Schema::Protobuf(schema) => schema.encode(indexes, json, budget),
         }
     }
 }

@@ -11,7 +11,7 @@ pub(crate) const PROPERTY: &str = "confluent:tags";
 /// More changes at once are refused: each has to be looked for.
 const CHANGES_MAX: usize = 4096;
 /// Of all paths together that are told: a long name stands in the path of everything below it.
-const PATHS_MAX_BYTES: usize = 8 * crate::TEXT_MAX_BYTES;
+const PATHS_MAX_BYTES: usize = 4 * crate::TEXT_MAX_BYTES;
 
 /// What can have tags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -77,7 +77,7 @@ impl Found {
             return Ok(());
         }
         let path = path.to_string();
-        self.bytes += path.len();
+        self.bytes += path.len() + tags.iter().map(String::len).sum::<usize>();
         if self.bytes > PATHS_MAX_BYTES {
             return Err(Invalid(format!("the paths of all that has tags are longer than {PATHS_MAX_BYTES} bytes")));
         }

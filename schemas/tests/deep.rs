@@ -2,8 +2,8 @@
 
 use schemas::{Entity, Import, Kind, STACK_BYTES, Schema, Strictness, Tagged};
 
-/// The rest is for those who call.
-const STACK_FOR_SCHEMAS_BYTES: usize = STACK_BYTES / 4 * 3;
+/// The rest is for the callers.
+const STACK_FOR_SCHEMAS_BYTES: usize = STACK_BYTES / 2;
 
 /// `open` as often as it is taken, around `inner`.
 fn nested(open: &str, inner: &str, close: &str, depth: usize) -> String {
@@ -82,6 +82,10 @@ fn protobuf() {
     let fields = ["int32 f = 1;", "string f = 1;"];
     let messages = |inner: &str, depth| format!("syntax = \"proto3\"; {}", nested("message M { ", inner, "}", depth));
     try_deepest(Kind::Protobuf, messages, fields);
+    let groups = |inner: &str, depth| {
+        format!("message M {{ {} }}", nested("optional group G = 1 { ", &format!("optional {inner}"), "}", depth))
+    };
+    try_deepest(Kind::Protobuf, groups, fields);
     let options = |inner: &str, depth| {
         let value = nested("{ a: ", "1", "}", depth);
         format!("syntax = \"proto3\"; message M {{ option (o) = {value}; {inner} }}")

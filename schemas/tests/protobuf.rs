@@ -2,6 +2,7 @@
 //! and its answers in each line.
 
 use schemas::document::Value;
+use schemas::protobuf::legacy_text;
 use schemas::{Difference, Import, Kind, Schema, Strictness};
 
 const GOLDEN: &str = include_str!("protobuf/golden.jsonl");
@@ -10,14 +11,17 @@ fn text<'a>(json: &'a Value, name: &str) -> Option<&'a str> {
     json.get(name).and_then(Value::as_str)
 }
 
-fn parse(question: &Value, strictness: Strictness) -> Result<Schema, schemas::Invalid> {
+fn imports(question: &Value) -> Vec<Import> {
     let imports = question.get("imports").and_then(Value::as_array).unwrap_or_default().iter();
     let import = |import: &Value| Import {
         name: text(import, "name").expect("a name").to_owned(),
         text: text(import, "text").expect("a text").to_owned(),
     };
-    let imports: Vec<Import> = imports.map(import).collect();
-    Schema::parse(Kind::Protobuf, text(question, "schema").expect("a schema"), &imports, strictness)
+    imports.map(import).collect()
+}
+
+fn parse(question: &Value, strictness: Strictness) -> Result<Schema, schemas::Invalid> {
+    Schema::parse(Kind::Protobuf, text(question, "schema").expect("a schema"), &imports(question), strictness)
 }
 
 fn base64(bytes: &[u8]) -> String {
@@ -58,32 +62,39 @@ fn told(difference: &Difference) -> String {
     format!("{{errorType:\"{}\", description:\"{}\"}}", difference.error_type, difference.description)
 }
 
+/// Where the registry's answer is one that protoc would reject or read differently, `ours` has the members that replace those
+/// of `expected`. The registry's texts must still be known, because they have ids.
 #[test]
 fn answers_are_those_of_the_registry() {
-    for line in GOLDEN.lines() {
+    let mut wrong = Vec::new();
+    for (number, line) in GOLDEN.lines().enumerate() {
         let question = Value::parse(line).unwrap();
-        let expected = question.get("expected").unwrap();
+        let theirs = question.get("expected").unwrap();
+        let expected = |name| question.get("ours").and_then(|ours| ours.get(name)).or_else(|| theirs.get(name));
+        let mut check = |name, ours: Value| {
+            if *expected(name).unwrap_or(&Value::Bool(false)) != ours {
+                wrong.push(format!("line {}, {name}: {ours}", number + 1));
+            }
+        };
         let schema = parse(&question, Strictness::Known);
-        assert_eq!(schema.is_err(), expected.get("is_refused").is_some(), "{schema:?} of {line}");
-        let Ok(schema) = schema else { continue };
-        if question.get("writer").is_some() {
-            continue;
+        check("is_refused", Value::Bool(schema.is_err()));
+        let Some(schema) = schema.ok().filter(|_| question.get("writer").is_none()) else { continue };
+        check("is_new_refused", Value::Bool(parse(&question, Strictness::New).is_err()));
+        let texts = [
+            ("text", Some(schema.text())),
+            ("normalized", Some(schema.normalized_text())),
+            ("serialized", schema.formatted_text("serialized")),
+            ("ignore_extensions", schema.formatted_text("ignore_extensions")),
+        ];
+        for (name, ours) in texts.into_iter().filter(|(name, _)| theirs.get(name).is_some()) {
+            check(name, ours.map_or(Value::Null, Value::String));
         }
-        let new = parse(&question, Strictness::New);
-        assert_eq!(new.is_err(), expected.get("is_new_refused").is_some(), "{new:?} of {line}");
-        if let Some(text) = text(expected, "text") {
-            assert_eq!(schema.text(), text, "{line}");
-        }
-        if let Some(text) = text(expected, "normalized") {
-            assert_eq!(schema.normalized_text(), text, "{line}");
-        }
-        if let Some(descriptor) = text(expected, "serialized") {
-            assert_eq!(schema.formatted_text("serialized").as_deref(), Some(descriptor), "{line}");
-        }
-        if let Some(text) = text(expected, "ignore_extensions") {
-            assert_eq!(schema.formatted_text("ignore_extensions").as_deref(), Some(text), "{line}");
+        for (name, normalize) in [("text", false), ("normalized", true)] {
+            let legacy = legacy_text(text(&question, "schema").unwrap(), &imports(&question), normalize);
+            assert!(theirs.get(name).is_none() || legacy.as_deref() == text(theirs, name), "{legacy:?} of {line}");
         }
     }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 #[test]

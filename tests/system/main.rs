@@ -28,6 +28,7 @@ mod quotas;
 mod readers;
 mod restart;
 mod retention;
+mod schema_limits;
 mod schemas;
 mod security;
 mod series;

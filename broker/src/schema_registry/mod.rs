@@ -7,6 +7,7 @@
 
 mod asked;
 mod known;
+mod limits;
 mod others;
 mod rights;
 mod validation;
@@ -309,7 +310,7 @@ impl SchemaRegistry {
         let access = self.cluster.access();
         let registry = known.registry();
         if access.is_open() {
-            return registry.handle(&asked.request(None), leads);
+            return limits::handle(&registry, &asked.request(None), leads);
         }
         let may_read = |subject: &str| {
             access.may_see(
@@ -320,7 +321,7 @@ impl SchemaRegistry {
         };
         let request = asked.request(Some(&may_read));
         if registry.rights(&request).iter().all(|right| rights::has(access, caller, right)) {
-            return registry.handle(&request, leads);
+            return limits::handle(&registry, &request, leads);
         }
         let who = caller.principal.as_str();
         Outcome::Answer(Response::error(403, 40301, &format!("{who} is not allowed to do this")))

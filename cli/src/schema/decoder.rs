@@ -5,8 +5,8 @@ use std::io;
 
 use bytes::Bytes;
 use client::FetchedRecord;
-use schemas::Schema;
 use schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, framed};
+use schemas::{Budget, Schema};
 use serde::Deserialize;
 
 use super::registry::Registry;
@@ -74,7 +74,7 @@ impl Decoder {
             return Ok(None);
         }
         let Some(Some(schema)) = self.schemas.get(&id) else { return Ok(None) };
-        match framed.decode(schema) {
+        match framed.decode_within(schema, &Budget::for_tool(framed.payload_bytes())) {
             Ok(json) => Ok(Some((id, json))),
             Err(why) => {
                 let (topic, partition, offset) = (&record.topic, record.partition, record.offset);

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use schemas::framing::encode;
-use schemas::{Kind, Schema};
+use schemas::framing::encode_within;
+use schemas::{Budget, Kind, Schema};
 use security::percent_encoded;
 use serde_json::json;
 
@@ -76,6 +76,8 @@ impl Encoder {
     /// A sentence with what does not fit, and where.
     pub(crate) fn encode(&self, json: &[u8]) -> Result<Bytes, String> {
         let json = std::str::from_utf8(json).map_err(|_| "this is no UTF-8, so no JSON".to_owned())?;
-        encode(self.id, &self.schema, json).map(Bytes::from).map_err(|why| why.to_string())
+        encode_within(self.id, &self.schema, json, &Budget::for_tool(json.len()))
+            .map(Bytes::from)
+            .map_err(|why| why.to_string())
     }
 }

@@ -4,6 +4,7 @@
 
 mod conversation;
 mod fuzzed;
+mod ids;
 mod node;
 mod reading;
 mod records;

@@ -8,8 +8,13 @@ use super::names::Name;
 use super::types::{Enum, Field, Named, Primitive, Record, Shape, TypeId, Types};
 use std::collections::{HashMap, HashSet};
 
-/// How many pairs of types are compared at most.
-const PAIRS_MAX: usize = 300_000;
+/// How many pairs of types are compared at most. They take 12 MB then.
+const PAIRS_MAX: usize = 114_000;
+/// How many steps the pairs that are being compared may have together, each pair counting as [`FRAME_STEPS`] more.
+const OPEN_STEPS_MAX: usize = 120_000;
+const FRAME_STEPS: usize = 4;
+/// No more mismatches are collected once their paths have this length together.
+const PATHS_MAX_BYTES: usize = 256 * 1024;
 /// How many fields, symbols and types of unions may be looked at.
 const STEPS_MAX: usize = 4_000_000;
 /// Of a reader's union with more types, only those are compared that a writer's type could be, by its name. Java compares
@@ -60,6 +65,7 @@ pub(super) fn mismatches(reader: (&Types, TypeId), writer: (&Types, TypeId)) -> 
         writer: writer.0,
         large_unions: HashMap::new(),
         steps: 0,
+        open_steps: 0,
         ended: 0,
         pairs: Vec::new(),
         known: HashMap::new(),
@@ -118,6 +124,8 @@ struct Frame {
     pair: PairId,
     rule: Rule,
     steps: std::vec::IntoIter<Step>,
+    /// What the frame adds to the open steps.
+    weight: usize,
 }
 
 /// The types of a union by their simple names and those of their aliases; what has no name is under the empty one.
@@ -128,6 +136,7 @@ struct Checker<'a> {
     writer: &'a Types,
     large_unions: HashMap<TypeId, ByName<'a>>,
     steps: usize,
+    open_steps: usize,
     ended: usize,
     pairs: Vec<Pair>,
     known: HashMap<(TypeId, TypeId), PairId>,
@@ -142,6 +151,11 @@ impl<'a> Checker<'a> {
                 Some(Step::Compare { reader, writer, .. }) if self.takes_primitive(reader, writer) => {
                     self.conclude(frame, false);
                 }
+                // Such a mismatch is never reported by itself, so it needs no pair.
+                Some(Step::Compare { reader, writer, .. })
+                    if frame.rule == Rule::AnyBranch
+                        && matches!(self.reader[reader].shape, Shape::Primitive(_))
+                        && matches!(self.writer[writer].shape, Shape::Primitive(_)) => {}
                 Some(Step::Compare { reader, writer, spot }) => match self.known.get(&(reader, writer)) {
                     Some(&known) => {
                         let Pair { ended, is_bad, .. } = self.pairs[known];
@@ -159,6 +173,7 @@ impl<'a> Checker<'a> {
                     pair.ended = Some(self.ended);
                     self.ended += 1;
                     let is_bad = pair.is_bad;
+                    self.open_steps -= frame.weight;
                     frames.pop();
                     if let Some(frame) = frames.last_mut() {
                         self.conclude(frame, is_bad);
@@ -178,13 +193,15 @@ impl<'a> Checker<'a> {
         }
         let (rule, steps) = self.steps(reader, writer)?;
         self.steps += steps.len() + size(&self.reader[reader].shape) + size(&self.writer[writer].shape);
-        if self.steps > STEPS_MAX || self.pairs.len() >= PAIRS_MAX {
+        let weight = steps.len() + FRAME_STEPS;
+        self.open_steps += weight;
+        if self.steps > STEPS_MAX || self.open_steps > OPEN_STEPS_MAX || self.pairs.len() >= PAIRS_MAX {
             return Err(Failure::TooLarge);
         }
         let pair = self.pairs.len();
         self.pairs.push(Pair { reader, writer, around, spot, ended: None, is_bad: false });
         self.known.insert((reader, writer), pair);
-        Ok(Frame { pair, rule, steps: steps.into_iter() })
+        Ok(Frame { pair, rule, steps: steps.into_iter(), weight })
     }
 
     /// Takes the verdict on a step into account.
@@ -201,14 +218,20 @@ impl<'a> Checker<'a> {
 
     /// The mismatches in the order in which Java finds them.
     fn told(&self) -> Result<Vec<Mismatch>, Failure> {
-        let (mut mismatches, mut steps) = (Vec::new(), 0);
+        let (mut mismatches, mut steps) = (Vec::<Mismatch>::new(), 0);
+        let (mut measured, mut paths_bytes) = (0, 0);
         let mut frames = Vec::new();
         if self.pairs[0].is_bad {
             frames.push(self.again(0)?);
         }
         while let Some(frame) = frames.last_mut() {
             steps += 1;
-            if mismatches.len() == MISMATCHES_MAX || steps > TOLD_STEPS_MAX && !mismatches.is_empty() {
+            paths_bytes += mismatches[measured..].iter().map(|mismatch| mismatch.path.len()).sum::<usize>();
+            measured = mismatches.len();
+            if mismatches.len() == MISMATCHES_MAX
+                || paths_bytes > PATHS_MAX_BYTES
+                || steps > TOLD_STEPS_MAX && !mismatches.is_empty()
+            {
                 break;
             }
             let pair = frame.pair;
@@ -243,7 +266,7 @@ impl<'a> Checker<'a> {
 
     fn again(&self, pair: PairId) -> Result<Frame, Failure> {
         let (rule, steps) = self.steps(self.pairs[pair].reader, self.pairs[pair].writer)?;
-        Ok(Frame { pair, rule, steps: steps.into_iter() })
+        Ok(Frame { pair, rule, weight: steps.len() + FRAME_STEPS, steps: steps.into_iter() })
     }
 
     /// The place of a type in the writer's union, from how many are left after it.

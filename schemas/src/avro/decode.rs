@@ -8,13 +8,9 @@ use std::fmt::{self, Write as _};
 
 /// As deep as Java writes JSON.
 const DEPTH_MAX: usize = 1000;
-/// Long names of types and fields make JSON larger than the payload; but a few bytes cannot mean gigabytes of it.
-const JSON_MAX_BYTES: usize = 4 * 1024 * 1024;
-const JSON_MAX_BYTES_PER_BYTE: usize = 64;
 
-/// A payload as JSON text.
-pub(super) fn json(types: &Types, root: TypeId, payload: &[u8]) -> Result<String, Invalid> {
-    let max_bytes = JSON_MAX_BYTES + payload.len().saturating_mul(JSON_MAX_BYTES_PER_BYTE);
+/// A payload as JSON text of about `max_bytes` at most: items of no size let a few bytes stand for any amount of it.
+pub(super) fn json(types: &Types, root: TypeId, payload: &[u8], max_bytes: usize) -> Result<String, Invalid> {
     let mut decoder = Decoder { types, payload, at: 0, out: String::new(), max_bytes };
     // Confluent's serializers write bytes as they are if they are the whole payload.
     if matches!(types[root].shape, Shape::Primitive(Primitive::Bytes)) {

@@ -15,7 +15,8 @@ pub(super) fn between(reader: (&Types, TypeId), writer: (&Types, TypeId)) -> Vec
             let mut told_bytes = 0;
             let told = mismatches.iter().map(|mismatch| words.difference(mismatch)).take_while(|difference| {
                 let is_wanted = told_bytes < TOLD_MAX_BYTES;
-                told_bytes += difference.description.len();
+                let more = difference.additional_info.iter().chain(&difference.advice).map(String::len);
+                told_bytes += more.fold(difference.description.len(), usize::max);
                 is_wanted
             });
             told.collect()

@@ -2,8 +2,8 @@
 
 use super::numbers;
 use super::types::{Field, Primitive, Record, Shape, TypeId, Types};
-use crate::Invalid;
 use crate::document::{Quoted, Value};
+use crate::{Budget, Invalid};
 use std::collections::HashMap;
 use std::fmt;
 
@@ -11,9 +11,16 @@ use std::fmt;
 const SHOWN_MAX: usize = 20;
 
 /// JSON text as a payload.
-pub(super) fn payload(types: &Types, root: TypeId, json: &str) -> Result<Vec<u8>, Invalid> {
-    let value = Value::parse(json).map_err(|e| Invalid(format!("it is not JSON: {e}")))?;
-    let mut encoder = Encoder { types, out: Vec::new(), place: Vec::new(), positions: HashMap::new() };
+pub(super) fn payload(types: &Types, root: TypeId, json: &str, budget: &Budget) -> Result<Vec<u8>, Invalid> {
+    let value = Value::parse_within(json, budget).map_err(|e| Invalid(format!("it is not JSON: {e}")))?;
+    let mut encoder = Encoder {
+        types,
+        out: Vec::new(),
+        place: Vec::new(),
+        positions: HashMap::new(),
+        values: 0,
+        max_bytes: budget.limit_bytes(),
+    };
     // Confluent's serializers write bytes as they are if they are the whole payload.
     if matches!(types[root].shape, Shape::Primitive(Primitive::Bytes)) {
         return encoder.characters(&value);
@@ -29,6 +36,10 @@ struct Encoder<'a> {
     place: Vec<Step<'a>>,
     /// Where the symbols of enums and the types of unions stand, for those that were met.
     positions: HashMap<TypeId, HashMap<&'a str, usize>>,
+    /// How many values were written. Through aliases several fields can take the same member, at every level.
+    values: usize,
+    /// The limit on the payload, in which each value counts as at least one byte.
+    max_bytes: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -63,6 +74,10 @@ impl<'a> Encoder<'a> {
     }
 
     fn value(&mut self, of: TypeId, value: &'a Value) -> Result<(), Invalid> {
+        self.values += 1;
+        if self.values.max(self.out.len()) > self.max_bytes {
+            return Err(Invalid(format!("the payload has more than {} bytes or values", self.max_bytes)));
+        }
         match &self.types[of].shape {
             Shape::Primitive(primitive) => self.primitive(*primitive, value),
             Shape::Array(of) => {
@@ -218,6 +233,7 @@ impl<'a> Encoder<'a> {
     fn record(&mut self, record: &'a Record, value: &'a Value) -> Result<(), Invalid> {
         let Value::Object(members) = value else { return Err(self.misfit("an object", value)) };
         let by_name: HashMap<&str, &Value> = members.iter().map(|(name, value)| (name.as_str(), value)).collect();
+        self.values += members.len() / 2;
         let mut used = 0;
         for field in &record.fields {
             let names = std::iter::once(&field.name).chain(&field.aliases);

@@ -21,7 +21,7 @@ mod tests;
 mod types;
 
 use crate::tags::{Change, Tagged};
-use crate::{Difference, Import, Invalid, Strictness};
+use crate::{Budget, Difference, Import, Invalid, Strictness, allocation_bytes, imports_heap_bytes, input_bytes};
 use parse::Parser;
 use types::{TypeId, Types};
 
@@ -39,7 +39,11 @@ pub struct Schema {
 
 impl Schema {
     pub(crate) fn parse(text: &str, imports: &[Import], strictness: Strictness) -> Result<Schema, Invalid> {
-        let mut parser = Parser::new(strictness);
+        Schema::read(text, imports, strictness, Budget::for_input(input_bytes(text, imports)))
+    }
+
+    fn read(text: &str, imports: &[Import], strictness: Strictness, budget: Budget) -> Result<Schema, Invalid> {
+        let mut parser = Parser::new(strictness, budget);
         let mut imported = Vec::with_capacity(imports.len());
         for import in imports {
             let read = parser.read(&import.text);
@@ -51,6 +55,11 @@ impl Schema {
         Ok(Schema { types, root, text, imported, imports: imports.to_vec(), strictness })
     }
 
+    pub(crate) fn heap_bytes(&self) -> usize {
+        let lists = allocation_bytes(self.text.capacity()) + allocation_bytes(size_of_val(&*self.imported));
+        self.types.heap_bytes() + lists + imports_heap_bytes(&self.imports)
+    }
+
     pub(crate) fn text(&self) -> String {
         self.text.clone()
     }
@@ -58,7 +67,10 @@ impl Schema {
     /// The text itself where Java fails to normalize it.
     pub(crate) fn normalized_text(&self) -> String {
         let normalized = normalize::text(&self.types, self.root, &names(&self.types, &self.imported));
-        Schema::parse(&normalized, &self.imports, self.strictness).map_or_else(|_| self.text(), |schema| schema.text)
+        // Full names make the text longer, but must not raise the budget.
+        let budget = Budget::for_input(input_bytes(&normalized, &self.imports).min(crate::TEXT_MAX_BYTES * 3 / 2));
+        Schema::read(&normalized, &self.imports, self.strictness, budget)
+            .map_or_else(|_| self.text(), |schema| schema.text)
     }
 
     /// `resolved` has the types of the references in it.
@@ -78,12 +90,12 @@ impl Schema {
         differences::between((&self.types, self.root), (&writer.types, writer.root))
     }
 
-    pub(crate) fn decode(&self, payload: &[u8]) -> Result<String, Invalid> {
-        decode::json(&self.types, self.root, payload)
+    pub(crate) fn decode(&self, payload: &[u8], budget: &Budget) -> Result<String, Invalid> {
+        decode::json(&self.types, self.root, payload, budget.limit_bytes())
     }
 
-    pub(crate) fn encode(&self, json: &str) -> Result<Vec<u8>, Invalid> {
-        encode::payload(&self.types, self.root, json)
+    pub(crate) fn encode(&self, json: &str, budget: &Budget) -> Result<Vec<u8>, Invalid> {
+        encode::payload(&self.types, self.root, json, budget)
     }
 }
 

@@ -19,7 +19,7 @@ impl Name {
     pub(super) fn new(name: &str, namespace: Option<&str>) -> Name {
         let (space, simple) = name.rsplit_once('.').map_or((namespace, name), |(space, simple)| (Some(space), simple));
         match space.filter(|space| !space.is_empty()) {
-            Some(space) => Name { full: format!("{space}.{simple}"), simple_at: space.len() + 1 },
+            Some(space) => Name { full: [space, ".", simple].concat(), simple_at: space.len() + 1 },
             None => Name { full: simple.to_owned(), simple_at: 0 },
         }
     }

@@ -35,6 +35,10 @@ impl<'a> Normalizer<'a> {
             self.out.push(']');
             return;
         }
+        if matches!(of.shape, Shape::Primitive(_)) && of.properties.is_empty() {
+            self.push(format_args!("\"{}\"", of.kind()));
+            return;
+        }
         if let Some(named) = of.named() {
             if !self.known.insert(named.name.full()) {
                 self.push(format_args!("{}", Quoted(named.name.full())));

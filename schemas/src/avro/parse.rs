@@ -2,14 +2,18 @@
 
 use super::defaults::{Fit, Measure};
 use super::names::{self, Name};
-use super::types::{Enum, Field, Fixed, Named, Order, Primitive, Record, Reference, Shape, TypeId, Types};
+use super::types::{Enum, Field, Fixed, Named, Order, Primitive, Record, Reference, Shape, Type, TypeId, Types};
 use super::{logical, numbers, same};
+use crate::budget::clipped;
 use crate::document::Value;
-use crate::{Invalid, Strictness};
+use crate::{Budget, Invalid, Strictness};
 use std::collections::{HashMap, HashSet};
 
 /// Java has no longer arrays, and refuses such types.
 const FIXED_MAX_BYTES: usize = 2_147_483_639;
+
+/// Names in the description of a place are cut to this length: one is made for every field and every symbol.
+const PLACE_NAME_MAX_BYTES: usize = 200;
 
 /// What a type's text says to Avro; the rest are properties.
 const OF_TYPES: [&str; 10] =
@@ -28,10 +32,14 @@ pub(super) struct Parser {
     unsettled_unions: Vec<TypeId>,
     unsettled_defaults: Vec<(TypeId, usize)>,
     measure: Measure,
+    /// Pairs of definitions of one name that were found to be the same.
+    same: HashSet<(TypeId, TypeId)>,
+    /// Covers the types and every use of a full name: each repeats its namespace, here and in the normalized text.
+    budget: Budget,
 }
 
 impl Parser {
-    pub(super) fn new(strictness: Strictness) -> Parser {
+    pub(super) fn new(strictness: Strictness, budget: Budget) -> Parser {
         Parser {
             types: Types::default(),
             known: HashMap::new(),
@@ -40,16 +48,21 @@ impl Parser {
             unsettled_unions: Vec::new(),
             unsettled_defaults: Vec::new(),
             measure: Measure::default(),
+            same: HashSet::new(),
+            budget,
         }
     }
 
-    pub(super) fn into_types(self) -> Types {
+    pub(super) fn into_types(mut self) -> Types {
+        self.types.shrink_to_fit();
         self.types
     }
 
     /// Reads a text, and says which type it is.
     pub(super) fn read(&mut self, text: &str) -> Result<TypeId, Invalid> {
-        let document = Value::parse_with_comments(text).map_err(|e| Invalid(format!("it is not JSON: {e}")))?;
+        let budget = Budget::new(self.budget.limit_bytes().min(Budget::for_input(text.len()).limit_bytes()));
+        let document =
+            Value::parse_with_comments(text, &budget).map_err(|e| Invalid(format!("it is not JSON: {e}")))?;
         let start = self.types.len();
         let root = self.any(&document, None)?;
         self.link(start)?;
@@ -65,35 +78,42 @@ impl Parser {
         }
     }
 
+    fn add(&mut self, shape: Shape, properties: Vec<(String, Value)>) -> Result<TypeId, Invalid> {
+        let id = self.types.add(shape, properties);
+        self.budget.spend(size_of::<Type>() + self.types[id].heap_bytes())?;
+        Ok(id)
+    }
+
     fn any(&mut self, text: &Value, namespace: Option<&str>) -> Result<TypeId, Invalid> {
         match text {
-            Value::String(name) => Ok(self.find(name, namespace)),
+            Value::String(name) => self.find(name, namespace),
             Value::Array(branches) => self.union(branches, namespace),
             Value::Object(_) => self.object(text, namespace),
             other => Err(self.refusal(format!("{other} is no type: write a name in quotes, an object or a union"))),
         }
     }
 
-    fn find(&mut self, name: &str, namespace: Option<&str>) -> TypeId {
+    fn find(&mut self, name: &str, namespace: Option<&str>) -> Result<TypeId, Invalid> {
         if let Some(primitive) = Primitive::named(name) {
-            return self.types.add(Shape::Primitive(primitive), Vec::new());
+            return self.add(Shape::Primitive(primitive), Vec::new());
         }
         let full_name = match namespace {
             Some(namespace) if !name.contains('.') => format!("{namespace}.{name}"),
             _ => name.to_owned(),
         };
+        self.budget.spend(full_name.len())?;
         if let Some(&id) = self.known.get(&full_name).or_else(|| self.known.get(name)) {
-            return id;
+            return Ok(id);
         }
         let place = self.place.last().cloned().unwrap_or_default();
-        self.types.add(Shape::Reference(Box::new(Reference { full_name, place })), Vec::new())
+        self.add(Shape::Reference(Box::new(Reference { full_name, place })), Vec::new())
     }
 
     fn union(&mut self, branches: &[Value], namespace: Option<&str>) -> Result<TypeId, Invalid> {
         let branches: Vec<TypeId> =
             branches.iter().map(|branch| self.any(branch, namespace)).collect::<Result<_, _>>()?;
         let is_unsettled = branches.iter().any(|&branch| matches!(self.types[branch].shape, Shape::Reference(_)));
-        let id = self.types.add(Shape::Union(branches), Vec::new());
+        let id = self.add(Shape::Union(branches), Vec::new())?;
         self.check_union(id)?;
         if is_unsettled {
             self.unsettled_unions.push(id);
@@ -134,16 +154,16 @@ impl Parser {
             "array" => {
                 let items = text.get("items").ok_or_else(|| self.refusal("the array has no \"items\""))?;
                 let items = self.any(items, namespace)?;
-                self.types.add(Shape::Array(items), properties(text, &OF_TYPES))
+                self.add(Shape::Array(items), properties(text, &OF_TYPES))?
             }
             "map" => {
                 let values = text.get("values").ok_or_else(|| self.refusal("the map has no \"values\""))?;
                 let values = self.any(values, namespace)?;
-                self.types.add(Shape::Map(values), properties(text, &OF_TYPES))
+                self.add(Shape::Map(values), properties(text, &OF_TYPES))?
             }
             name => match Primitive::named(name) {
-                Some(primitive) => self.types.add(Shape::Primitive(primitive), properties(text, &OF_TYPES)),
-                None => return Ok(self.find(name, namespace)),
+                Some(primitive) => self.add(Shape::Primitive(primitive), properties(text, &OF_TYPES))?,
+                None => return self.find(name, namespace),
             },
         };
         logical::move_to_front(&mut self.types, id);
@@ -154,6 +174,7 @@ impl Parser {
         let of = |name| text.get(name).and_then(Value::as_str);
         let name = of("name").ok_or_else(|| self.refusal(format!("{} has no \"name\"", shown(text))))?;
         let name = Name::new(name, of("namespace").or(around));
+        self.budget.spend(name.full().len())?;
         self.check_name(name.simple(), "name")?;
         if Primitive::named(name.full()).is_some() {
             let name = name.full();
@@ -162,6 +183,7 @@ impl Parser {
         let (mut aliases, mut seen) = (Vec::new(), HashSet::new());
         for alias in self.aliases(text)? {
             let alias = Name::new(&alias, name.namespace());
+            self.budget.spend(alias.full().len())?;
             self.check_name(alias.simple(), "alias")?;
             if seen.insert(alias.full().to_owned()) {
                 aliases.push(alias);
@@ -199,7 +221,7 @@ impl Parser {
         }
         let name = named.name.full();
         match self.known.get(name) {
-            Some(&first) if !same::types(&self.types, first, id) => {
+            Some(&first) if !same::types(&self.types, (first, id), &mut self.same) => {
                 Err(self.refusal(format!("{name} is defined twice: use its name the second time, or rename one")))
             }
             Some(_) => Ok(id),
@@ -221,7 +243,7 @@ impl Parser {
             let Some(name) = text.get("name").and_then(Value::as_str) else {
                 return Err(self.refusal(format!("a field of {} has no \"name\"", named.name.full())));
             };
-            self.place.push(format!("field {name:?} of {}", named.name.full()));
+            self.place.push(place_of_field(name, &named));
             if !names.insert(name) {
                 return Err(self.refusal("there are two fields of this name: rename or remove one"));
             }
@@ -233,7 +255,7 @@ impl Parser {
             self.place.pop();
         }
         let record = Record::new(named, is_error, fields, begin);
-        let id = self.types.add(Shape::Record(Box::new(record)), properties(text, &OF_TYPES));
+        let id = self.add(Shape::Record(Box::new(record)), properties(text, &OF_TYPES))?;
         self.unsettled_defaults.extend(unsettled.into_iter().map(|at| (id, at)));
         logical::move_to_front(&mut self.types, id);
         self.define(id)
@@ -285,7 +307,7 @@ impl Parser {
 
     fn enumeration(&mut self, text: &Value, around: Option<&str>) -> Result<TypeId, Invalid> {
         let named = self.named(text, around)?;
-        let name = named.name.full();
+        let name = clipped(named.name.full(), PLACE_NAME_MAX_BYTES);
         let Some(texts) = text.get("symbols").and_then(Value::as_array) else {
             return Err(self.refusal(format!("the enum {name} has no list of \"symbols\"")));
         };
@@ -311,7 +333,7 @@ impl Parser {
         }
         let reserved: Vec<&str> = OF_TYPES.into_iter().chain(["default"]).collect();
         let shape = Shape::Enum(Box::new(Enum { named, symbols, default }));
-        let id = self.types.add(shape, properties(text, &reserved));
+        let id = self.add(shape, properties(text, &reserved))?;
         self.define(id)
     }
 
@@ -324,7 +346,7 @@ impl Parser {
         let size = size.ok_or_else(|| {
             self.refusal(format!("the fixed {} needs a \"size\" in bytes, a whole number", named.name.full()))
         })?;
-        let id = self.types.add(Shape::Fixed(Box::new(Fixed { named, size })), properties(text, &OF_TYPES));
+        let id = self.add(Shape::Fixed(Box::new(Fixed { named, size })), properties(text, &OF_TYPES))?;
         self.define(id)
     }
 
@@ -364,7 +386,7 @@ impl Parser {
             let Shape::Record(record) = &self.types[id].shape else { continue };
             let field = &record.fields[at];
             let Some(default) = field.default.clone() else { continue };
-            let place = format!("field {:?} of {}", field.name, record.named.name.full());
+            let place = place_of_field(&field.name, &record.named);
             let of = field.of;
             self.place.push(place);
             self.check_default(&default, of, Some(id))?;
@@ -374,17 +396,19 @@ impl Parser {
     }
 }
 
+fn place_of_field(name: &str, record: &Named) -> String {
+    format!("field {:?} of {}", clipped(name, PLACE_NAME_MAX_BYTES), clipped(record.name.full(), PLACE_NAME_MAX_BYTES))
+}
+
 fn properties(text: &Value, reserved: &[&str]) -> Vec<(String, Value)> {
     let others = text.members().iter().filter(|(name, _)| !reserved.contains(&name.as_str()));
-    others.map(|(name, value)| (name.clone(), numbers::as_java(value))).collect()
+    let mut others: Vec<_> = others.map(|(name, value)| (name.clone(), numbers::as_java(value))).collect();
+    others.shrink_to_fit();
+    others
 }
 
 /// The beginning of a text, for people.
 fn shown(value: &Value) -> String {
     const SHOWN_MAX_BYTES: usize = 100;
-    let text = value.to_string();
-    if text.len() <= SHOWN_MAX_BYTES {
-        return text;
-    }
-    format!("{}…", &text[..text.floor_char_boundary(SHOWN_MAX_BYTES)])
+    clipped(value, SHOWN_MAX_BYTES)
 }

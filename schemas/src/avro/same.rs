@@ -4,52 +4,49 @@ use super::types::{Field, Shape, TypeId, Types};
 use crate::document::Value;
 use std::collections::{HashMap, HashSet};
 
-pub(super) fn types(types: &Types, one: TypeId, other: TypeId) -> bool {
-    Comparison { types, seen: HashSet::new() }.same(one, other)
-}
-
-struct Comparison<'a> {
-    types: &'a Types,
-    /// Pairs of records that are the same unless one of them says otherwise.
-    seen: HashSet<(TypeId, TypeId)>,
-}
-
-impl Comparison<'_> {
-    fn same(&mut self, one: TypeId, other: TypeId) -> bool {
-        if one == other {
-            return true;
+/// `seen` has the pairs of records that are the same unless this call finds otherwise. Definitions can form a chain of any
+/// length through their names, so the comparison keeps its own stack.
+pub(super) fn types(types: &Types, pair: (TypeId, TypeId), seen: &mut HashSet<(TypeId, TypeId)>) -> bool {
+    let mut open = vec![pair];
+    while let Some((one, other)) = open.pop() {
+        let (a, b) = (&types[one], &types[other]);
+        if one == other || a.named().is_some() && !seen.insert((one, other)) {
+            continue;
         }
-        let (a, b) = (&self.types[one], &self.types[other]);
-        if a.full_name() != b.full_name() || !same_members(&a.properties, &b.properties) {
-            return false;
-        }
-        match (&a.shape, &b.shape) {
+        let is_same_shape = match (&a.shape, &b.shape) {
             (Shape::Primitive(a), Shape::Primitive(b)) => a == b,
-            (Shape::Array(a), Shape::Array(b)) | (Shape::Map(a), Shape::Map(b)) => self.same(*a, *b),
-            (Shape::Union(a), Shape::Union(b)) => a.len() == b.len() && a.iter().zip(b).all(|(a, b)| self.same(*a, *b)),
+            (Shape::Array(a), Shape::Array(b)) | (Shape::Map(a), Shape::Map(b)) => {
+                open.push((*a, *b));
+                true
+            }
+            (Shape::Union(a), Shape::Union(b)) => {
+                open.extend(a.iter().copied().zip(b.iter().copied()));
+                a.len() == b.len()
+            }
             (Shape::Enum(a), Shape::Enum(b)) => a.symbols == b.symbols,
             (Shape::Fixed(a), Shape::Fixed(b)) => a.size == b.size,
             (Shape::Record(a), Shape::Record(b)) => {
-                !self.seen.insert((one, other))
-                    || a.fields.len() == b.fields.len()
-                        && a.fields.iter().zip(&b.fields).all(|(a, b)| self.same_fields(a, b))
+                let mut fields = a.fields.iter().zip(&b.fields);
+                open.extend(fields.clone().map(|(a, b)| (a.of, b.of)));
+                a.fields.len() == b.fields.len() && fields.all(|(a, b)| same_fields(a, b))
             }
             _ => false,
+        };
+        if !is_same_shape || a.full_name() != b.full_name() || !same_members(&a.properties, &b.properties) {
+            return false;
         }
     }
+    true
+}
 
-    fn same_fields(&mut self, a: &Field, b: &Field) -> bool {
-        let same_default = match (&a.default, &b.default) {
-            (Some(a), Some(b)) => same_values(a, b),
-            (None, None) => true,
-            _ => false,
-        };
-        same_default
-            && a.name == b.name
-            && a.order == b.order
-            && same_members(&a.properties, &b.properties)
-            && self.same(a.of, b.of)
-    }
+/// Apart from their types.
+fn same_fields(a: &Field, b: &Field) -> bool {
+    let same_default = match (&a.default, &b.default) {
+        (Some(a), Some(b)) => same_values(a, b),
+        (None, None) => true,
+        _ => false,
+    };
+    same_default && a.name == b.name && a.order == b.order && same_members(&a.properties, &b.properties)
 }
 
 fn same_values(a: &Value, b: &Value) -> bool {

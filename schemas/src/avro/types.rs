@@ -1,7 +1,8 @@
 //! The types of a schema, each known by its number: they refer to each other, in circles too.
 
 use super::names::Name;
-use crate::document::Value;
+use crate::allocation_bytes;
+use crate::document::{Value, members_heap_bytes};
 use std::ops::{Index, IndexMut};
 
 /// The place of a type among the [`Types`].
@@ -114,6 +115,37 @@ impl Types {
         self.0.push(Type { shape, properties });
         self.0.len() - 1
     }
+
+    pub(super) fn shrink_to_fit(&mut self) {
+        self.0.shrink_to_fit();
+    }
+
+    pub(super) fn heap_bytes(&self) -> usize {
+        allocation_bytes(self.0.capacity() * size_of::<Type>()) + self.0.iter().map(Type::heap_bytes).sum::<usize>()
+    }
+}
+
+fn texts_bytes<'a>(texts: impl IntoIterator<Item = &'a String>) -> usize {
+    texts.into_iter().map(|text| allocation_bytes(text.capacity())).sum()
+}
+
+fn vec_bytes<T>(items: &Vec<T>) -> usize {
+    allocation_bytes(items.capacity() * size_of::<T>())
+}
+
+impl Named {
+    fn heap_bytes(&self) -> usize {
+        let names = std::iter::once(&self.name).chain(&self.aliases).map(|name| allocation_bytes(name.full().len()));
+        names.sum::<usize>() + vec_bytes(&self.aliases) + texts_bytes(&self.doc)
+    }
+}
+
+impl Field {
+    fn heap_bytes(&self) -> usize {
+        let texts = texts_bytes(std::iter::once(&self.name).chain(&self.doc).chain(&self.aliases));
+        let default = self.default.as_ref().map_or(0, Value::heap_bytes);
+        texts + vec_bytes(&self.aliases) + default + members_heap_bytes(&self.properties)
+    }
 }
 
 impl Index<TypeId> for Types {
@@ -131,6 +163,27 @@ impl IndexMut<TypeId> for Types {
 }
 
 impl Type {
+    /// The heap memory of the type, without the other types that it contains.
+    pub(super) fn heap_bytes(&self) -> usize {
+        let shape = match &self.shape {
+            Shape::Primitive(_) | Shape::Array(_) | Shape::Map(_) => 0,
+            Shape::Union(branches) => vec_bytes(branches),
+            Shape::Record(record) => {
+                let fields: usize = record.fields.iter().map(Field::heap_bytes).sum();
+                allocation_bytes(size_of::<Record>()) + vec_bytes(&record.fields) + vec_bytes(&record.by_name) + fields
+            }
+            Shape::Enum(of) => {
+                let texts = texts_bytes(of.symbols.iter().chain(&of.default));
+                allocation_bytes(size_of::<Enum>()) + vec_bytes(&of.symbols) + texts
+            }
+            Shape::Fixed(_) => allocation_bytes(size_of::<Fixed>()),
+            Shape::Reference(reference) => {
+                allocation_bytes(size_of::<Reference>()) + texts_bytes([&reference.full_name, &reference.place])
+            }
+        };
+        shape + self.named().map_or(0, Named::heap_bytes) + members_heap_bytes(&self.properties)
+    }
+
     /// Its name, if it is a record, an enum or fixed.
     pub(super) fn named(&self) -> Option<&Named> {
         match &self.shape {

@@ -23,14 +23,17 @@ pub(super) fn canonical(value: Value) -> Result<Value, String> {
 }
 
 /// The document with the members of all objects in the order of their names, which for Java are UTF-16.
-pub(super) fn sorted(value: &Value) -> Value {
-    match value {
-        Value::Array(items) => Value::Array(items.iter().map(sorted).collect()),
-        Value::Object(members) => {
-            let mut members: Vec<_> = members.iter().map(|(name, value)| (name.clone(), sorted(value))).collect();
-            members.sort_by(|(one, _), (other, _)| one.encode_utf16().cmp(other.encode_utf16()));
-            Value::Object(members)
+pub(super) fn sorted(mut value: Value) -> Value {
+    let mut open = vec![&mut value];
+    while let Some(next) = open.pop() {
+        match next {
+            Value::Array(items) => open.extend(items),
+            Value::Object(members) => {
+                members.sort_unstable_by(|(one, _), (other, _)| one.encode_utf16().cmp(other.encode_utf16()));
+                open.extend(members.iter_mut().map(|(_, value)| value));
+            }
+            _ => {}
         }
-        other => other.clone(),
     }
+    value
 }

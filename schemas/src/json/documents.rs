@@ -5,7 +5,10 @@ use std::collections::HashSet;
 use super::canonical::canonical;
 use super::uri;
 use crate::document::Value;
-use crate::{Import, Invalid};
+use crate::{Budget, Import, Invalid, allocation_bytes};
+
+/// A base URI is scanned again for every schema below it.
+const URI_MAX_BYTES: usize = 4096;
 
 /// The schemas of schemas, without `http://`, and their drafts.
 const META_SCHEMAS: [(&str, &str); 6] = [
@@ -25,15 +28,17 @@ pub(super) fn draft_of(uri: &str) -> Option<&'static str> {
 }
 
 /// All documents that a schema may refer to.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct Documents {
     pub(super) root: Value,
     /// With the names by which they are referred to.
     pub(super) imports: Vec<(String, Value)>,
+    /// Covers the documents and the URIs that are resolved in them: each URI repeats its base, which may be long.
+    budget: Budget,
 }
 
 impl Documents {
-    pub(super) fn new(root: &Value, imports: &[Import]) -> Result<Documents, Invalid> {
+    pub(super) fn new(root: Value, imports: &[Import], budget: Budget) -> Result<Documents, Invalid> {
         let read = |import: &Import| {
             let name = &import.name;
             if !uri::is_valid(name) {
@@ -41,16 +46,36 @@ impl Documents {
                     "the reference {name} is no URI: spaces, <, >, | and the like are written %20"
                 )));
             }
-            let value =
-                Value::parse(&import.text).map_err(|error| Invalid(format!("the reference {name}, {error}")))?;
+            let value = Value::parse_within(&import.text, &budget)
+                .map_err(|error| Invalid(format!("the reference {name}, {error}")))?;
             let value =
                 canonical(value).map_err(|digits| Invalid(format!("the reference {name}: {digits} is too large")))?;
-            Ok((name.clone(), with_definitions_in_both_places(&value)))
+            Ok((name.clone(), value))
         };
-        Ok(Documents {
-            root: with_definitions_in_both_places(root),
-            imports: imports.iter().map(read).collect::<Result<_, _>>()?,
-        })
+        let imports = imports.iter().map(read).collect::<Result<_, _>>()?;
+        Ok(Documents { root, imports, budget })
+    }
+
+    /// Copies what is defined below `definitions` to `$defs`, where the later drafts read it.
+    pub(super) fn with_definitions_in_both_places(mut self) -> Result<Documents, Invalid> {
+        for document in std::iter::once(&mut self.root).chain(self.imports.iter_mut().map(|(_, import)| import)) {
+            self.budget.spend(document.get("definitions").map_or(0, Value::heap_bytes))?;
+            copy_definitions(document);
+        }
+        Ok(self)
+    }
+
+    /// Charges a resolved URI.
+    pub(super) fn charge_uri(&self, uri: &str) -> Result<(), Invalid> {
+        if uri.len() > URI_MAX_BYTES {
+            return Err(Invalid(format!("an $id or $ref resolves to a URI of more than {URI_MAX_BYTES} bytes")));
+        }
+        self.budget.spend(allocation_bytes(uri.len()))
+    }
+
+    /// Charges a part of a document that is read once more while other parts are held.
+    pub(super) fn charge_copy(&self, value: &Value) -> Result<(), Invalid> {
+        self.budget.spend(value.heap_bytes())
     }
 
     /// Documents are numbered: the root, then the imports.
@@ -62,11 +87,9 @@ impl Documents {
     }
 }
 
-/// What people define below `definitions` is also found below `$defs`.
-fn with_definitions_in_both_places(document: &Value) -> Value {
-    let mut document = document.clone();
+fn copy_definitions(document: &mut Value) {
     let definitions = document.get("definitions").map(|definitions| definitions.members().to_vec()).unwrap_or_default();
-    if let (false, Value::Object(members)) = (definitions.is_empty(), &mut document) {
+    if let (false, Value::Object(members)) = (definitions.is_empty(), document) {
         match members.iter_mut().find(|(name, _)| name == "$defs") {
             Some((_, Value::Object(defs))) => {
                 let known: HashSet<String> = defs.iter().map(|(name, _)| name.clone()).collect();
@@ -76,7 +99,20 @@ fn with_definitions_in_both_places(document: &Value) -> Value {
             None => members.push(("$defs".to_owned(), Value::Object(definitions))),
         }
     }
-    document
+}
+
+/// The steps of a pointer into a document. What is defined below `definitions` is also found below `$defs`.
+pub(super) fn steps_with_fallback<'a>(document: &Value, fragment: &'a str) -> impl Iterator<Item = String> + use<'a> {
+    let mut rest = fragment.trim_end_matches('/').split('/').skip(1).map(step).peekable();
+    let mut first = rest.next();
+    if first.as_deref() == Some("$defs") {
+        let mut has =
+            |keyword| rest.peek().is_some_and(|name| document.get(keyword).and_then(|all| all.get(name)).is_some());
+        if !has("$defs") && has("definitions") {
+            first = Some("definitions".to_owned());
+        }
+    }
+    first.into_iter().chain(rest)
 }
 
 /// A step of a way such as `#/definitions/a~1b%20c`, as it is written in the document.

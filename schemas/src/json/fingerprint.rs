@@ -121,6 +121,7 @@ impl Printer<'_> {
             self.text("kept", Some(name));
             match value {
                 Kept::Value(value) => write_value(&mut self.text, value),
+                Kept::Object(text) => Value::parse(text).iter().for_each(|value| write_value(&mut self.text, value)),
                 Kept::Schema(schema) => self.schema(*schema),
             }
         }

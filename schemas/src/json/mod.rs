@@ -9,6 +9,7 @@ mod documents;
 mod early;
 mod fingerprint;
 mod late;
+mod matcher;
 mod model;
 mod number;
 mod order;
@@ -17,12 +18,13 @@ mod place;
 mod tags;
 mod uri;
 mod validate;
+mod weight;
 
 use std::sync::OnceLock;
 
 use crate::document::Value;
 use crate::tags::{Change, Found, Tagged};
-use crate::{Difference, Import, Invalid, Strictness};
+use crate::{Budget, Difference, Import, Invalid, Strictness, allocation_bytes, imports_heap_bytes, input_bytes};
 use compare::Policy;
 use documents::Documents;
 use model::{Model, Nodes, Rule};
@@ -37,14 +39,22 @@ pub struct Schema {
 
 impl Schema {
     pub(crate) fn parse(text: &str, imports: &[Import], strictness: Strictness) -> Result<Schema, Invalid> {
-        let document = Value::parse(text).map_err(|error| Invalid(format!("this is no JSON: {error}")))?;
+        let document = Value::parse_within(text, &Budget::for_input(text.len()))
+            .map_err(|error| Invalid(format!("this is no JSON: {error}")))?;
         let document = canonical::canonical(document)
             .map_err(|digits| Invalid(format!("the exponent of {digits} is larger than Java's numbers have")))?;
         let schema = Schema { text: document.to_string(), imports: imports.to_vec(), model: OnceLock::new() };
+        drop(document);
         if strictness == Strictness::New {
             schema.model()?;
         }
         Ok(schema)
+    }
+
+    /// Builds the model, because its size cannot be predicted from the text.
+    pub(crate) fn heap_bytes(&self) -> usize {
+        let model = self.model().map_or_else(|why| allocation_bytes(why.0.capacity()), Model::heap_bytes);
+        model + allocation_bytes(self.text.capacity()) + imports_heap_bytes(&self.imports)
     }
 
     pub(crate) fn text(&self) -> String {
@@ -52,7 +62,7 @@ impl Schema {
     }
 
     pub(crate) fn normalized_text(&self) -> String {
-        Value::parse(&self.text).map_or_else(|_| self.text.clone(), |document| canonical::sorted(&document).to_string())
+        Value::parse(&self.text).map_or_else(|_| self.text.clone(), |document| canonical::sorted(document).to_string())
     }
 
     /// The registry has no other format for these schemas.
@@ -86,47 +96,51 @@ impl Schema {
         }
     }
 
-    pub(crate) fn decode(&self, payload: &[u8]) -> Result<String, Invalid> {
+    pub(crate) fn decode(&self, payload: &[u8], budget: &Budget) -> Result<String, Invalid> {
         let text =
             std::str::from_utf8(payload).map_err(|_| Invalid("the payload is no UTF-8, so no JSON".to_owned()))?;
-        self.validated(text)?;
+        self.validated(text, budget)?;
         Ok(text.to_owned())
     }
 
-    pub(crate) fn encode(&self, json: &str) -> Result<Vec<u8>, Invalid> {
-        Ok(self.validated(json)?.to_string().into_bytes())
+    pub(crate) fn encode(&self, json: &str, budget: &Budget) -> Result<Vec<u8>, Invalid> {
+        Ok(self.validated(json, budget)?.to_string().into_bytes())
     }
 
-    fn validated(&self, text: &str) -> Result<Value, Invalid> {
-        let value = Value::parse(text).map_err(|error| Invalid(format!("this is no JSON: {error}")))?;
-        validate::validate(self.model()?, &value)?;
+    fn validated(&self, text: &str, budget: &Budget) -> Result<Value, Invalid> {
+        let model = self.model();
+        let value = Value::parse_within(text, budget).map_err(|error| Invalid(format!("this is no JSON: {error}")))?;
+        validate::validate(model?, &value)?;
         Ok(value)
     }
 
     fn model(&self) -> Result<&Model, Invalid> {
         let model = self.model.get_or_init(|| {
-            let document = Value::parse(&self.text).map_err(|error| Invalid(error.to_string()))?;
-            read(&document, &self.imports)
+            let input_bytes = input_bytes(&self.text, &self.imports);
+            let budget = Budget::for_input(input_bytes);
+            let document = Value::parse_within(&self.text, &budget).map_err(|error| Invalid(error.to_string()))?;
+            read(document, &self.imports, budget, Nodes::for_input(input_bytes))
         });
         model.as_ref().map_err(Clone::clone)
     }
 }
 
-fn read(document: &Value, imports: &[Import]) -> Result<Model, Invalid> {
-    let whole = |rule: Rule| {
-        let mut nodes = Nodes::default();
-        let root = nodes.add(rule.into());
-        root.map(|root| nodes.finish(root)).ok_or_else(|| Invalid(model::TOO_MANY.to_owned()))
-    };
+fn read(document: Value, imports: &[Import], budget: Budget, mut nodes: Nodes) -> Result<Model, Invalid> {
     match document {
-        Value::Bool(true) => whole(Rule::True),
-        Value::Bool(false) => whole(Rule::False),
-        Value::Object(_) => {
-            let documents = Documents::new(document, imports)?;
-            let draft = document.get("$schema").and_then(Value::as_str).and_then(documents::draft_of);
-            if let Some("2019-09" | "2020-12") = draft { late::read(&documents) } else { early::read(&documents) }
+        Value::Bool(allows) => {
+            let root = nodes.add(if allows { Rule::True } else { Rule::False }.into());
+            root.map(|root| nodes.finish(root)).ok_or_else(|| Invalid(model::TOO_MANY.to_owned()))
         }
-        other => Err(place::Place::top("#").no_schema(other)),
+        Value::Object(_) => {
+            let draft = document.get("$schema").and_then(Value::as_str).and_then(documents::draft_of);
+            let documents = Documents::new(document, imports, budget)?;
+            if let Some("2019-09" | "2020-12") = draft {
+                late::read(&documents.with_definitions_in_both_places()?, nodes)
+            } else {
+                early::read(&documents, nodes)
+            }
+        }
+        other => Err(place::Place::top("#").no_schema(&other)),
     }
 }
 

@@ -3,13 +3,17 @@
 use std::collections::HashMap;
 
 use super::pattern::Pattern;
+use super::weight;
 use crate::document::Value;
+use crate::{Budget, allocation_bytes};
 
 /// More schemas in one are refused: a few letters can stand for many.
 const NODES_MAX: usize = 250_000;
-/// What is said then.
-pub(super) const TOO_MANY: &str =
-    "there are more than 250000 schemas in it, counting those in lists of types for each type";
+/// Nodes within nodes, not counting references. A level of JSON makes up to three; only `$dynamicRef` can make more.
+const DEPTH_MAX: u16 = 800;
+/// The refusal of a model that passes a limit.
+pub(super) const TOO_MANY: &str = "there are more than 250000 schemas in it, or they are too large or nested too deeply, \
+                                   counting each repetition by a list of types or a reference";
 
 /// A node's place in its [`Model`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -19,6 +23,8 @@ pub(super) struct NodeId(u32);
 #[derive(Clone, Debug)]
 pub(super) struct Model {
     nodes: Vec<Node>,
+    extents: Vec<Extent>,
+    heap_bytes: usize,
     pub(super) root: NodeId,
 }
 
@@ -26,35 +32,96 @@ impl Model {
     pub(super) fn node(&self, id: NodeId) -> &Node {
         &self.nodes[id.0 as usize]
     }
+
+    /// The memory of a node's own rule, which is also a measure of the work of comparing it.
+    pub(super) fn rule_bytes(&self, id: NodeId) -> usize {
+        self.extents[id.0 as usize].rule_bytes as usize
+    }
+
+    pub(super) fn heap_bytes(&self) -> usize {
+        self.heap_bytes
+    }
+}
+
+/// The size of a node.
+#[derive(Clone, Copy, Debug)]
+struct Extent {
+    rule_bytes: u32,
+    /// With all nodes in it, each as often as it occurs.
+    expanded_bytes: u32,
+    depth: u16,
 }
 
 /// A [`Model`] that is being made.
-#[derive(Default)]
-pub(super) struct Nodes(Vec<Node>);
+pub(super) struct Nodes {
+    nodes: Vec<Node>,
+    extents: Vec<Extent>,
+    budget: Budget,
+}
 
 impl Nodes {
-    /// Nothing if there are too many.
+    /// For a schema of this length. The later drafts read a definition twice, so a model may be larger than its document.
+    pub(super) fn for_input(input_bytes: usize) -> Nodes {
+        Nodes { nodes: Vec::new(), extents: Vec::new(), budget: Budget::for_input(input_bytes + input_bytes / 2) }
+    }
+
+    /// Nothing if the model passes a limit.
     pub(super) fn add(&mut self, node: Node) -> Option<NodeId> {
-        let id = NodeId(u32::try_from(self.0.len()).ok().filter(|_| self.0.len() < NODES_MAX)?);
-        self.0.push(node);
+        let id = NodeId(u32::try_from(self.nodes.len()).ok().filter(|_| self.nodes.len() < NODES_MAX)?);
+        let extent = self.charge_node(&node)?;
+        self.nodes.push(node);
+        self.extents.push(extent);
         Some(id)
     }
 
+    /// Replaces a placeholder that only references lead to. Nothing if the model passes a limit.
+    pub(super) fn set(&mut self, id: NodeId, node: Node) -> Option<()> {
+        self.extents[id.0 as usize] = self.charge_node(&node)?;
+        self.nodes[id.0 as usize] = node;
+        Some(())
+    }
+
+    /// Charges a node that is held outside the model while it is made. Nothing if the model passes a limit.
+    pub(super) fn charge_copy(&self, node: &Node) -> Option<()> {
+        self.charge_node(node).map(drop)
+    }
+
+    fn charge_node(&self, node: &Node) -> Option<Extent> {
+        let rule_bytes = weight::rule_bytes(&node.rule);
+        let own_bytes = size_of::<Node>() + size_of::<Extent>() + rule_bytes + weight::notes_bytes(node);
+        self.budget.spend(own_bytes).ok()?;
+        let (mut expanded_bytes, mut depth) = (own_bytes, 1);
+        for child in weight::children(node) {
+            let child = self.extents[child.0 as usize];
+            expanded_bytes += child.expanded_bytes as usize;
+            depth = depth.max(child.depth + 1);
+        }
+        if depth > DEPTH_MAX || expanded_bytes > self.budget.limit_bytes() {
+            return None;
+        }
+        Some(Extent { rule_bytes: rule_bytes.try_into().ok()?, expanded_bytes: expanded_bytes.try_into().ok()?, depth })
+    }
+
+    pub(super) fn spent_bytes(&self) -> usize {
+        self.budget.spent_bytes()
+    }
+
     pub(super) fn get(&self, id: NodeId) -> &Node {
-        &self.0[id.0 as usize]
+        &self.nodes[id.0 as usize]
     }
 
-    pub(super) fn get_mut(&mut self, id: NodeId) -> &mut Node {
-        &mut self.0[id.0 as usize]
-    }
-
-    pub(super) fn finish(self, root: NodeId) -> Model {
-        Model { nodes: self.0, root }
+    pub(super) fn finish(mut self, root: NodeId) -> Model {
+        self.nodes.shrink_to_fit();
+        self.extents.shrink_to_fit();
+        let lists = allocation_bytes(size_of_val(&*self.nodes)) + allocation_bytes(size_of_val(&*self.extents));
+        let nodes = self.nodes.iter().map(|node| weight::rule_bytes(&node.rule) + weight::notes_bytes(node));
+        let heap_bytes = lists + nodes.sum::<usize>();
+        Model { nodes: self.nodes, extents: self.extents, heap_bytes, root }
     }
 
     /// The same where references were made before what they lead to.
     pub(super) fn finish_with_ends(mut self, root: NodeId, ends: &HashMap<NodeId, NodeId>) -> Model {
-        for node in &mut self.0 {
+        for node in &mut self.nodes {
             if let Rule::Reference(reference) = &mut node.rule
                 && let Some(end) = ends.get(&reference.target)
             {
@@ -127,8 +194,20 @@ impl Notes {
 /// The value of a keyword that the library does not read, or that the translation from later drafts hides there.
 #[derive(Clone, Debug)]
 pub(super) enum Kept {
+    /// Anything but an object.
     Value(Value),
+    /// An object as JSON text, which is several times smaller: `definitions` may be most of a document, and is rarely needed.
+    Object(Box<str>),
     Schema(NodeId),
+}
+
+impl Kept {
+    pub(super) fn of(value: &Value) -> Kept {
+        match value {
+            Value::Object(_) => Kept::Object(value.to_string().into()),
+            _ => Kept::Value(value.clone()),
+        }
+    }
 }
 
 /// What a schema demands.
@@ -310,6 +389,7 @@ impl<T> FromIterator<(String, T)> for Named<T> {
     fn from_iter<I: IntoIterator<Item = (String, T)>>(named: I) -> Named<T> {
         let mut entries: Vec<_> = (0..).zip(named).map(|(at, (name, value))| (name, at, value)).collect();
         entries.sort_by(|(one, ..), (other, ..)| one.cmp(other));
+        entries.shrink_to_fit();
         Named { entries }
     }
 }

@@ -3,18 +3,12 @@
 //! `re2` lacks what only backtracking can do, such as looking ahead. A pattern with that is taken, as the registry does, and
 //! said to match nothing and forbid nothing.
 
-use std::sync::OnceLock;
-
-/// What a compiled expression may take, bytes: the smallest size that is enough says how long matching may take.
-const SIZES: [usize; 3] = [4 << 10, 64 << 10, 1 << 20];
-/// As much of a compiled expression is gone through for a letter in a microsecond.
-const BYTES_PER_EFFORT: usize = 16 << 10;
+use super::matcher::{self, Search};
 
 /// A regular expression.
 #[derive(Clone, Debug)]
 pub(super) struct Pattern {
     pub(super) text: String,
-    compiled: OnceLock<Option<(re2::Pattern, usize)>>,
 }
 
 impl Pattern {
@@ -22,26 +16,12 @@ impl Pattern {
     /// What Java finds wrong with it.
     pub(super) fn parse(text: &str) -> Result<Pattern, &'static str> {
         check(text)?;
-        Ok(Pattern { text: text.to_owned(), compiled: OnceLock::new() })
+        Ok(Pattern { text: text.to_owned() })
     }
 
-    /// Whether it matches a part of the text; nothing if that cannot be said.
-    pub(super) fn finds(&self, text: &str) -> Option<bool> {
-        self.compiled().map(|(pattern, _)| pattern.matches(text))
-    }
-
-    /// How long [`Pattern::finds`] takes at most, in microseconds or so: who sends a schema chooses both.
-    pub(super) fn effort(&self, text: &str) -> usize {
-        let letters = if self.compiled.get().is_some() { 0 } else { 100 } + text.len() + 1;
-        self.compiled().map_or(1, |(_, bytes)| 1 + (bytes / 1024).saturating_mul(letters) / (BYTES_PER_EFFORT / 1024))
-    }
-
-    fn compiled(&self) -> Option<&(re2::Pattern, usize)> {
-        let whole = || {
-            let whole = format!("(?s:.*)(?:{})(?s:.*)", self.text);
-            SIZES.iter().find_map(|&bytes| Some((re2::Pattern::within(&whole, bytes).ok()?, bytes)))
-        };
-        self.compiled.get_or_init(whole).as_ref()
+    /// Prepares a search in a text. This compiles the pattern unless it is cached.
+    pub(super) fn search<'a>(&self, text: &'a str) -> Search<'a> {
+        matcher::search(&self.text, text)
     }
 }
 
@@ -238,7 +218,7 @@ mod tests {
 
     #[test]
     fn patterns_look_for_a_part_of_a_text() {
-        let finds = |pattern, text| Pattern::parse(pattern).unwrap().finds(text);
+        let finds = |pattern, text| Pattern::parse(pattern).unwrap().search(text).finds();
         assert_eq!(finds("b+", "abc"), Some(true));
         assert_eq!(finds("^b", "abc"), Some(false));
         assert_eq!(finds("c$", "ab\nc"), Some(true));

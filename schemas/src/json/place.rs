@@ -4,7 +4,11 @@ use std::fmt;
 
 use super::pattern::Pattern;
 use crate::Invalid;
+use crate::budget::clipped;
 use crate::document::Value;
+
+/// The place and the reason of an error are each cut to this length: validation holds an error for every open branch.
+const MESSAGE_PART_MAX_BYTES: usize = 2048;
 
 /// The way from the top of a document to a value, for messages.
 #[derive(Clone, Copy)]
@@ -24,14 +28,14 @@ impl<'a> Place<'a> {
     }
 
     pub(super) fn error(&self, why: impl fmt::Display) -> Invalid {
-        Invalid(format!("{self}: {why}"))
+        Invalid(format!("{}: {}", clipped(self, MESSAGE_PART_MAX_BYTES), clipped(why, MESSAGE_PART_MAX_BYTES)))
     }
 
     fn unexpected(&self, wanted: &str, found: &Value) -> Invalid {
         let found = match found {
             Value::Array(_) => "a list".to_owned(),
             Value::Object(_) => "an object".to_owned(),
-            other => shortened(&other.to_string()),
+            other => shortened(other),
         };
         self.error(format!("{wanted} was expected, not {found}"))
     }
@@ -129,18 +133,21 @@ impl<'a> Place<'a> {
 
 impl fmt::Display for Place<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.before {
-            Some(before) => write!(f, "{before}/{}", self.name),
-            None => f.write_str(self.name),
-        }
+        // Errors arise at the bottom of a deep recursion, so this must not add another.
+        let names: Vec<&str> =
+            std::iter::successors(Some(self), |place| place.before).map(|place| place.name).collect();
+        let mut names = names.into_iter().rev();
+        f.write_str(names.next().unwrap_or_default())?;
+        names.try_for_each(|name| write!(f, "/{name}"))
     }
 }
 
 /// The beginning of a text, as much as a message should repeat.
-pub(super) fn shortened(text: &str) -> String {
+pub(super) fn shortened(value: impl fmt::Display) -> String {
     const CHARS_MAX: usize = 80;
+    let text = clipped(value, 4 * CHARS_MAX);
     match text.char_indices().nth(CHARS_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
+        None => text,
     }
 }

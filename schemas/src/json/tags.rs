@@ -5,13 +5,13 @@
 
 use std::collections::HashMap;
 
-use super::model::{Kept, Model, Node, NodeId, Rule};
+use super::model::{Kept, Model, Node, NodeId, Nodes, Rule};
 use super::order::{self, Keys};
 use super::{Documents, early};
-use crate::Invalid;
 use crate::document::Value;
 use crate::java_order;
 use crate::tags::{Change, Entity, Found, PROPERTY, Path, of_property};
+use crate::{Budget, Invalid};
 
 /// Adds what has tags in a schema, and in its definitions.
 pub(super) fn list(model: &Model, found: &mut Found) -> Result<(), Invalid> {
@@ -83,7 +83,8 @@ impl Visit<'_> {
         if around_it.filter(|path| path.name == "definitions").count() >= MAX_DEFINITIONS {
             return Err(Invalid("definitions are nested too deeply to look for tags in them".to_owned()));
         }
-        if let Some(Kept::Value(definitions)) = node.kept("definitions") {
+        if let Some(Kept::Object(definitions)) = node.kept("definitions") {
+            let definitions = Value::parse(definitions).map_err(|error| Invalid(error.to_string()))?;
             for (name, definition) in java_order::of_members(definitions.members()) {
                 // What nobody refers to may be anything.
                 if let (Value::Object(_), Some(model)) = (definition, alone(definition)) {
@@ -115,7 +116,9 @@ const MAX_DEFINITIONS: usize = 4;
 
 /// A part of a document as a schema of its own. What it refers to does not matter.
 fn alone(value: &Value) -> Option<Model> {
-    early::read(&Documents::new(&without_references(value), &[]).ok()?).ok()
+    let input_bytes = value.to_string().len();
+    let documents = Documents::new(without_references(value), &[], Budget::for_input(input_bytes)).ok()?;
+    early::read(&documents, Nodes::for_input(input_bytes)).ok()
 }
 
 fn without_references(value: &Value) -> Value {
@@ -278,11 +281,15 @@ impl<'a> Finder<'a> {
         let order = match self.orders.get(&walk.route) {
             Some(order) => order,
             None => {
-                self.read += walk.value.to_string().len();
+                let length = walk.value.to_string().len();
+                self.read += length;
                 if self.read > READ_MAX_BYTES {
                     return None;
                 }
-                let models = schemas.iter().map(alone).collect::<Option<Vec<_>>>()?;
+                // All models are held at once, and share one budget.
+                let budget = Budget::for_input(length);
+                let charged = |model: &Model| budget.spend(size_of::<Model>() + model.heap_bytes()).is_ok();
+                let models = schemas.iter().map(|schema| alone(schema).filter(charged)).collect::<Option<Vec<_>>>()?;
                 self.orders.entry(walk.route.clone()).or_insert(order::places(&models))
             }
         };

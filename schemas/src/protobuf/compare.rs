@@ -16,6 +16,8 @@ const NESTED_MAX: usize = 64;
 const FIELDS_MAX: usize = 20_000;
 /// More are not told.
 const DIFFERENCES_MAX: usize = 1000;
+/// Nor more than this many bytes of them: each may repeat a long name.
+const DIFFERENCES_MAX_BYTES: usize = 512 * 1024;
 
 /// A schema before or after a change.
 pub(super) struct Side<'a> {
@@ -46,6 +48,7 @@ pub(super) fn differences<'a>(old: &'a Side<'a>, new: &'a Side<'a>) -> Vec<Diffe
         postponed: HashSet::new(),
         fields: 0,
         count: 0,
+        found_bytes: 0,
         found: Vec::new(),
     };
     if old.file.package != new.file.package {
@@ -73,6 +76,7 @@ struct Comparison<'a> {
     postponed: HashSet<(Scope, Scope)>,
     fields: usize,
     count: usize,
+    found_bytes: usize,
     found: Vec<Difference>,
 }
 
@@ -89,8 +93,9 @@ fn numbers(fields: &[Field]) -> Vec<i32> {
 impl<'a> Comparison<'a> {
     fn add(&mut self, error_type: &'static str, advice: String) {
         self.count += 1;
-        if self.found.len() < DIFFERENCES_MAX {
+        if self.found.len() < DIFFERENCES_MAX && self.found_bytes < DIFFERENCES_MAX_BYTES {
             let description = description(error_type, &format!("#/{}", self.path.join("/")));
+            self.found_bytes += description.len() + advice.len();
             self.found.push(Difference { error_type, description, additional_info: None, advice: Some(advice) });
         }
     }
@@ -152,10 +157,10 @@ impl<'a> Comparison<'a> {
         old_numbers.retain(|number| old_alone.contains_key(number));
         for number in java_order::of_sets(&old_numbers, &numbers(&messages.new.fields)) {
             self.at(number, |comparison| match (old_alone.get(&number), new_alone.get(&number)) {
-                (Some(old), None) if old.label == Some(Label::Required) => {
+                (Some(old), None) if old.is_required() => {
                     comparison.add("REQUIRED_FIELD_REMOVED", format!("keep the required field {}", old.name));
                 }
-                (None, Some(new)) if new.label == Some(Label::Required) => {
+                (None, Some(new)) if new.is_required() => {
                     let advice = format!("make {} optional: older records do not have it", new.name);
                     comparison.add("REQUIRED_FIELD_ADDED", advice);
                 }
@@ -221,10 +226,22 @@ impl<'a> Comparison<'a> {
 
     fn field(&mut self, scopes: Pair<Scope>, field: Pair<&'a Field>) {
         let labels = Pair { old: field.old.label, new: field.new.label };
-        self.kinds(scopes, labels, Pair { old: &field.old.kind, new: &field.new.kind }, field.new);
+        let mut values = self.kinds(scopes, labels, Pair { old: &field.old.kind, new: &field.new.kind }, field.new);
+        // An entry that is declared by hand can have itself as its value.
+        for _ in 0..super::limits::NESTED_MAX {
+            let Some(kinds) = values else { break };
+            values = self.kinds(scopes, Pair { old: None, new: None }, kinds, field.new);
+        }
     }
 
-    fn kinds(&mut self, scopes: Pair<Scope>, labels: Pair<Option<Label>>, kinds: Pair<&str>, field: &Field) {
+    /// Compares the types of a field. If both are maps, it compares the keys and returns the types of the values.
+    fn kinds(
+        &mut self,
+        scopes: Pair<Scope>,
+        labels: Pair<Option<Label>>,
+        kinds: Pair<&'a str>,
+        field: &Field,
+    ) -> Option<Pair<&'a str>> {
         let sides = self.sides;
         let kind = Pair {
             old: FieldKind::of(&sides.old.names, scopes.old, kinds.old),
@@ -249,8 +266,8 @@ impl<'a> Comparison<'a> {
             }
             (FieldKind::Map(old_key, old_value), FieldKind::Map(new_key, new_value)) => {
                 let none = Pair { old: None, new: None };
-                self.kinds(scopes, none, Pair { old: &old_key, new: &new_key }, field);
-                self.kinds(scopes, none, Pair { old: &old_value, new: &new_value }, field);
+                self.kinds(scopes, none, Pair { old: old_key, new: new_key }, field);
+                return Some(Pair { old: old_value, new: new_value });
             }
             (FieldKind::Message(Some(old)), FieldKind::Message(Some(new))) => {
                 self.message_types(Pair { old, new }, another, field);
@@ -262,6 +279,7 @@ impl<'a> Comparison<'a> {
             }
             _ => self.add("FIELD_KIND_CHANGED", another),
         }
+        None
     }
 
     fn message_types(&mut self, types: Pair<(Scope, Found<'a>)>, another: String, field: &Field) {
@@ -307,13 +325,14 @@ fn local_name(names: &Names<'_>, scope: Scope, file: &File) -> String {
 enum FieldKind<'a> {
     /// Scalars of one group, which is named after one of them, can take each other's place.
     Scalar(&'static str),
-    Map(String, String),
+    /// The key is a scalar.
+    Map(&'a str, &'a str),
     /// Nothing if the name is of no type.
     Message(Option<(Scope, Found<'a>)>),
 }
 
 impl<'a> FieldKind<'a> {
-    fn of(names: &Names<'a>, scope: Scope, kind: &str) -> FieldKind<'a> {
+    fn of(names: &Names<'a>, scope: Scope, kind: &'a str) -> FieldKind<'a> {
         if is_scalar(kind) {
             return FieldKind::Scalar(match kind {
                 "int32" | "int64" | "uint32" | "uint64" | "bool" => "int32",
@@ -326,14 +345,15 @@ impl<'a> FieldKind<'a> {
             });
         }
         if let Some((key, value)) = kind.strip_prefix("map<").and_then(|kind| kind.strip_suffix('>')?.split_once(", "))
+            && is_scalar(key)
         {
-            return FieldKind::Map(key.to_owned(), value.to_owned());
+            return FieldKind::Map(key, value);
         }
         let found = names.resolve(scope, kind);
         match found.map(|(_, found)| found.kind) {
             Some(Type::Enum(_)) => FieldKind::Scalar("int32"),
             Some(Type::Message(entry)) if entry.is_map_entry() => match (entry.field("key"), entry.field("value")) {
-                (Some(key), Some(value)) => FieldKind::Map(key.kind.clone(), value.kind.clone()),
+                (Some(key), Some(value)) if is_scalar(&key.kind) => FieldKind::Map(&key.kind, &value.kind),
                 _ => FieldKind::Message(found),
             },
             _ => FieldKind::Message(found),

@@ -6,12 +6,15 @@ use super::well_known;
 use super::wire::{self, Raw};
 use crate::Invalid;
 use crate::document::Quoted;
+use std::collections::HashMap;
 use std::fmt::Write as _;
 
 /// Messages inside messages; the libraries stop here too.
 pub(super) const NESTED_MAX: usize = 100;
-/// Missing fields are shown, so a short payload can be a long text.
-const TEXT_MAX_BYTES: usize = 64 * 1024 * 1024;
+/// The fields of all messages in a payload together, whether it has them or not. Each is looked at.
+const FIELDS_MAX: usize = 200_000_000;
+/// The memory of a key of a map while the map is read, beyond the key's length.
+const MAP_ENTRY_BYTES: usize = 128;
 
 /// What is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,9 +25,16 @@ pub(super) enum Look {
     Plain,
 }
 
-/// A payload of the message `message` as JSON.
-pub(super) fn decode(layouts: &Layouts, message: usize, payload: &[u8], look: Look) -> Result<String, Invalid> {
-    let mut decoder = Decoder { layouts, text: String::new(), look };
+/// A payload of the message `message` as JSON. Missing fields are shown, so a short payload can be a long text: `max_bytes`
+/// limits the text, and the index of one message's values.
+pub(super) fn decode(
+    layouts: &Layouts,
+    message: usize,
+    payload: &[u8],
+    look: Look,
+    max_bytes: usize,
+) -> Result<String, Invalid> {
+    let mut decoder = Decoder { layouts, text: String::new(), look, max_bytes, fields: 0 };
     decoder.message(message, &[payload], 0)?;
     Ok(decoder.text)
 }
@@ -33,21 +43,33 @@ struct Decoder<'a> {
     layouts: &'a Layouts,
     text: String,
     look: Look,
+    max_bytes: usize,
+    fields: usize,
 }
 
 type Written = Result<(), Invalid>;
 
+fn too_large(max_bytes: usize) -> Invalid {
+    Invalid(format!("as JSON the payload has more than {max_bytes} bytes, or it has too many fields"))
+}
+
 impl<'a> Decoder<'a> {
+    fn check_size(&self) -> Written {
+        if self.text.len() > self.max_bytes || self.fields > FIELDS_MAX {
+            Err(too_large(self.max_bytes))
+        } else {
+            Ok(())
+        }
+    }
+
     /// A message, which may have come in several parts.
     fn message(&mut self, message: usize, parts: &[&[u8]], depth: usize) -> Written {
         if depth == NESTED_MAX {
             return Err(Invalid(format!("the payload is nested more than {NESTED_MAX} levels deep")));
         }
-        if self.text.len() > TEXT_MAX_BYTES {
-            return Err(Invalid(format!("as JSON the payload has more than {TEXT_MAX_BYTES} bytes")));
-        }
+        self.check_size()?;
         let layout = &self.layouts.messages[message];
-        let values = values(layout, parts)?;
+        let values = values(layout, parts, self.max_bytes)?;
         match layout.form {
             Form::Plain => self.object(layout, &values, depth, ""),
             form => self.special(form, layout, &values, depth),
@@ -59,7 +81,9 @@ impl<'a> Decoder<'a> {
         self.text.push_str(first);
         let mut is_first = first.is_empty();
         let mut rest = values;
+        self.fields += layout.fields.len();
         for (at, field) in layout.fields.iter().enumerate() {
+            field.refuse_delimited()?;
             let count = rest.iter().take_while(|(place, _)| *place == at).count();
             let (mine, others) = rest.split_at(count);
             rest = others;
@@ -78,6 +102,7 @@ impl<'a> Decoder<'a> {
     }
 
     fn field(&mut self, field: &FieldLayout, values: &[(usize, Raw<'_>)], depth: usize) -> Written {
+        self.check_size()?;
         if field.is_map {
             return self.map(field, values, depth);
         }
@@ -123,25 +148,29 @@ impl<'a> Decoder<'a> {
     fn map(&mut self, field: &FieldLayout, values: &[(usize, Raw<'_>)], depth: usize) -> Written {
         let Kind::Message(entry) = field.kind else { return Ok(()) };
         let entry = &self.layouts.messages[entry];
+        let max_bytes = self.max_bytes;
         // The last value of a key counts, in the place of the first.
-        let mut places = std::collections::HashMap::new();
-        let mut entries: Vec<(String, Vec<(usize, Raw<'_>)>)> = Vec::new();
-        for (_, value) in values {
-            let parts = self::values(entry, &[bytes_of(*value).unwrap_or_default()])?;
-            let (keys, parts): (Vec<_>, Vec<_>) = parts.into_iter().partition(|(at, _)| entry.fields[*at].number == 1);
-            let mut key = Decoder { layouts: self.layouts, text: String::new(), look: self.look };
+        let mut entries: HashMap<String, (usize, &[u8])> = HashMap::new();
+        let mut entries_bytes = 0;
+        for (place, (_, value)) in values.iter().enumerate() {
+            let payload = bytes_of(*value).unwrap_or_default();
+            let mut keys = self::values(entry, &[payload], max_bytes)?;
+            keys.retain(|(at, _)| *at == 0);
+            let mut key = Decoder { text: String::new(), ..*self };
             key.field(&entry.fields[0], &keys, depth)?;
-            let key = key.text;
-            let place = *places.entry(key.clone()).or_insert(entries.len());
-            if place == entries.len() {
-                entries.push((key, parts));
-            } else {
-                entries[place].1 = parts;
+            entries_bytes += key.text.len() + MAP_ENTRY_BYTES;
+            if entries_bytes > max_bytes {
+                return Err(too_large(max_bytes));
             }
+            entries.entry(key.text).or_insert((place, payload)).1 = payload;
         }
+        let mut sorted: Vec<_> = entries.iter().collect();
+        sorted.sort_unstable_by_key(|(_, (place, _))| *place);
         self.text.push('{');
         let start = self.text.len();
-        for (key, parts) in entries {
+        for (key, (_, payload)) in sorted {
+            let mut parts = self::values(entry, &[payload], max_bytes)?;
+            parts.retain(|(at, _)| *at == 1);
             self.comma_after(start);
             let quote = if key.starts_with('"') { "" } else { "\"" };
             let _ = write!(self.text, "{quote}{key}{quote}:");
@@ -155,19 +184,18 @@ impl<'a> Decoder<'a> {
     }
 
     /// The value of a field that the payload does not have.
-    fn missing(&mut self, kind: Kind, default: Option<&str>) {
+    fn missing(&mut self, kind: Kind, default_bytes: Option<&[u8]>) {
+        let default = default_bytes.map(String::from_utf8_lossy);
+        let default = default.as_deref();
         match kind {
             Kind::Scalar(Scalar::String) => self.quoted(default.unwrap_or_default()),
-            Kind::Scalar(Scalar::Bytes) => self.quoted(&base64::encode(default.unwrap_or_default().as_bytes())),
+            Kind::Scalar(Scalar::Bytes) => self.quoted(&base64::encode(default_bytes.unwrap_or_default())),
             Kind::Scalar(Scalar::Bool) => self.text.push_str(if default == Some("true") { "true" } else { "false" }),
             Kind::Scalar(Scalar::Double | Scalar::Float) => {
                 self.float(default.and_then(|text| text.parse::<f64>().ok()).unwrap_or_default());
             }
             Kind::Scalar(scalar) => {
-                let number = default.and_then(|text| match text.strip_prefix("0x") {
-                    Some(digits) => i128::from_str_radix(digits, 16).ok(),
-                    None => text.parse().ok(),
-                });
+                let number = default.and_then(|text| super::numbers::normalized(text).parse().ok());
                 self.integer(number.unwrap_or_default(), is_long(scalar));
             }
             Kind::Enum(place) => match (default, self.layouts.enums[place].constants.first()) {
@@ -201,6 +229,7 @@ impl<'a> Decoder<'a> {
     }
 
     fn value(&mut self, kind: Kind, value: Raw<'_>, depth: usize) -> Written {
+        self.check_size()?;
         match (kind, value) {
             (Kind::Message(message), Raw::Bytes(bytes)) => return self.message(message, &[bytes], depth + 1),
             (Kind::Enum(place), Raw::Varint(number)) => self.constant(place, number as i32),
@@ -213,9 +242,9 @@ impl<'a> Decoder<'a> {
     /// By its name, if it has one.
     fn constant(&mut self, place: usize, number: i32) {
         let layout = &self.layouts.enums[place];
-        match layout.constants.iter().find(|(_, constant)| *constant == number) {
+        match layout.name_of(number) {
             _ if layout.full_name == "google.protobuf.NullValue" => self.text.push_str("null"),
-            Some((name, _)) => self.quoted(name),
+            Some(name) => self.quoted(name),
             None => self.integer(i128::from(number), false),
         }
     }
@@ -299,7 +328,7 @@ impl<'a> Decoder<'a> {
         let payload = value.and_then(bytes_of).unwrap_or_default();
         let first = format!("\"@type\":{}", Quoted(url));
         if inner.form == Form::Plain {
-            let values = self::values(inner, &[payload])?;
+            let values = self::values(inner, &[payload], self.max_bytes)?;
             return self.object_inside(inner, &values, depth, &first);
         }
         let _ = write!(self.text, "{{{first},\"value\":");
@@ -323,7 +352,7 @@ impl<'a> Decoder<'a> {
 }
 
 /// The values of a message that it should have, by the places of their fields. Others are left out.
-fn values<'p>(layout: &MessageLayout, parts: &[&'p [u8]]) -> Result<Vec<(usize, Raw<'p>)>, Invalid> {
+fn values<'p>(layout: &MessageLayout, parts: &[&'p [u8]], max_bytes: usize) -> Result<Vec<(usize, Raw<'p>)>, Invalid> {
     let mut values = Vec::new();
     for part in parts {
         let mut part = *part;
@@ -333,11 +362,14 @@ fn values<'p>(layout: &MessageLayout, parts: &[&'p [u8]]) -> Result<Vec<(usize, 
                 && fits(&layout.fields[at], value)
             {
                 values.push((at, value));
+                if size_of_val(&*values) > max_bytes {
+                    return Err(too_large(max_bytes));
+                }
             }
         }
     }
     // Of the fields of a oneof only the last one counts.
-    let mut chosen = std::collections::HashMap::new();
+    let mut chosen = HashMap::new();
     for (at, _) in &values {
         if let Some(oneof) = layout.fields[*at].oneof {
             chosen.insert(oneof, *at);
@@ -346,7 +378,10 @@ fn values<'p>(layout: &MessageLayout, parts: &[&'p [u8]]) -> Result<Vec<(usize, 
     if !chosen.is_empty() {
         values.retain(|(at, _)| layout.fields[*at].oneof.is_none_or(|oneof| chosen.get(&oneof) == Some(at)));
     }
-    values.sort_by_key(|(at, _)| *at);
+    // Sorting allocates, and writers put the fields in order anyway.
+    if !values.is_sorted_by_key(|(at, _)| *at) {
+        values.sort_by_key(|(at, _)| *at);
+    }
     Ok(values)
 }
 

@@ -1,12 +1,13 @@
 //! Schemas as descriptors, which is how compiled programs carry them: a file is a message of `descriptor.proto` itself.
 
 use super::encode;
+use super::escapes::escaped_bytes;
 use super::known;
 use super::layout::Layouts;
 use super::merge;
 use super::model::{
     Constant, Enum, Field, File, Label, Members, Message, Method, Oneof, Reserved, Service, Setting, Syntax, Type,
-    Value,
+    Value, feature,
 };
 use super::names::{Names, Scope};
 use super::parser::is_scalar;
@@ -67,6 +68,17 @@ pub(super) const FILE_OPTIONS: [&str; 20] = [
 ];
 const FIELD_OPTIONS: [&str; 8] =
     ["ctype", "packed", "jstype", "deprecated", "debug_redact", "retention", "features", "feature_support"];
+/// The features of editions that `descriptor.proto` itself defines.
+const FEATURES: [&str; 8] = [
+    "field_presence",
+    "enum_type",
+    "repeated_field_encoding",
+    "utf8_validation",
+    "message_encoding",
+    "json_format",
+    "enforce_naming_style",
+    "default_symbol_visibility",
+];
 
 /// A file as the registry gives it to clients that ask for `serialized`.
 ///
@@ -85,7 +97,11 @@ pub(super) fn serialize(file: &File, imports: &[(String, File)]) -> Result<Vec<u
 
 /// An object of the members that are there.
 fn object<const N: usize>(members: [(&str, Option<Json>); N]) -> Json {
-    Json::Object(members.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect())
+    let is_written = |value: &Json| value.as_array().is_none_or(|items| !items.is_empty());
+    let members = members.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value.filter(is_written)?)));
+    let mut members: Vec<_> = members.collect();
+    members.shrink_to_fit();
+    Json::Object(members)
 }
 
 fn text(text: &str) -> Option<Json> {
@@ -149,6 +165,10 @@ impl Writer<'_> {
             ("extension", list(extensions, |(extendee, field)| self.extension(scope, extendee, field))),
             ("options", options(&file.options, &FILE_OPTIONS, "confluent.file_meta")),
             ("syntax", file.syntax.and_then(|syntax| text(syntax.name()))),
+            (
+                "edition",
+                if let Some(Syntax::Edition(year)) = file.syntax { text(&format!("EDITION_{year}")) } else { None },
+            ),
         ])
     }
 
@@ -233,7 +253,7 @@ impl Writer<'_> {
             kind,
             named,
             ("extendee", extendee.and_then(text)),
-            ("default_value", field.default.as_deref().and_then(text)),
+            ("default_value", default_value(field).map(Json::String)),
             ("oneof_index", oneof.map(|at| Json::Number(at.to_string()))),
             ("json_name", field.json_name.as_deref().and_then(text)),
             ("options", field_options(&field.options)),
@@ -251,6 +271,11 @@ impl Writer<'_> {
         });
         [("type", found.and_then(text)), ("type_name", text(kind))]
     }
+}
+
+fn default_value(field: &Field) -> Option<String> {
+    let bytes = field.default.as_ref()?.as_bytes()?;
+    Some(if field.kind == "bytes" { escaped_bytes(bytes) } else { String::from_utf8_lossy(bytes).into_owned() })
 }
 
 /// The name that the registry gives to the message of a map's entries.
@@ -366,9 +391,19 @@ fn options(settings: &[Setting], names: &[&str], meta: &str) -> Option<Json> {
     if settings.is_empty() {
         return None;
     }
-    let values = merge::by_name(settings);
+    // An extension may have the name of a built-in option.
+    let is_wanted = |option: &&Setting| !option.is_custom || merge::plain_name(option) == meta;
+    let wanted: Vec<Setting> = settings.iter().filter(is_wanted).cloned().collect();
+    let values = merge::by_name(&wanted);
     let mut said: Vec<(String, Json)> =
         names.iter().filter_map(|name| Some(((*name).to_owned(), json(values.get(name)?)))).collect();
+    let features = FEATURES.iter().filter_map(|name| Some(((*name).to_owned(), text(feature(settings, name)?)?)));
+    let features: Vec<(String, Json)> = features.collect();
+    // The features of a language are extensions, which are left out.
+    said.retain(|(name, _)| name != "features");
+    if !features.is_empty() {
+        said.push(("features".to_owned(), Json::Object(features)));
+    }
     if let Some(Value::Map(members)) = values.get(meta) {
         said.extend(notes(members).map(|notes| ("meta".to_owned(), notes)));
     }
@@ -397,6 +432,7 @@ fn notes(members: &Members) -> Option<Json> {
 fn json(value: &Value) -> Json {
     match value {
         Value::Text(text) => Json::String(text.clone()),
+        Value::Bytes(bytes) => Json::String(String::from_utf8_lossy(bytes).into_owned()),
         Value::Number(number) => Json::Number(number.clone()),
         Value::Word(word) if word == "true" || word == "false" => Json::Bool(word == "true"),
         Value::Word(word) => Json::String(word.clone()),

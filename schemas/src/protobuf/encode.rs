@@ -6,6 +6,7 @@ use super::layout::{FieldLayout, Form, Kind, Layouts, MessageLayout, Scalar};
 use super::well_known;
 use super::wire::{put_bytes, put_tag, put_varint, zigzag};
 use crate::Invalid;
+use crate::budget::clipped;
 use crate::document::Value;
 use std::cell::Cell;
 
@@ -25,7 +26,7 @@ struct Encoder<'a> {
 }
 
 fn wrong<T>(place: &str, wanted: &str, found: &Value) -> Result<T, Invalid> {
-    let found: String = found.to_string().chars().take(60).collect();
+    let found: String = clipped(found, 240).chars().take(60).collect();
     Err(Invalid(format!("{place} has to be {wanted}, not {found}")))
 }
 
@@ -49,11 +50,16 @@ impl Encoder<'_> {
         let Value::Object(members) = json else {
             return wrong(place, &format!("an object with the fields of {}", layout.full_name), json);
         };
-        self.members(layout, members, payload)
+        self.members(layout, members.iter(), payload)
     }
 
-    fn members(&self, layout: &MessageLayout, members: &[(String, Value)], payload: &mut Vec<u8>) -> Written {
-        let mut values = Vec::with_capacity(members.len());
+    fn members<'j>(
+        &self,
+        layout: &MessageLayout,
+        members: impl Iterator<Item = &'j (String, Value)>,
+        payload: &mut Vec<u8>,
+    ) -> Written {
+        let mut values = Vec::new();
         for (name, value) in members {
             match layout.field_named(name) {
                 Some(at) => values.push((at, value)),
@@ -82,7 +88,8 @@ impl Encoder<'_> {
                 let why = format!("{} can have {other} or {}, not both", layout.full_name, field.name);
                 return Err(Invalid(why));
             }
-            self.field(field, value, &format!("{}.{}", layout.full_name, field.name), payload)?;
+            field.refuse_delimited()?;
+            self.field(field, value, &clipped(format_args!("{}.{}", layout.full_name, field.name), 1024), payload)?;
         }
         Ok(())
     }
@@ -160,9 +167,7 @@ impl Encoder<'_> {
             Kind::Enum(at) => {
                 let layout = &self.layouts.enums[at];
                 let number = match json {
-                    Value::String(name) => {
-                        layout.constants.iter().find(|(constant, _)| constant == name).map(|(_, number)| *number)
-                    }
+                    Value::String(name) => layout.number_of(name),
                     Value::Null => Some(0),
                     other => integer(other).and_then(|number| i32::try_from(number).ok()),
                 };
@@ -233,8 +238,7 @@ impl Encoder<'_> {
         let layout = &self.layouts.messages[message];
         let mut inner = Vec::new();
         if layout.form == Form::Plain {
-            let members: Vec<_> = json.members().iter().filter(|(name, _)| name != "@type").cloned().collect();
-            self.members(layout, &members, &mut inner)?;
+            self.members(layout, json.members().iter().filter(|(name, _)| name != "@type"), &mut inner)?;
         } else {
             self.message(message, json.get("value").unwrap_or(&Value::Null), place, &mut inner)?;
         }

@@ -4,10 +4,12 @@ use super::base64;
 use super::decode::{self, Look};
 use super::descriptor::{FILE, FILE_OPTIONS, LAYOUTS};
 use super::model::{
-    Constant, Enum, Extend, Extensions, Field, File, Label, Members, Message, Method, Oneof, Reserved, Service,
-    Setting, Syntax, Type, Value,
+    Constant, Dialect, Enum, Extend, Extensions, Field, File, Label, Members, Message, Method, Oneof, Reserved,
+    Service, Setting, Syntax, Type, Value,
 };
+use super::reader::Reader;
 use crate::document::Value as Json;
+use crate::{Budget, Invalid};
 
 /// Options whose values are texts. Those of others are numbers, or words without quotes.
 const TEXTS: [&str; 14] = [
@@ -59,12 +61,32 @@ const PARTS: [&str; 17] = [
     "repeated",
 ];
 
-/// Reads a descriptor in Base64. Nothing if the text is something else.
-pub(super) fn parse(text: &str) -> Option<File> {
-    let bytes = base64::decode(text, false)?;
+/// Reads a descriptor in Base64, which may be wrapped in lines. Nothing if the text is something else.
+pub(super) fn parse(text: &str, dialect: Dialect, budget: &Budget) -> Option<Result<File, Invalid>> {
+    let bytes = base64::decode(&text.trim().replace(['\r', '\n'], ""), false)?;
     let layouts = LAYOUTS.as_ref().ok()?;
-    let text = decode::decode(layouts, layouts.named(FILE)?, &bytes, Look::Plain).ok()?;
-    Some(file(&Json::parse(&text).ok()?))
+    let text = decode::decode(layouts, layouts.named(FILE)?, &bytes, Look::Plain, budget.limit_bytes()).ok()?;
+    // A field takes a dozen bytes in a descriptor and several hundred as JSON.
+    let json = Json::parse_within(&text, &Budget::new(budget.limit_bytes() * 3 / 2));
+    drop(text);
+    Some(json.map_err(|error| Invalid(error.why)).and_then(|json| {
+        budget.spend(model_bytes("", &json))?;
+        Ok(file(&json, dialect))
+    }))
+}
+
+/// An upper estimate of the model of a part of a descriptor.
+fn model_bytes(name: &str, json: &Json) -> usize {
+    match json {
+        Json::Array(items) => items.iter().map(|item| size_of::<Setting>() + model_bytes(name, item)).sum(),
+        Json::Object(_) if name == "source_code_info" => 0,
+        Json::Object(members) => {
+            let own = if name.ends_with("_type") { size_of::<Type>() } else { size_of::<Setting>() * 2 };
+            own + members.iter().map(|(name, member)| model_bytes(name, member)).sum::<usize>()
+        }
+        Json::String(text) => text.len() + 16,
+        _ => 0,
+    }
 }
 
 fn items<'j>(json: &'j Json, name: &str) -> &'j [Json] {
@@ -83,55 +105,68 @@ fn is_true(json: &Json, name: &str) -> bool {
     json.get(name) == Some(&Json::Bool(true))
 }
 
-fn file(json: &Json) -> File {
+/// What decides how the fields of a file are read.
+#[derive(Clone, Copy)]
+struct Rules {
+    syntax: Syntax,
+    dialect: Dialect,
+}
+
+fn file(json: &Json, dialect: Dialect) -> File {
     let syntax = match text(json, "syntax").as_deref() {
         Some("proto2") => Some(Syntax::Proto2),
         Some("proto3") => Some(Syntax::Proto3),
+        Some("editions") if dialect == Dialect::Protoc => {
+            text(json, "edition").and_then(|edition| Syntax::edition(edition.strip_prefix("EDITION_")?))
+        }
         _ => None,
     };
-    let is_proto3 = syntax == Some(Syntax::Proto3);
+    let rules = Rules { syntax: syntax.unwrap_or(Syntax::Proto2), dialect };
     let places = |name| items(json, name).iter().map(Json::to_string).collect::<std::collections::HashSet<_>>();
     let (public, weak) = (places("public_dependency"), places("weak_dependency"));
     let mut file = File {
+        dialect,
         syntax,
         package: text(json, "package").filter(|package| !package.is_empty()),
         services: items(json, "service").iter().map(service).collect(),
-        extends: extends(json, is_proto3),
+        extends: extends(json, rules),
         options: options(json, &FILE_OPTIONS, "confluent.file_meta"),
-        types: types(json, "message_type", is_proto3),
+        types: types(json, "message_type", rules),
         ..File::default()
     };
     for (at, path) in items(json, "dependency").iter().enumerate() {
         let path = path.as_str().unwrap_or_default().to_owned();
         if public.contains(&at.to_string()) {
             file.public_imports.push(path);
-        } else if !weak.contains(&at.to_string()) {
+        } else if weak.contains(&at.to_string()) {
+            file.weak_imports.push(path);
+        } else {
             file.imports.push(path);
         }
     }
     file
 }
 
-fn types(json: &Json, name: &str, is_proto3: bool) -> Vec<Type> {
-    let messages = items(json, name).iter().map(|json| Type::Message(message(json, is_proto3)));
+fn types(json: &Json, name: &str, rules: Rules) -> Vec<Type> {
+    let messages = items(json, name).iter().map(|json| Type::Message(message(json, rules)));
     messages.chain(items(json, "enum_type").iter().map(|json| Type::Enum(enumeration(json)))).collect()
 }
 
-fn extends(json: &Json, is_proto3: bool) -> Vec<Extend> {
+fn extends(json: &Json, rules: Rules) -> Vec<Extend> {
     let mut extends: Vec<Extend> = Vec::new();
     let mut places = std::collections::HashMap::new();
     for json in items(json, "extension") {
         let name = text(json, "extendee").unwrap_or_default();
         let place = *places.entry(name.clone()).or_insert(extends.len());
         if place == extends.len() {
-            extends.push(Extend { name, fields: Vec::new() });
+            extends.push(Extend { name, fields: Vec::new(), groups: Vec::new() });
         }
-        extends[place].fields.push(field(json, is_proto3, false));
+        extends[place].fields.push(field(json, rules, false));
     }
     extends
 }
 
-fn message(json: &Json, is_proto3: bool) -> Message {
+fn message(json: &Json, rules: Rules) -> Message {
     const OPTIONS: [&str; 4] = ["no_standard_descriptor_accessor", "deprecated", "map_entry", "features"];
     let oneof = |json: &Json| Oneof {
         name: text(json, "name").unwrap_or_default(),
@@ -145,22 +180,23 @@ fn message(json: &Json, is_proto3: bool) -> Message {
         let has_oneof = json.get("oneof_index").is_some() && !is_true(json, "proto3_optional");
         let place = usize::try_from(number(json, "oneof_index")).unwrap_or(usize::MAX);
         match oneofs.get_mut(place).filter(|_| has_oneof) {
-            Some(oneof) => oneof.fields.push(field(json, is_proto3, true)),
-            None => fields.push(field(json, is_proto3, false)),
+            Some(oneof) => oneof.fields.push(field(json, rules, true)),
+            None => fields.push(field(json, rules, false)),
         }
     }
     oneofs.retain(|oneof| !oneof.fields.is_empty());
     let extensions = |json: &Json| Extensions { numbers: vec![range(json, 1)], options: range_options(json) };
     Message {
+        visibility: None,
         name: text(json, "name").unwrap_or_default(),
-        types: types(json, "nested_type", is_proto3),
+        types: types(json, "nested_type", rules),
         options: options(json, &OPTIONS, "confluent.message_meta"),
         reserved: reserved(json, 1),
         fields,
         oneofs,
         extensions: items(json, "extension_range").iter().map(extensions).collect(),
         groups: Vec::new(),
-        extends: extends(json, is_proto3),
+        extends: extends(json, rules),
     }
 }
 
@@ -190,6 +226,7 @@ fn enumeration(json: &Json) -> Enum {
         options: options(json, &VALUE_OPTIONS, "confluent.enum_value_meta"),
     };
     Enum {
+        visibility: None,
         name: text(json, "name").unwrap_or_default(),
         options: options(json, &["allow_alias", "deprecated", "features"], "confluent.enum_meta"),
         constants: items(json, "value").iter().map(constant).collect(),
@@ -213,12 +250,12 @@ fn service(json: &Json) -> Service {
     }
 }
 
-fn field(json: &Json, is_proto3: bool, is_in_oneof: bool) -> Field {
+fn field(json: &Json, rules: Rules, is_in_oneof: bool) -> Field {
     let label = match text(json, "label").as_deref() {
         _ if is_in_oneof => None,
         _ if is_true(json, "proto3_optional") => Some(Label::Optional),
         Some("LABEL_REPEATED") => Some(Label::Repeated),
-        _ if is_proto3 => None,
+        _ if rules.syntax != Syntax::Proto2 => None,
         Some("LABEL_REQUIRED") => Some(Label::Required),
         _ => Some(Label::Optional),
     };
@@ -231,10 +268,20 @@ fn field(json: &Json, is_proto3: bool, is_in_oneof: bool) -> Field {
         kind: text(json, "type_name").unwrap_or_else(scalar),
         name: text(json, "name").unwrap_or_default(),
         number: number(json, "number"),
-        default: text(json, "default_value").filter(|_| !is_proto3),
+        default: default(json, rules).map(Box::new),
         json_name: text(json, "json_name"),
         options: options(json, &FIELD_OPTIONS, "confluent.field_meta"),
     }
+}
+
+fn default(field: &Json, rules: Rules) -> Option<Value> {
+    let written = text(field, "default_value").filter(|_| rules.syntax != Syntax::Proto3)?;
+    if rules.dialect == Dialect::Confluent || text(field, "type").as_deref() != Some("TYPE_BYTES") {
+        return Some(Value::Word(written));
+    }
+    // A descriptor has the default of a `bytes` field with its escapes.
+    let bytes = Reader::new(&format!("\"{written}\";"), rules.dialect, &Budget::new(0)).quoted_bytes();
+    Some(bytes.map_or(Value::Text(written), Value::of_literal))
 }
 
 /// The options of a declaration, in the order of `names`, and the registry's own notes after them.

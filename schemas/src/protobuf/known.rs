@@ -2,13 +2,18 @@
 //!
 //! `known.proto` has their types without what no schema can see: options, reserved numbers, documentation.
 
-use super::model::File;
+use super::model::{Dialect, File};
 use super::parser;
+use crate::Budget;
 use std::sync::LazyLock;
 
 static FILES: LazyLock<Vec<(&str, File)>> = LazyLock::new(|| {
     let texts = include_str!("known.proto").split("// ").filter_map(|part| part.split_once('\n'));
-    texts.filter_map(|(path, text)| Some((path, parser::parse(text).ok()?))).collect()
+    texts
+        .filter_map(|(path, text)| {
+            Some((path, parser::parse(text, Dialect::Protoc, &Budget::for_input(text.len())).ok()?))
+        })
+        .collect()
 });
 
 /// With their paths.

@@ -1,10 +1,10 @@
 //! Messages as payloads have them: fields by their numbers, types found once and for all.
 
-use super::model::{Field, File, Label, Message, Setting, Syntax, Type, Value};
+use super::model::{Field, File, Label, Message, Setting, Syntax, Type, Value, feature};
 use super::names::{Names, Scope};
 use super::parser::is_map_key;
 use super::well_known::camel_case;
-use crate::Invalid;
+use crate::{Invalid, allocation_bytes};
 use std::collections::HashMap;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,7 +120,21 @@ pub(super) struct FieldLayout {
     /// Fields of one message with the same number here exclude each other.
     pub(super) oneof: Option<usize>,
     /// What proto2 gives it when it is missing.
-    pub(super) default: Option<String>,
+    pub(super) default: Option<Vec<u8>>,
+    /// Its messages are written as groups, which payloads cannot have here.
+    pub(super) is_delimited: bool,
+}
+
+impl FieldLayout {
+    pub(super) fn refuse_delimited(&self) -> Result<(), Invalid> {
+        if self.is_delimited {
+            return Err(Invalid(format!(
+                "the field {} has message_encoding DELIMITED, which is not supported",
+                self.name
+            )));
+        }
+        Ok(())
+    }
 }
 
 #[derive(Debug)]
@@ -148,6 +162,31 @@ impl MessageLayout {
 pub(super) struct EnumLayout {
     pub(super) full_name: String,
     pub(super) constants: Vec<(String, i32)>,
+    /// The positions of the constants, sorted by name and by number. Equal ones keep their order.
+    by_name: Vec<usize>,
+    by_number: Vec<usize>,
+}
+
+impl EnumLayout {
+    fn new(full_name: String, constants: Vec<(String, i32)>) -> EnumLayout {
+        let mut by_name: Vec<usize> = (0..constants.len()).collect();
+        let mut by_number = by_name.clone();
+        by_name.sort_by_key(|at| &constants[*at].0);
+        by_number.sort_by_key(|at| constants[*at].1);
+        EnumLayout { full_name, constants, by_name, by_number }
+    }
+
+    pub(super) fn name_of(&self, number: i32) -> Option<&str> {
+        let first = self.by_number.partition_point(|at| self.constants[*at].1 < number);
+        let (name, found) = &self.constants[*self.by_number.get(first)?];
+        (*found == number).then_some(name)
+    }
+
+    pub(super) fn number_of(&self, name: &str) -> Option<i32> {
+        let first = self.by_name.partition_point(|at| self.constants[*at].0.as_str() < name);
+        let (found, number) = &self.constants[*self.by_name.get(first)?];
+        (found == name).then_some(*number)
+    }
 }
 
 /// All messages of a schema and those that they have in them.
@@ -168,8 +207,8 @@ impl Layouts {
         for file in imports.iter().map(|(_, file)| file).chain([file]) {
             builder.add_types(names.package(file), &file.types);
         }
-        while let Some((scope, message, is_proto3)) = builder.waiting.pop() {
-            builder.fill(scope, message, is_proto3)?;
+        while let Some((scope, message, file)) = builder.waiting.pop() {
+            builder.fill(scope, message, file)?;
         }
         Ok(builder.layouts)
     }
@@ -177,13 +216,43 @@ impl Layouts {
     pub(super) fn named(&self, full_name: &str) -> Option<usize> {
         self.by_name.get(full_name).copied()
     }
+
+    /// An upper estimate: a list may have twice the room that it uses, and each name is also the key of a map.
+    pub(super) fn heap_bytes(&self) -> usize {
+        let name = |name: &str| 2 * allocation_bytes(name.len()) + 80;
+        let field = |field: &FieldLayout| {
+            let default = field.default.as_ref().map_or(0, |default| allocation_bytes(default.len()));
+            2 * size_of::<FieldLayout>() + name(&field.name) + name(&field.json_name) + default
+        };
+        let messages = self.messages.iter().map(|message| {
+            4 * size_of::<MessageLayout>() + name(&message.full_name) + message.fields.iter().map(field).sum::<usize>()
+        });
+        let enums = self.enums.iter().map(|one| {
+            let constants: usize = one.constants.iter().map(|(constant, _)| name(constant)).sum();
+            4 * size_of::<EnumLayout>() + name(&one.full_name) + constants
+        });
+        messages.chain(enums).sum()
+    }
+}
+
+/// Whether a message is the entry of a map as a compiler would make it. Any message can claim to be one.
+fn is_proper_entry(message: &Message) -> bool {
+    let is_single = |field: &Field| field.label != Some(Label::Repeated) && !field.kind.starts_with("map<");
+    let has = |number, is_fit: &dyn Fn(&Field) -> bool| {
+        message.fields.iter().any(|field| field.number == number && is_single(field) && is_fit(field))
+    };
+    message.fields.len() == 2
+        && message.oneofs.is_empty()
+        && message.is_map_entry()
+        && has(1, &|key| is_map_key(&key.kind))
+        && has(2, &|_| true)
 }
 
 struct Builder<'a, 'n> {
     names: &'n Names<'a>,
     places: HashMap<Scope, Kind>,
     /// Messages that have a place, but no fields yet.
-    waiting: Vec<(Scope, &'a Message, bool)>,
+    waiting: Vec<(Scope, &'a Message, &'a File)>,
     layouts: Layouts,
 }
 
@@ -209,12 +278,12 @@ impl<'a> Builder<'a, '_> {
         let full_name = self.names.full_name(scope);
         let kind = match found.kind {
             Type::Message(message) => {
-                self.waiting.push((scope, message, found.file.syntax == Some(Syntax::Proto3)));
+                self.waiting.push((scope, message, found.file));
                 Kind::Message(self.add_message(full_name))
             }
             Type::Enum(found) => {
                 let constants = found.constants.iter().map(|constant| (constant.name.clone(), constant.number));
-                self.layouts.enums.push(EnumLayout { full_name, constants: constants.collect() });
+                self.layouts.enums.push(EnumLayout::new(full_name, constants.collect()));
                 Kind::Enum(self.layouts.enums.len() - 1)
             }
         };
@@ -232,15 +301,15 @@ impl<'a> Builder<'a, '_> {
         place
     }
 
-    fn fill(&mut self, scope: Scope, message: &Message, is_proto3: bool) -> Result<(), Invalid> {
+    fn fill(&mut self, scope: Scope, message: &Message, file: &File) -> Result<(), Invalid> {
         let Some(Kind::Message(place)) = self.places.get(&scope).copied() else { return Ok(()) };
         let mut fields = Vec::new();
         for field in &message.fields {
-            fields.push(self.field(scope, field, None, is_proto3)?);
+            fields.push(self.field(scope, field, None, file)?);
         }
         for (at, oneof) in message.oneofs.iter().enumerate() {
             for field in &oneof.fields {
-                fields.push(self.field(scope, field, Some(at), is_proto3)?);
+                fields.push(self.field(scope, field, Some(at), file)?);
             }
         }
         self.set_fields(place, fields);
@@ -257,6 +326,7 @@ impl<'a> Builder<'a, '_> {
         for (at, field) in fields.iter().enumerate() {
             message.names.entry(field.json_name.clone()).or_insert(at);
         }
+        fields.shrink_to_fit();
         message.fields = fields;
     }
 
@@ -265,25 +335,30 @@ impl<'a> Builder<'a, '_> {
         scope: Scope,
         field: &Field,
         oneof: Option<usize>,
-        is_proto3: bool,
+        file: &File,
     ) -> Result<FieldLayout, Invalid> {
         let map = field.kind.strip_prefix("map<").and_then(|kind| kind.strip_suffix('>')?.split_once(", "));
         let (kind, is_map) = match map {
-            Some((key, value)) => (self.map_entry(scope, field, key, value, is_proto3)?, true),
+            Some((key, value)) => (self.map_entry(scope, field, key, value, file)?, true),
             None => {
                 let found = self.names.resolve(scope, &field.kind).and_then(|(_, found)| found.kind.as_message());
-                let is_map = found.is_some_and(Message::is_map_entry) && field.label == Some(Label::Repeated);
+                let is_map = found.is_some_and(is_proper_entry) && field.label == Some(Label::Repeated);
                 (self.kind(scope, &field.kind).ok_or_else(|| self.unknown(scope, field, &field.kind))?, is_map)
             }
         };
         let is_repeated = is_map || field.label == Some(Label::Repeated);
         let said = field.options.iter().rfind(|option| option.name == "packed");
+        let is_proto3 = file.syntax == Some(Syntax::Proto3);
+        let has_feature = |name, value| {
+            file.is_edition() && feature(&field.options, name).or_else(|| feature(&file.options, name)) == Some(value)
+        };
         let is_packed = match said {
             Some(Setting { value: Value::Word(word), .. }) => word == "true",
-            _ => is_proto3,
+            _ => is_proto3 || file.is_edition() && !has_feature("repeated_field_encoding", "EXPANDED"),
         };
         let is_message = matches!(kind, Kind::Message(_));
-        let is_implicit = is_proto3 && field.label.is_none() && oneof.is_none() && !is_message;
+        let may_be_implicit = is_proto3 || has_feature("field_presence", "IMPLICIT");
+        let is_implicit = may_be_implicit && field.label.is_none() && oneof.is_none() && !is_message;
         Ok(FieldLayout {
             number: u32::try_from(field.number).unwrap_or_default(),
             name: field.name.clone(),
@@ -295,7 +370,8 @@ impl<'a> Builder<'a, '_> {
             has_presence: !is_repeated && !is_implicit,
             is_always_shown: is_repeated || !is_message && oneof.is_none() && (is_implicit || !is_proto3),
             oneof,
-            default: field.default.clone(),
+            default: field.default.as_deref().and_then(Value::as_bytes).map(<[u8]>::to_vec),
+            is_delimited: is_message && !is_map && has_feature("message_encoding", "DELIMITED"),
         })
     }
 
@@ -307,14 +383,7 @@ impl<'a> Builder<'a, '_> {
         ))
     }
 
-    fn map_entry(
-        &mut self,
-        scope: Scope,
-        field: &Field,
-        key: &str,
-        value: &str,
-        is_proto3: bool,
-    ) -> Result<Kind, Invalid> {
+    fn map_entry(&mut self, scope: Scope, field: &Field, key: &str, value: &str, file: &File) -> Result<Kind, Invalid> {
         let place = self.add_message(String::new());
         let part = |kind: &str, name: &str, number| Field {
             label: None,
@@ -330,7 +399,7 @@ impl<'a> Builder<'a, '_> {
         }
         let mut fields = Vec::new();
         for part in [part(key, "key", 1), part(value, "value", 2)] {
-            fields.push(self.field(scope, &part, None, is_proto3)?);
+            fields.push(FieldLayout { is_delimited: false, ..self.field(scope, &part, None, file)? });
         }
         self.set_fields(place, fields);
         Ok(Kind::Message(place))

@@ -8,12 +8,15 @@ const FULL_NAME_MAX_BYTES: usize = 500;
 /// Messages in messages; the compilers of other languages stop here too.
 pub(super) const NESTED_MAX: usize = 32;
 /// Each number or range of extensions has all options of its declaration.
-const EXTENSION_OPTIONS_MAX: usize = 10_000;
+pub(super) const EXTENSION_OPTIONS_MAX: usize = 10_000;
 
 /// Refuses a file that passes a limit.
 pub(super) fn check(file: &File) -> Result<(), Invalid> {
     let package = file.package.as_deref().unwrap_or_default();
     let length = name(package, 0)?;
+    for group in file.extends.iter().flat_map(|extend| &extend.groups) {
+        types(std::slice::from_ref(&group.body), length, 0)?;
+    }
     types(&file.types, length, 0)
 }
 
@@ -40,10 +43,8 @@ fn message(message: &Message, length: usize, depth: usize) -> Result<(), Invalid
     if depth == NESTED_MAX {
         return Err(Invalid(format!("messages are nested more than {NESTED_MAX} levels deep")));
     }
-    for one in &message.extensions {
-        if one.numbers.len() > 1 && one.numbers.len() * one.options.len() > EXTENSION_OPTIONS_MAX {
-            return Err(Invalid(format!("{} has too many options for its extensions", message.name)));
-        }
+    for group in message.all_groups() {
+        types(std::slice::from_ref(&group.body), length, depth + 1)?;
     }
     types(&message.types, length, depth + 1)
 }

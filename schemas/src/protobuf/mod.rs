@@ -1,5 +1,6 @@
 //! Protocol Buffers, as Confluent's registry keeps them: read and printed by Square's Wire, normalized and compared by rules
-//! of its own.
+//! of its own. Where that would refuse a file that protoc accepts, or print one with another meaning, protoc's reading
+//! applies (`model::Dialect`).
 //!
 //! `reader.rs` finds words, `options.rs` and `parser.rs` make the declarations of `model.rs` out of them, `printer.rs` writes
 //! those, and `compare.rs` compares them. Whatever names a type asks `names.rs` what it is. `descriptor.rs` and
@@ -11,6 +12,7 @@ mod compare;
 mod decode;
 mod descriptor;
 mod encode;
+mod escapes;
 mod from_descriptor;
 mod known;
 mod layout;
@@ -29,11 +31,11 @@ mod wire;
 
 use crate::document::Value;
 use crate::tags::{Change, Tagged};
-use crate::{Difference, Import, Invalid, Strictness};
+use crate::{Budget, Difference, Import, Invalid, Strictness, check_size, input_bytes, without_bom};
 use compare::Side;
 use decode::Look;
 use layout::Layouts;
-use model::{File, Message, Type};
+use model::{Dialect, File, Message, Type};
 use names::Names;
 use printer::Style;
 use std::sync::{Arc, OnceLock};
@@ -50,24 +52,59 @@ struct Files {
     /// With the paths by which they are imported, and with what they import themselves.
     imports: Vec<(String, File)>,
     text: String,
+    /// An upper estimate of the memory of `file` and `imports`.
+    model_bytes: usize,
     /// Made when the first payload comes.
     layouts: OnceLock<Result<Layouts, Invalid>>,
 }
 
+/// The layouts of a larger model are estimated rather than built.
+const MEASURED_MAX_BYTES: usize = 256 * 1024;
+
+/// The canonical or normalized text that Confluent's registry and earlier releases of Ottla store for a schema. It may be
+/// invalid for protoc or have lost a part of the meaning, and serves only to find the id that they issued.
+pub fn legacy_text(text: &str, imports: &[Import], normalize: bool) -> Option<String> {
+    check_size(text, imports).ok()?;
+    // Only normalizing looks into references.
+    let schema = Schema::read(without_bom(text), if normalize { imports } else { &[] }, Dialect::Confluent).ok()?;
+    Some(normalize.then(|| schema.normalized().ok()).flatten().unwrap_or_else(|| schema.text()))
+}
+
 impl Schema {
     pub(crate) fn parse(text: &str, imports: &[Import], strictness: Strictness) -> Result<Schema, Invalid> {
-        let file = parse(text)?;
-        let import = |import: &Import| match parse(&import.text) {
+        let schema = Schema::read(text, imports, Dialect::Protoc)?;
+        if strictness == Strictness::New {
+            let normalized = schema.normalized()?;
+            parser::parse(&normalized, Dialect::Protoc, &Budget::for_input(normalized.len().max(text.len())))?;
+        }
+        Ok(schema)
+    }
+
+    fn read(text: &str, imports: &[Import], dialect: Dialect) -> Result<Schema, Invalid> {
+        let input_bytes = input_bytes(text, imports);
+        let budget = Budget::for_input(input_bytes);
+        let file = parse(text, dialect, &budget)?;
+        let import = |import: &Import| match parse(&import.text, dialect, &budget) {
             Ok(file) => Ok((import.name.clone(), file)),
             Err(why) => Err(Invalid(format!("in {}, {why}", import.name))),
         };
+        let files_bytes: usize = imports.iter().map(|import| size_of::<(String, File)>() + import.name.len()).sum();
         let imports = imports.iter().map(import).collect::<Result<_, _>>()?;
-        let text = printer::print(&file, Style::Canonical)?;
-        let schema = Schema { files: Arc::new(Files { file, imports, text, layouts: OnceLock::new() }) };
-        if strictness == Strictness::New {
-            parser::parse(&schema.normalized()?)?;
-        }
-        Ok(schema)
+        let mut text = printer::print(&file, Style::Canonical)?;
+        text.shrink_to_fit();
+        // The budget leaves out the length of names, and the rounding of allocations.
+        let model_bytes = (budget.spent_bytes() + input_bytes + 2 * files_bytes) / 2 * 3 + 2048;
+        Ok(Schema { files: Arc::new(Files { file, imports, text, model_bytes, layouts: OnceLock::new() }) })
+    }
+
+    pub(crate) fn heap_bytes(&self) -> usize {
+        let model_bytes = self.files.model_bytes;
+        // The layouts of a small schema may consist mostly of well-known types.
+        let layouts_bytes = match model_bytes {
+            ..=MEASURED_MAX_BYTES => self.layouts().map_or_else(|why| 2 * why.0.capacity(), Layouts::heap_bytes),
+            _ => model_bytes + MEASURED_MAX_BYTES,
+        };
+        model_bytes + layouts_bytes + crate::allocation_bytes(self.files.text.len())
     }
 
     fn normalized(&self) -> Result<String, Invalid> {
@@ -80,9 +117,9 @@ impl Schema {
         self.files.text.clone()
     }
 
-    /// What cannot be normalized has its canonical text here too.
+    /// What cannot be normalized has its canonical text here too, and so has a file of which nothing would be left.
     pub(crate) fn normalized_text(&self) -> String {
-        self.normalized().unwrap_or_else(|_| self.text())
+        self.normalized().ok().filter(|text| !text.trim().is_empty()).unwrap_or_else(|| self.text())
     }
 
     pub(crate) fn formatted_text(&self, format: &str) -> Option<String> {
@@ -90,8 +127,10 @@ impl Schema {
             "ignore_extensions" => printer::print(&self.files.file, Style::WithoutExtensions).ok(),
             "serialized" => {
                 // Without all its types a descriptor is of no use to anybody.
-                let descriptor =
-                    self.layouts().and_then(|_| descriptor::serialize(&self.files.file, &self.files.imports));
+                let Files { file, imports, layouts, .. } = &*self.files;
+                // The layouts are not kept for this, because the descriptor of a large schema needs the memory.
+                let has_types = layouts.get().map_or_else(|| Layouts::new(file, imports).is_ok(), Result::is_ok);
+                let descriptor = has_types.then(|| descriptor::serialize(file, imports))?;
                 descriptor.ok().map(|descriptor| base64::encode(&descriptor))
             }
             _ => None,
@@ -114,13 +153,13 @@ impl Schema {
         compare::differences(&old, &new)
     }
 
-    pub(crate) fn decode(&self, indexes: &[usize], payload: &[u8]) -> Result<String, Invalid> {
+    pub(crate) fn decode(&self, indexes: &[usize], payload: &[u8], budget: &Budget) -> Result<String, Invalid> {
         let (layouts, message) = self.message(indexes)?;
-        decode::decode(layouts, message, payload, Look::Json)
+        decode::decode(layouts, message, payload, Look::Json, budget.limit_bytes())
     }
 
-    pub(crate) fn encode(&self, indexes: &[usize], json: &str) -> Result<Vec<u8>, Invalid> {
-        let json = Value::parse(json).map_err(|why| Invalid(format!("the text is no JSON: {why}")))?;
+    pub(crate) fn encode(&self, indexes: &[usize], json: &str, budget: &Budget) -> Result<Vec<u8>, Invalid> {
+        let json = Value::parse_within(json, budget).map_err(|why| Invalid(format!("the text is no JSON: {why}")))?;
         let (layouts, message) = self.message(indexes)?;
         encode::encode(layouts, message, &json)
     }
@@ -165,8 +204,9 @@ impl Files {
 }
 
 /// Reads a text, or a descriptor in Base64.
-fn parse(text: &str) -> Result<File, Invalid> {
-    let file = parser::parse(text).or_else(|why| from_descriptor::parse(text).ok_or(why))?;
+fn parse(text: &str, dialect: Dialect, budget: &Budget) -> Result<File, Invalid> {
+    let file = parser::parse(text, dialect, budget);
+    let file = file.or_else(|why| from_descriptor::parse(text, dialect, budget).unwrap_or(Err(why)))?;
     limits::check(&file)?;
     Ok(file)
 }

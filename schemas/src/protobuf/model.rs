@@ -4,11 +4,27 @@ use std::collections::HashMap;
 
 /// The number that `max` stands for.
 pub(super) const NUMBER_MAX: i32 = (1 << 29) - 1;
+pub(super) const EDITIONS: [u16; 2] = [2023, 2024];
+/// Members of a value in braces are indexed by name only when there are more than this.
+const FEW_MEMBERS: usize = 8;
+
+/// Whose reading of a file applies. The two agree wherever Confluent's text is valid and keeps the meaning.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Dialect {
+    /// The printed text means to protoc what the source did.
+    #[default]
+    Protoc,
+    /// The text that Confluent's registry and earlier releases of Ottla store, defects included. It serves only to find
+    /// the ids that they issued.
+    Confluent,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Syntax {
     Proto2,
     Proto3,
+    /// With its year.
+    Edition(u16),
 }
 
 impl Syntax {
@@ -16,20 +32,34 @@ impl Syntax {
         match self {
             Syntax::Proto2 => "proto2",
             Syntax::Proto3 => "proto3",
+            Syntax::Edition(_) => "editions",
         }
+    }
+
+    pub(super) fn edition(year: &str) -> Option<Syntax> {
+        year.parse().ok().filter(|year| EDITIONS.contains(year)).map(Syntax::Edition)
     }
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct File {
+    pub(super) dialect: Dialect,
     pub(super) syntax: Option<Syntax>,
     pub(super) package: Option<String>,
     pub(super) imports: Vec<String>,
     pub(super) public_imports: Vec<String>,
+    pub(super) weak_imports: Vec<String>,
+    pub(super) option_imports: Vec<String>,
     pub(super) types: Vec<Type>,
     pub(super) services: Vec<Service>,
     pub(super) extends: Vec<Extend>,
     pub(super) options: Vec<Setting>,
+}
+
+impl File {
+    pub(super) fn is_edition(&self) -> bool {
+        matches!(self.syntax, Some(Syntax::Edition(_)))
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -53,6 +83,8 @@ impl Type {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Message {
+    /// `export` or `local`.
+    pub(super) visibility: Option<&'static str>,
     pub(super) name: String,
     pub(super) types: Vec<Type>,
     pub(super) options: Vec<Setting>,
@@ -70,10 +102,28 @@ impl Message {
         self.fields.iter().chain(self.oneofs.iter().flat_map(|oneof| &oneof.fields))
     }
 
+    /// Those inside oneofs and extensions too.
+    pub(super) fn all_groups(&self) -> impl Iterator<Item = &Group> {
+        let in_oneofs = self.oneofs.iter().flat_map(|oneof| &oneof.groups);
+        self.groups.iter().chain(in_oneofs).chain(self.extends.iter().flat_map(|extend| &extend.groups))
+    }
+
     /// A message that the compiler made for a map, as descriptors have them.
     pub(super) fn is_map_entry(&self) -> bool {
         let said = self.options.iter().rfind(|option| option.name.trim_start_matches('.') == "map_entry");
         matches!(said.map(|option| &option.value), Some(Value::Word(word) | Value::Text(word)) if word.eq_ignore_ascii_case("true"))
+    }
+
+    /// A list reserves room for four items, and most of these have one or two.
+    pub(super) fn shrink_to_fit(&mut self) {
+        self.types.shrink_to_fit();
+        self.options.shrink_to_fit();
+        self.reserved.shrink_to_fit();
+        self.fields.shrink_to_fit();
+        self.oneofs.shrink_to_fit();
+        self.extensions.shrink_to_fit();
+        self.groups.shrink_to_fit();
+        self.extends.shrink_to_fit();
     }
 
     pub(super) fn field(&self, name: &str) -> Option<&Field> {
@@ -105,9 +155,28 @@ pub(super) struct Field {
     pub(super) kind: String,
     pub(super) name: String,
     pub(super) number: i32,
-    pub(super) default: Option<String>,
+    /// Never a list or a message.
+    pub(super) default: Option<Box<Value>>,
     pub(super) json_name: Option<String>,
     pub(super) options: Vec<Setting>,
+}
+
+impl Field {
+    pub(super) fn is_required(&self) -> bool {
+        self.label == Some(Label::Required) || feature(&self.options, "field_presence") == Some("LEGACY_REQUIRED")
+    }
+}
+
+/// The value that options give to a feature of editions, in any of the ways to write it.
+pub(super) fn feature<'a>(options: &'a [Setting], name: &str) -> Option<&'a str> {
+    options.iter().filter(|option| !option.is_custom).find_map(|option| {
+        match (option.name.strip_prefix("features")?, &option.value) {
+            ("", Value::Map(members)) => members.get(name)?.as_text(),
+            ("", Value::Part(part)) if part.name == name => part.value.as_text(),
+            (rest, value) if rest.strip_prefix('.') == Some(name) => value.as_text(),
+            _ => None,
+        }
+    })
 }
 
 #[derive(Clone, Debug)]
@@ -121,9 +190,10 @@ pub(super) struct Oneof {
 #[derive(Clone, Debug)]
 pub(super) struct Group {
     pub(super) label: Option<Label>,
-    pub(super) name: String,
     pub(super) number: i32,
-    pub(super) fields: Vec<Field>,
+    pub(super) options: Vec<Setting>,
+    /// The message that the group declares, with the group's name.
+    pub(super) body: Type,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -145,10 +215,13 @@ pub(super) struct Extensions {
 pub(super) struct Extend {
     pub(super) name: String,
     pub(super) fields: Vec<Field>,
+    pub(super) groups: Vec<Group>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Enum {
+    /// `export` or `local`.
+    pub(super) visibility: Option<&'static str>,
     pub(super) name: String,
     pub(super) options: Vec<Setting>,
     pub(super) constants: Vec<Constant>,
@@ -199,6 +272,8 @@ impl Setting {
 pub(super) enum Value {
     /// What is printed in quotes.
     Text(String),
+    /// A string literal whose escapes do not spell UTF-8.
+    Bytes(Vec<u8>),
     Number(String),
     /// A boolean, or a constant of an enum.
     Word(String),
@@ -208,30 +283,61 @@ pub(super) enum Value {
     Part(Box<Setting>),
 }
 
+impl Value {
+    pub(super) fn of_literal(bytes: Vec<u8>) -> Value {
+        String::from_utf8(bytes).map_or_else(|error| Value::Bytes(error.into_bytes()), Value::Text)
+    }
+
+    /// A string, a number or a word, as it is written apart from quotes.
+    pub(super) fn as_text(&self) -> Option<&str> {
+        if let Value::Text(text) | Value::Number(text) | Value::Word(text) = self { Some(text) } else { None }
+    }
+
+    pub(super) fn as_bytes(&self) -> Option<&[u8]> {
+        if let Value::Bytes(bytes) = self { Some(bytes) } else { self.as_text().map(str::as_bytes) }
+    }
+}
+
 /// What stands in braces, in the order of the text.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Members {
     entries: Vec<(String, Value)>,
-    places: HashMap<String, usize>,
+    index: Option<Box<MemberIndex>>,
 }
 
+/// Boxed, because its size would otherwise be that of every [`Value`].
+#[derive(Clone, Debug)]
+struct MemberIndex(HashMap<String, usize>);
+
 impl Members {
+    fn position(&self, name: &str) -> Option<usize> {
+        match &self.index {
+            Some(index) => index.0.get(name).copied(),
+            None => self.entries.iter().position(|(other, _)| other == name),
+        }
+    }
+
     pub(super) fn get(&self, name: &str) -> Option<&Value> {
-        self.places.get(name).map(|place| &self.entries[*place].1)
+        self.position(name).map(|at| &self.entries[at].1)
     }
 
     pub(super) fn get_mut(&mut self, name: &str) -> Option<&mut Value> {
-        self.places.get(name).map(|place| &mut self.entries[*place].1)
+        self.position(name).map(|at| &mut self.entries[at].1)
     }
 
     pub(super) fn set(&mut self, name: String, value: Value) {
-        match self.places.get(&name) {
-            Some(place) => self.entries[*place].1 = value,
-            None => {
-                self.places.insert(name.clone(), self.entries.len());
-                self.entries.push((name, value));
-            }
+        if let Some(earlier) = self.get_mut(&name) {
+            *earlier = value;
+            return;
         }
+        if self.entries.len() < FEW_MEMBERS {
+            self.entries.reserve_exact(1);
+        } else {
+            let names = self.entries.iter().map(|(name, _)| name.clone());
+            let index = self.index.get_or_insert_with(|| Box::new(MemberIndex(names.zip(0..).collect())));
+            index.0.insert(name.clone(), self.entries.len());
+        }
+        self.entries.push((name, value));
     }
 
     pub(super) fn entries(&self) -> &[(String, Value)] {

@@ -1,7 +1,7 @@
 //! What names mean: types and extensions by their full names, found from where they are used.
 
 use super::known;
-use super::model::{Extend, Field, File, Type};
+use super::model::{Extend, Field, File, Message, Type};
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
@@ -61,6 +61,9 @@ impl<'a> Names<'a> {
         let package = self.add(Scope(0), file.package.as_deref().unwrap_or_default());
         self.add_extensions(package, &file.extends);
         self.add_types(package, &file.types, file);
+        for group in file.extends.iter().flat_map(|extend| &extend.groups) {
+            self.add_types(package, std::slice::from_ref(&group.body), file);
+        }
     }
 
     fn add_types(&mut self, outer: Scope, types: &'a [Type], file: &'a File) {
@@ -74,6 +77,7 @@ impl<'a> Names<'a> {
                 }
                 self.add_extensions(scope, &message.extends);
                 self.add_types(scope, &message.types, file);
+                message.all_groups().for_each(|group| self.add_types(scope, std::slice::from_ref(&group.body), file));
             }
         }
     }
@@ -137,6 +141,26 @@ impl<'a> Names<'a> {
     /// A field of the message that is `message`.
     pub(super) fn field(&self, message: Scope, name: &str) -> Option<&'a Field> {
         self.enter(message, name).and_then(|scope| self.entries[scope.0].field)
+    }
+
+    /// The package or message that declares a name.
+    pub(super) fn outer(&self, scope: Scope) -> Scope {
+        self.entries[scope.0].outer.unwrap_or(scope)
+    }
+
+    /// The message that a scope is.
+    pub(super) fn message(&self, scope: Scope) -> Option<&'a Message> {
+        self.entries[scope.0].found?.kind.as_message()
+    }
+
+    /// Whether protoc would take the start of a full name, written in `from` without a leading dot, for an inner name.
+    pub(super) fn is_shadowed(&self, from: Scope, full_name: &str) -> bool {
+        let first = full_name.split('.').next().unwrap_or_default();
+        let scopes = std::iter::successors(Some(from), |scope| self.entries[scope.0].outer);
+        scopes.filter(|scope| *scope != Scope(0)).filter_map(|scope| self.enter(scope, first)).any(|inner| {
+            let entry = &self.entries[inner.0];
+            first == full_name || entry.field.is_none() && entry.extension.is_none()
+        })
     }
 
     /// Without a leading dot.

@@ -19,6 +19,22 @@ pub(super) fn normalized(text: &str) -> String {
     }
 }
 
+/// [`normalized`] where that keeps the value and stays a valid literal; otherwise the shortest form of the same double.
+pub(super) fn normalized_exactly(text: &str) -> String {
+    let java = normalized(text);
+    let digits = text.trim_start_matches('-');
+    let is_whole = digits.bytes().all(|digit| digit.is_ascii_digit()) || has_x(digits);
+    if is_whole {
+        // The sign of zero matters to a floating-point field.
+        return if java == "0" && text.starts_with('-') { "-0".to_owned() } else { java };
+    }
+    let Some(number) = text.trim_end_matches(['f', 'F']).parse::<f64>().ok().filter(|number| number.is_finite()) else {
+        return text.to_owned();
+    };
+    let is_literal = java.contains('.') || java.parse::<i64>().is_ok() && java != "-0";
+    if is_literal && java.parse() == Ok(number) { java } else { format!("{number:?}") }
+}
+
 fn has_x(digits: &str) -> bool {
     digits.as_bytes().get(1).is_some_and(|letter| matches!(letter, b'x' | b'X'))
 }

@@ -5,6 +5,10 @@ use super::reader::{Read, Reader};
 
 /// Braces and brackets in each other.
 const NESTED_MAX: usize = 64;
+/// The memory of an option, a part of its name or a member of its value, with an entry in an index of members.
+const SETTING_BYTES: usize = size_of::<Setting>() + 80;
+/// The memory of an item of a list.
+const ITEM_BYTES: usize = size_of::<Value>() + 32;
 
 /// Options in brackets, if there are any.
 pub(super) fn list(reader: &mut Reader<'_>) -> Read<Vec<Setting>> {
@@ -15,6 +19,7 @@ pub(super) fn list(reader: &mut Reader<'_>) -> Read<Vec<Setting>> {
     loop {
         options.push(option(reader, b'=')?);
         if reader.take_if(b']')? {
+            options.shrink_to_fit();
             return Ok(options);
         }
         reader.require(b',')?;
@@ -26,33 +31,47 @@ pub(super) fn option(reader: &mut Reader<'_>, separator: u8) -> Read<Setting> {
     nested_option(reader, separator, 0)
 }
 
-fn nested_option(reader: &mut Reader<'_>, separator: u8, depth: usize) -> Read<Setting> {
-    let first = reader.peek()?;
-    let name = reader.name()?;
-    let name = if first == b'[' { format!("[{name}]") } else { name.to_owned() };
+/// The parts of an option's name, each with whether it stands in parentheses. Java's library keeps the dots of the first word.
+fn name(reader: &mut Reader<'_>) -> Read<Vec<(String, bool)>> {
     let mut parts: Vec<(String, bool)> = Vec::new();
-    while reader.take_if(b'.')? {
+    loop {
         let first = reader.peek()?;
-        let part = reader.name()?;
-        match first {
-            b'(' => parts.push((part.to_owned(), true)),
-            b'[' => parts.extend(format!("[{part}]").split('.').map(|part| (part.to_owned(), false))),
-            _ => parts.extend(part.split('.').map(|part| (part.to_owned(), false))),
+        let word = reader.name()?;
+        // A word includes dots, also one before a part in parentheses.
+        let (word, has_dot) = word.strip_suffix('.').map_or((word.as_str(), false), |word| (word, true));
+        let word = if first == b'[' { format!("[{word}]") } else { word.to_owned() };
+        if matches!(first, b'(' | b'[') {
+            // Normalizing writes the full name of an extension.
+            reader.spend(reader.scope_bytes)?;
+        }
+        if first == b'(' || parts.is_empty() {
+            parts.push((word, first == b'('));
+        } else {
+            parts.extend(word.split('.').take(NESTED_MAX + 1).map(|part| (part.to_owned(), false)));
+        }
+        if parts.len() > NESTED_MAX + 1 || !has_dot && !reader.take_if(b'.')? {
+            return Ok(parts);
         }
     }
+}
+
+fn nested_option(reader: &mut Reader<'_>, separator: u8, depth: usize) -> Read<Setting> {
+    let mut parts = name(reader)?;
+    reader.spend(parts.len() * SETTING_BYTES)?;
+    let (name, is_custom) = parts.remove(0);
     let depth = depth + parts.len();
     if depth > NESTED_MAX {
         return reader.wrong("the name has too many parts");
     }
-    // In braces a message needs no colon before it.
-    if separator == b'=' || reader.peek()? != b'{' {
+    // In braces a message, or a list of messages, needs no colon before it.
+    if separator == b'=' || !matches!(reader.peek()?, b'{' | b'<' | b'[') {
         reader.require(separator)?;
     }
     let mut value = value(reader, depth)?;
     for (name, is_custom) in parts.into_iter().rev() {
         value = Value::Part(Box::new(Setting { name, is_custom, value }));
     }
-    Ok(Setting { name, is_custom: first == b'(', value })
+    Ok(Setting { name, is_custom, value })
 }
 
 fn value(reader: &mut Reader<'_>, depth: usize) -> Read<Value> {
@@ -60,28 +79,31 @@ fn value(reader: &mut Reader<'_>, depth: usize) -> Read<Value> {
         return reader.wrong(&format!("the value is nested more than {NESTED_MAX} levels deep"));
     }
     match reader.peek()? {
-        b'{' => members(reader, depth + 1),
+        b'{' => members(reader, b'}', depth + 1),
+        b'<' => members(reader, b'>', depth + 1),
         b'[' => {
             reader.require(b'[')?;
             let mut items = Vec::new();
             while !reader.take_if(b']')? {
+                reader.spend(ITEM_BYTES)?;
                 items.push(value(reader, depth + 1)?);
                 if !reader.take_if(b',')? && reader.peek()? != b']' {
                     return reader.wrong("a comma or ] was expected");
                 }
             }
+            items.shrink_to_fit();
             Ok(Value::List(items))
         }
-        b'"' | b'\'' => Ok(Value::Text(reader.quoted()?)),
-        b'-' | b'0'..=b'9' => Ok(Value::Number(reader.word()?.to_owned())),
-        _ => Ok(Value::Word(reader.word()?.to_owned())),
+        b'"' | b'\'' => Ok(Value::of_literal(reader.quoted_bytes()?)),
+        b'-' | b'0'..=b'9' => Ok(Value::Number(reader.literal()?)),
+        _ => Ok(Value::Word(reader.literal()?)),
     }
 }
 
-fn members(reader: &mut Reader<'_>, depth: usize) -> Read<Value> {
-    reader.require(b'{')?;
+fn members(reader: &mut Reader<'_>, close: u8, depth: usize) -> Read<Value> {
+    reader.take()?;
     let mut members = Members::default();
-    while !reader.take_if(b'}')? {
+    while !reader.take_if(close)? {
         let Setting { name, value, .. } = nested_option(reader, b':', depth)?;
         match (members.get_mut(&name), value) {
             (Some(Value::Map(earlier)), Value::Part(part)) => earlier.set(part.name, bare(part.value)),

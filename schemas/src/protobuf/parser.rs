@@ -1,18 +1,24 @@
-//! Reads .proto files as Java's library does: what it takes is taken, and what it refuses is refused.
+//! Reads .proto files: the grammar of protoc, and whatever else Java's library accepts.
 
-use super::limits::NESTED_MAX;
+use super::limits::{EXTENSION_OPTIONS_MAX, NESTED_MAX};
 use super::model::{
-    Constant, Enum, Extend, Extensions, Field, File, Group, Label, Message, Method, NUMBER_MAX, Oneof, Reserved,
-    Service, Setting, Syntax, Type, Value,
+    Constant, Dialect, EDITIONS, Enum, Extend, Extensions, Field, File, Group, Label, Message, Method, NUMBER_MAX,
+    Oneof, Reserved, Service, Setting, Syntax, Type, Value,
 };
 use super::options;
 use super::reader::{Read, Reader};
-use crate::Invalid;
+use crate::{Budget, Invalid};
 use std::collections::HashSet;
 
-/// Reads a file.
-pub(super) fn parse(text: &str) -> Result<File, Invalid> {
-    let mut parser = Parser { reader: Reader::new(text), file: File::default(), declarations: 0, depth: 0 };
+/// The memory of the names in a declaration, beyond their length.
+const NAMES_BYTES: usize = 32;
+/// The memory of a reserved or extension range. Normalizing makes a declaration of each.
+const RANGE_BYTES: usize = 128;
+
+/// Reads a file, and charges its model to a budget.
+pub(super) fn parse(text: &str, dialect: Dialect, budget: &Budget) -> Result<File, Invalid> {
+    let file = File { dialect, ..File::default() };
+    let mut parser = Parser { reader: Reader::new(text, dialect, budget), file, declarations: 0, depth: 0 };
     parser.file()?;
     Ok(parser.file)
 }
@@ -52,6 +58,11 @@ enum Declaration {
 }
 
 impl Parser<'_> {
+    /// Charges a declaration of this type.
+    fn spend<T>(&self) -> Read<()> {
+        self.reader.spend(size_of::<T>() + NAMES_BYTES)
+    }
+
     fn file(&mut self) -> Read<()> {
         let mut names = HashSet::new();
         while !self.reader.is_at_end()? {
@@ -86,7 +97,12 @@ impl Parser<'_> {
         let word = self.reader.word()?;
         let is_nesting = matches!(place, Place::File | Place::Message);
         match word {
-            "package" | "import" | "syntax" if place == Place::File => self.head(word, at, index),
+            "export" | "local"
+                if is_nesting && self.reader.is_at_word(&["message", "enum"]) && self.file.is_edition() =>
+            {
+                self.type_with_visibility(if word == "export" { "export" } else { "local" })
+            }
+            "package" | "import" | "syntax" | "edition" if place == Place::File => self.head(word, at, index),
             "option" => {
                 let option = options::option(&mut self.reader, b'=')?;
                 self.reader.require(b';')?;
@@ -102,44 +118,65 @@ impl Parser<'_> {
             "extensions" if place == Place::Message => Ok(Declaration::Extensions(self.extensions()?)),
             _ if matches!(place, Place::Message | Place::Extend) => self.field(word, at),
             _ if place == Place::Enum => Ok(Declaration::Constant(self.constant(word, at)?)),
-            "edition" if place == Place::File => {
-                self.reader.wrong_at(at, "editions are not supported: say syntax = \"proto3\" or \"proto2\"")
-            }
             _ => self.reader.wrong_at(at, &format!("{word} is not expected here")),
         }
+    }
+
+    fn type_with_visibility(&mut self, visibility: &'static str) -> Read<Declaration> {
+        let visibility = Some(visibility);
+        Ok(Declaration::Type(match self.reader.word()? {
+            "message" => Type::Message(Message { visibility, ..self.message()? }),
+            _ => Type::Enum(Enum { visibility, ..self.enumeration()? }),
+        }))
     }
 
     /// What stands at the head of a file.
     fn head(&mut self, word: &str, at: usize, index: usize) -> Read<Declaration> {
         match word {
-            "package" => self.file.package = Some(self.reader.name()?.to_owned()),
-            "import" => {
-                let kind = if self.reader.is_at_quote()? { "" } else { self.reader.word()? };
-                let path = import_path(&self.reader.quoted()?);
-                match kind {
-                    "" => self.file.imports.push(path),
-                    "public" => self.file.public_imports.push(path),
-                    // These are not printed, and nothing else asks for them.
-                    "weak" => {}
-                    _ => return self.reader.wrong_at(at, "a path in quotes was expected"),
-                }
+            "package" => {
+                let first = self.reader.name()?;
+                let package = self.reader.rest_of_dotted(&first)?;
+                self.reader.scope_bytes = package.len();
+                self.file.package = Some(package);
             }
+            "import" => self.import(at)?,
             _ => {
                 if self.file.syntax.is_some() || index > 0 {
-                    return self.reader.wrong_at(at, "the syntax has to be the first declaration of the file");
+                    return self
+                        .reader
+                        .wrong_at(at, &format!("the {word} has to be the first declaration of the file"));
                 }
                 self.reader.require(b'=')?;
-                self.file.syntax = match self.reader.quoted()?.as_str() {
-                    "proto2" => Some(Syntax::Proto2),
-                    "proto3" => Some(Syntax::Proto3),
-                    other => {
+                let name = self.reader.quoted()?;
+                self.file.syntax = match (word, name.as_str()) {
+                    ("syntax", "proto2") => Some(Syntax::Proto2),
+                    ("syntax", "proto3") => Some(Syntax::Proto3),
+                    ("syntax", other) => {
                         return self.reader.wrong_at(at, &format!("the syntax is proto2 or proto3, not {other}"));
                     }
+                    (_, year) => Syntax::edition(year),
                 };
+                if self.file.syntax.is_none() {
+                    return self.reader.wrong_at(at, &format!("the edition is one of {EDITIONS:?}, not {name}"));
+                }
             }
         }
         self.reader.require(b';')?;
         Ok(Declaration::Done)
+    }
+
+    fn import(&mut self, at: usize) -> Read<()> {
+        self.spend::<String>()?;
+        let kind = if self.reader.is_at_quote()? { "" } else { self.reader.word()? };
+        let path = import_path(&self.reader.quoted()?);
+        match kind {
+            "" => self.file.imports.push(path),
+            "public" => self.file.public_imports.push(path),
+            "weak" => self.file.weak_imports.push(path),
+            "option" => self.file.option_imports.push(path),
+            _ => return self.reader.wrong_at(at, "a path in quotes was expected"),
+        }
+        Ok(())
     }
 
     /// Reads declarations up to the closing brace.
@@ -152,11 +189,20 @@ impl Parser<'_> {
     }
 
     fn message(&mut self) -> Read<Message> {
+        let name = self.reader.name()?;
+        self.message_body(name)
+    }
+
+    /// The body of a message or of a group. All recursion of the parser passes through here.
+    fn message_body(&mut self, name: String) -> Read<Message> {
         if self.depth == NESTED_MAX {
             return self.reader.wrong(&format!("messages are nested more than {NESTED_MAX} levels deep"));
         }
         self.depth += 1;
-        let mut message = Message { name: self.reader.name()?.to_owned(), ..Message::default() };
+        self.reader.scope_bytes += name.len() + 1;
+        // The layout of its payloads has the full name twice.
+        self.reader.spend(size_of::<Group>() + NAMES_BYTES + 2 * self.reader.scope_bytes)?;
+        let mut message = Message { name, ..Message::default() };
         self.block(Place::Message, |declaration| match declaration {
             Declaration::Field(one) => message.fields.push(one),
             Declaration::Oneof(one) => message.oneofs.push(one),
@@ -169,49 +215,63 @@ impl Parser<'_> {
             _ => {}
         })?;
         self.depth -= 1;
+        self.reader.scope_bytes -= message.name.len() + 1;
+        message.shrink_to_fit();
         Ok(message)
     }
 
     fn extend(&mut self) -> Read<Extend> {
-        let mut extend = Extend { name: self.reader.name()?.to_owned(), fields: Vec::new() };
-        self.block(Place::Extend, |declaration| {
-            if let Declaration::Field(one) = declaration {
-                extend.fields.push(one);
-            }
+        self.spend::<Extend>()?;
+        let first = self.reader.name()?;
+        let mut extend = Extend { name: self.reader.rest_of_dotted(&first)?, fields: Vec::new(), groups: Vec::new() };
+        let keeps_groups = self.file.dialect == Dialect::Protoc;
+        self.block(Place::Extend, |declaration| match declaration {
+            Declaration::Field(one) => extend.fields.push(one),
+            Declaration::Group(one) if keeps_groups => extend.groups.push(one),
+            _ => {}
         })?;
+        extend.fields.shrink_to_fit();
+        extend.groups.shrink_to_fit();
         Ok(extend)
     }
 
     fn service(&mut self) -> Read<Service> {
-        let name = self.reader.name()?.to_owned();
+        self.spend::<Service>()?;
+        let name = self.reader.name()?;
         let mut service = Service { name, methods: Vec::new(), options: Vec::new() };
         self.block(Place::Service, |declaration| match declaration {
             Declaration::Method(one) => service.methods.push(one),
             Declaration::Option(one) => service.options.push(one),
             _ => {}
         })?;
+        service.methods.shrink_to_fit();
+        service.options.shrink_to_fit();
         Ok(service)
     }
 
     fn enumeration(&mut self) -> Read<Enum> {
-        let name = self.reader.name()?.to_owned();
-        let mut found = Enum { name, options: Vec::new(), constants: Vec::new(), reserved: Vec::new() };
+        self.spend::<Type>()?;
+        let name = self.reader.name()?;
+        let mut found =
+            Enum { visibility: None, name, options: Vec::new(), constants: Vec::new(), reserved: Vec::new() };
         self.block(Place::Enum, |declaration| match declaration {
             Declaration::Constant(one) => found.constants.push(one),
             Declaration::Option(one) => found.options.push(one),
             Declaration::Reserved(one) => found.reserved.push(one),
             _ => {}
         })?;
+        found.constants.shrink_to_fit();
+        found.options.shrink_to_fit();
         Ok(found)
     }
 
     fn constant(&mut self, name: &str, at: usize) -> Read<Constant> {
+        self.spend::<Constant>()?;
         self.refuse_digit(name, at)?;
         self.reader.require(b'=')?;
         let number = self.reader.number()?;
         let options = options::list(&mut self.reader)?;
         self.reader.require(b';')?;
-        self.reader.trailing_comment()?;
         Ok(Constant { name: name.to_owned(), number, options })
     }
 
@@ -223,7 +283,8 @@ impl Parser<'_> {
     }
 
     fn method(&mut self) -> Read<Method> {
-        let name = self.reader.name()?.to_owned();
+        self.spend::<Method>()?;
+        let name = self.reader.name()?;
         let (request, is_request_stream) = self.method_type()?;
         let at = self.reader.at();
         if self.reader.word()? != "returns" {
@@ -240,6 +301,7 @@ impl Parser<'_> {
         } else {
             self.reader.require(b';')?;
         }
+        options.shrink_to_fit();
         Ok(Method { name, request, response, is_request_stream, is_response_stream, options })
     }
 
@@ -255,13 +317,8 @@ impl Parser<'_> {
 
     /// A scalar, a name or a map, of which the first word was read.
     fn data_type(&mut self, word: &str, depth: usize) -> Read<String> {
-        if word != "map" {
-            let mut kind = word.to_owned();
-            while self.reader.take_if(b'.')? {
-                kind.push('.');
-                kind.push_str(self.reader.word()?);
-            }
-            return Ok(kind);
+        if word != "map" || self.reader.peek()? != b'<' {
+            return self.reader.rest_of_dotted(word);
         }
         let at = self.reader.at();
         if depth == NESTED_MAX {
@@ -291,7 +348,7 @@ impl Parser<'_> {
             _ => None,
         };
         let is_map = word == "map" && self.reader.peek()? == b'<';
-        if label.is_none() && self.file.syntax != Some(Syntax::Proto3) && !is_map {
+        if label.is_none() && matches!(self.file.syntax, None | Some(Syntax::Proto2)) && !is_map {
             let why =
                 format!("{word} needs optional, required or repeated before it, or syntax = \"proto3\" at the top");
             return self.reader.wrong_at(at, &why);
@@ -309,26 +366,33 @@ impl Parser<'_> {
 
     fn rest_of_field(&mut self, label: Option<Label>, kind: String) -> Read<Field> {
         let at = self.reader.at();
-        let name = self.reader.name()?.to_owned();
+        self.spend::<Field>()?;
+        if kind.starts_with("map<") {
+            // Descriptors and layouts have a message with two fields and an option for it.
+            self.spend::<[Field; 5]>()?;
+        }
+        let name = self.reader.name()?;
         self.refuse_digit(&name, at)?;
         self.reader.require(b'=')?;
         let number = self.reader.number()?;
         let at = self.reader.at();
         let mut options = options::list(&mut self.reader)?;
-        let mut special = |name: &str| -> Read<Option<String>> {
+        let takes_custom = self.file.dialect == Dialect::Confluent;
+        let mut special = |name: &str| -> Read<Option<Value>> {
             let mut found = None;
-            for option in options.extract_if(.., |option| option.name == name) {
-                found = match option.value {
-                    Value::Text(text) | Value::Number(text) | Value::Word(text) => Some(text),
-                    _ => return self.reader.wrong_at(at, &format!("{name} has one plain value")),
-                };
+            for option in options.extract_if(.., |option| option.name == name && (takes_custom || !option.is_custom)) {
+                if option.value.as_bytes().is_none() {
+                    return self.reader.wrong_at(at, &format!("{name} has one plain value"));
+                }
+                found = Some(option.value);
             }
             Ok(found)
         };
-        let default = special("default")?;
+        let default = special("default")?.map(Box::new);
         let json_name = special("json_name")?;
+        let json_name =
+            json_name.as_ref().and_then(Value::as_bytes).map(|name| String::from_utf8_lossy(name).into_owned());
         self.reader.require(b';')?;
-        self.reader.trailing_comment()?;
         Ok(Field { label, kind, name, number, default, json_name, options })
     }
 
@@ -336,21 +400,13 @@ impl Parser<'_> {
         let name = self.reader.word()?.to_owned();
         self.reader.require(b'=')?;
         let number = self.reader.number()?;
-        let mut fields = Vec::new();
-        self.reader.require(b'{')?;
-        while !self.reader.take_if(b'}')? {
-            let at = self.reader.at();
-            let word = self.reader.word()?;
-            match self.field(word, at)? {
-                Declaration::Field(one) => fields.push(one),
-                _ => return self.reader.wrong_at(at, "a group has only fields"),
-            }
-        }
-        Ok(Group { label, name, number, fields })
+        let options = options::list(&mut self.reader)?;
+        Ok(Group { label, number, options, body: Type::Message(self.message_body(name)?) })
     }
 
     fn oneof(&mut self) -> Read<Oneof> {
-        let name = self.reader.name()?.to_owned();
+        self.spend::<Oneof>()?;
+        let name = self.reader.name()?;
         let mut oneof = Oneof { name, fields: Vec::new(), groups: Vec::new(), options: Vec::new() };
         self.reader.require(b'{')?;
         while !self.reader.take_if(b'}')? {
@@ -364,20 +420,26 @@ impl Parser<'_> {
                 kind => oneof.fields.push(self.rest_of_field(None, kind.to_owned())?),
             }
         }
+        oneof.fields.shrink_to_fit();
+        oneof.groups.shrink_to_fit();
+        oneof.options.shrink_to_fit();
         Ok(oneof)
     }
 
     fn reserved(&mut self) -> Read<Vec<Reserved>> {
         let mut values = Vec::new();
         loop {
+            self.reader.spend(RANGE_BYTES)?;
             if self.reader.is_at_quote()? {
                 values.push(Reserved::Name(self.reader.quoted()?));
+            } else if self.file.is_edition() && !matches!(self.reader.peek()?, b'-' | b'0'..=b'9') {
+                values.push(Reserved::Name(self.reader.word()?.to_owned()));
             } else {
                 values.push(self.numbers(b";")?);
             }
             if !self.reader.take_if(b',')? {
                 self.reader.require(b';')?;
-                self.reader.trailing_comment()?;
+                values.shrink_to_fit();
                 return Ok(values);
             }
         }
@@ -386,9 +448,18 @@ impl Parser<'_> {
     fn extensions(&mut self) -> Read<Extensions> {
         let mut numbers = Vec::new();
         loop {
+            self.reader.spend(RANGE_BYTES)?;
             numbers.push(self.numbers(b";[")?);
             if !self.reader.take_if(b',')? {
+                let (at, spent_bytes) = (self.reader.at(), self.reader.spent_bytes());
                 let options = options::list(&mut self.reader)?;
+                if numbers.len() > 1 && numbers.len() * options.len() > EXTENSION_OPTIONS_MAX {
+                    return self.reader.wrong_at(at, "there are too many options for these extensions");
+                }
+                // Normalized texts and descriptors repeat the options for each range.
+                let options_bytes = self.reader.at() - at + self.reader.spent_bytes() - spent_bytes;
+                self.reader.spend(options_bytes.saturating_mul(numbers.len() - 1))?;
+                numbers.shrink_to_fit();
                 self.reader.require(b';')?;
                 return Ok(Extensions { numbers, options });
             }
@@ -406,12 +477,10 @@ impl Parser<'_> {
         if self.reader.word()? != "to" {
             return self.reader.wrong_at(at, "a comma, a semicolon or to was expected");
         }
-        let last = match self.reader.word()? {
-            "max" => NUMBER_MAX,
-            word => match word.parse() {
-                Ok(last) => last,
-                Err(_) => return self.reader.wrong_at(at, &format!("a whole number or max was expected, not {word}")),
-            },
+        let last = if self.reader.is_at_word(&["max"]) {
+            self.reader.word().map(|_| NUMBER_MAX)?
+        } else {
+            self.reader.number()?
         };
         Ok(Reserved::Range(first, last))
     }

@@ -1,9 +1,10 @@
 //! Files as the registry writes them. This text decides which id a schema gets: not a space of it may change.
 
-use super::merge;
+use super::escapes::{escaped, escaped_bytes};
+use super::merge::{self, Site};
 use super::model::{
-    Constant, Enum, Extend, Extensions, Field, File, Group, Label, Members, Message, Method, NUMBER_MAX, Oneof,
-    Reserved, Service, Setting, Syntax, Type, Value,
+    Constant, Dialect, Enum, Extend, Extensions, Field, File, Group, Label, Members, Message, Method, NUMBER_MAX,
+    Oneof, Reserved, Service, Setting, Syntax, Type, Value,
 };
 use super::names::{Names, Scope};
 use super::numbers;
@@ -12,7 +13,7 @@ use crate::Invalid;
 use std::borrow::Cow;
 
 /// Longer texts are refused: indentation and normalizing can make much out of little.
-const TEXT_MAX_BYTES: usize = 8 * crate::TEXT_MAX_BYTES;
+const TEXT_MAX_BYTES: usize = 4 * crate::TEXT_MAX_BYTES;
 
 type Written = Result<(), Invalid>;
 
@@ -32,7 +33,14 @@ pub(super) enum Style<'a> {
 /// # Errors
 /// When the text is too long, or is to be normalized and names a type that is nowhere.
 pub(super) fn print(file: &File, style: Style<'_>) -> Result<String, Invalid> {
-    let mut printer = Printer { text: String::new(), indent: 0, is_line_start: true, style };
+    let mut printer = Printer {
+        text: String::new(),
+        indent: 0,
+        is_line_start: true,
+        style,
+        dialect: file.dialect,
+        is_edition: file.is_edition(),
+    };
     printer.file(file)?;
     printer.refuse_length()?;
     Ok(printer.text)
@@ -43,6 +51,8 @@ struct Printer<'a> {
     indent: usize,
     is_line_start: bool,
     style: Style<'a>,
+    dialect: Dialect,
+    is_edition: bool,
 }
 
 impl<'a> Printer<'a> {
@@ -88,18 +98,34 @@ impl<'a> Printer<'a> {
         matches!(self.style, Style::Normalized(..))
     }
 
+    fn is_exact(&self) -> bool {
+        self.dialect == Dialect::Protoc
+    }
+
+    /// A path or a reserved name in quotes. Java's library escapes nothing there.
+    fn quoted_name(&self, name: &str) -> String {
+        let needs_escapes = self.is_exact() && name.contains(['"', '\\', '\n', '\0']);
+        format!("\"{}\"", if needs_escapes { escaped(name, self.dialect) } else { name.to_owned() })
+    }
+
+    fn visibility(&mut self, visibility: Option<&str>) {
+        if let Some(word) = visibility {
+            self.put(word);
+            self.put(" ");
+        }
+    }
+
     fn has_extensions(&self) -> bool {
         !matches!(self.style, Style::WithoutExtensions)
     }
 
     /// The items, sorted by a number if the text is normalized. Equal ones keep their order.
-    fn sorted<'t, T: Clone, K: Ord>(&self, items: &'t [T], key: impl Fn(&T) -> K) -> Cow<'t, [T]> {
-        if !self.is_normalized() || items.is_sorted_by_key(&key) {
-            return Cow::Borrowed(items);
+    fn sorted<'t, T, K: Ord>(&self, items: impl IntoIterator<Item = &'t T>, key: impl Fn(&'t T) -> K) -> Vec<&'t T> {
+        let mut sorted: Vec<&T> = items.into_iter().collect();
+        if self.is_normalized() {
+            sorted.sort_by_key(|item| key(item));
         }
-        let mut sorted = items.to_vec();
-        sorted.sort_by_key(key);
-        Cow::Owned(sorted)
+        sorted
     }
 
     /// Prints what is inside a type, where names have their meaning from.
@@ -129,16 +155,24 @@ impl<'a> Printer<'a> {
     }
 
     fn file(&mut self, file: &File) -> Written {
-        if let Some(syntax) = file.syntax.filter(|syntax| !self.is_normalized() || *syntax == Syntax::Proto3) {
-            self.put(&format!("syntax = \"{}\";\n", syntax.name()));
+        match file.syntax {
+            Some(Syntax::Edition(year)) => self.put(&format!("edition = \"{year}\";\n")),
+            Some(Syntax::Proto2) if self.is_normalized() => {}
+            Some(syntax) => self.put(&format!("syntax = \"{}\";\n", syntax.name())),
+            None => {}
         }
         if let Some(package) = &file.package {
             self.put(&format!("package {package};\n"));
         }
-        if !file.imports.is_empty() || !file.public_imports.is_empty() {
+        let imports: [(&str, &[String]); 4] = [
+            ("import", &file.imports),
+            ("import public", &file.public_imports),
+            ("import weak", if self.is_exact() { &file.weak_imports } else { &[] }),
+            ("import option", &file.option_imports),
+        ];
+        if imports.iter().any(|(_, paths)| !paths.is_empty()) {
             self.put("\n");
-            self.imports("import", &file.imports);
-            self.imports("import public", &file.public_imports);
+            imports.into_iter().for_each(|(word, paths)| self.imports(word, paths));
         }
         let options = self.options(&file.options);
         if !options.is_empty() {
@@ -154,12 +188,12 @@ impl<'a> Printer<'a> {
     }
 
     fn imports(&mut self, word: &str, paths: &[String]) {
-        let mut paths = self.sorted(paths, String::clone);
+        let mut paths = self.sorted(paths, String::as_str);
         if self.is_normalized() {
-            paths.to_mut().dedup();
+            paths.dedup();
         }
-        for path in paths.iter() {
-            self.put(&format!("{word} \"{path}\";\n"));
+        for path in paths {
+            self.put(&format!("{word} {};\n", self.quoted_name(path)));
         }
     }
 
@@ -187,18 +221,22 @@ impl<'a> Printer<'a> {
     }
 
     fn message(&mut self, message: &Message) -> Written {
+        self.visibility(message.visibility);
         self.put(&format!("message {} {{", message.name));
+        self.message_body(message)
+    }
+
+    /// What follows the opening brace of a message or a group.
+    fn message_body(&mut self, message: &Message) -> Written {
         self.reserved(&message.reserved)?;
         let options = self.options(&message.options);
         self.part(&options, |printer, option| {
             printer.option_line(option);
             Ok(())
         })?;
-        let fields = self.sorted(&message.fields, |field| field.number);
-        self.part(&fields, Printer::field)?;
+        self.fields(&message.fields)?;
         self.oneofs(&message.oneofs)?;
-        let groups = self.sorted(&message.groups, |group| group.number);
-        self.part(&groups, Printer::group)?;
+        self.groups(&message.groups)?;
         if self.has_extensions() {
             self.extensions(&message.extensions)?;
         }
@@ -236,8 +274,12 @@ impl<'a> Printer<'a> {
                 Reserved::Number(number) => self.put(&number.to_string()),
                 Reserved::Range(first, last) if first == last && self.is_normalized() => self.put(&first.to_string()),
                 Reserved::Range(first, last) if *last < NUMBER_MAX => self.put(&format!("{first} to {last}")),
+                Reserved::Range(first, last) if self.is_exact() && (NUMBER_MAX + 1..i32::MAX).contains(last) => {
+                    self.put(&format!("{first} to {last}"));
+                }
                 Reserved::Range(first, _) => self.put(&format!("{first} to max")),
-                Reserved::Name(name) => self.put(&format!("\"{name}\"")),
+                Reserved::Name(name) if self.is_edition && is_identifier(name) => self.put(name),
+                Reserved::Name(name) => self.put(&self.quoted_name(name)),
             }
         }
     }
@@ -267,15 +309,16 @@ impl<'a> Printer<'a> {
         if !self.is_normalized() {
             return self.part(oneofs, Printer::oneof);
         }
-        let mut sorted: Vec<Oneof> = oneofs.iter().filter(|oneof| !oneof.fields.is_empty()).cloned().collect();
-        for oneof in &mut sorted {
-            oneof.fields.sort_by_key(|field| field.number);
-        }
-        sorted.sort_by_key(|oneof| oneof.fields[0].number);
+        let lowest_number = |oneof: &Oneof| {
+            let of_groups = oneof.groups.iter().map(|group| group.number).min().filter(|_| self.is_exact());
+            oneof.fields.iter().map(|field| field.number).min().or(of_groups)
+        };
+        let mut sorted: Vec<&Oneof> = oneofs.iter().filter(|oneof| lowest_number(oneof).is_some()).collect();
+        sorted.sort_by_cached_key(|oneof| lowest_number(oneof));
         if sorted.is_empty() && !oneofs.is_empty() {
             self.put("\n");
         }
-        self.part(&sorted, Printer::oneof)
+        self.part(&sorted, |printer, oneof| printer.oneof(oneof))
     }
 
     fn oneof(&mut self, oneof: &Oneof) -> Written {
@@ -285,9 +328,8 @@ impl<'a> Printer<'a> {
             printer.option_line(option);
             Ok(())
         })?;
-        self.part(&oneof.fields, Printer::field)?;
-        let groups = self.sorted(&oneof.groups, |group| group.number);
-        self.part(&groups, Printer::group)?;
+        self.fields(&oneof.fields)?;
+        self.groups(&oneof.groups)?;
         self.put("}\n");
         Ok(())
     }
@@ -299,37 +341,54 @@ impl<'a> Printer<'a> {
         }
     }
 
-    fn group(&mut self, group: &Group) -> Written {
-        self.label(group.label);
-        self.put(&format!("group {} = {} {{", group.name, group.number));
-        let fields = self.sorted(&group.fields, |field| field.number);
-        self.part(&fields, Printer::field)?;
-        self.put("}\n");
-        Ok(())
+    fn fields<'t>(&mut self, fields: impl IntoIterator<Item = &'t Field>) -> Written {
+        let fields = self.sorted(fields, |field| field.number);
+        self.part(&fields, |printer, field| printer.field(field))
     }
 
+    fn groups<'t>(&mut self, groups: impl IntoIterator<Item = &'t Group>) -> Written {
+        let groups = self.sorted(groups, |group| group.number);
+        self.part(&groups, |printer, group| printer.group(group))
+    }
+
+    fn group(&mut self, group: &Group) -> Written {
+        let Type::Message(body) = &group.body else { return Ok(()) };
+        self.label(group.label);
+        self.put(&format!("group {} = {} ", body.name, group.number));
+        let options = self.options(&group.options);
+        if !options.is_empty() {
+            self.bracketed(&options, Printer::option);
+            self.put(" ");
+        }
+        self.put("{");
+        self.inside(&body.name, |printer| printer.message_body(body))
+    }
+
+    /// A normalized text has one block for each message that is extended.
     fn extends(&mut self, extends: &[Extend], indent: usize) -> Written {
         if extends.is_empty() || !self.has_extensions() {
             return Ok(());
         }
         self.put("\n");
         self.indent += indent;
-        let mut all: Vec<Extend> = Vec::new();
-        if self.is_normalized() {
-            let mut places = std::collections::HashMap::new();
-            for extend in extends.iter().filter(|extend| !extend.fields.is_empty()) {
-                let name = self.type_name(&extend.name)?.into_owned();
-                let place = *places.entry(name.clone()).or_insert(all.len());
-                if place == all.len() {
-                    all.push(Extend { name, fields: Vec::new() });
+        let mut blocks: Vec<(Cow<'_, str>, Vec<&Extend>)> = Vec::new();
+        let mut places = std::collections::HashMap::new();
+        for extend in extends {
+            if !self.is_normalized() {
+                blocks.push((Cow::Borrowed(&extend.name), vec![extend]));
+            } else if !extend.fields.is_empty() || !extend.groups.is_empty() {
+                let name = self.type_name(&extend.name)?;
+                let place = *places.entry(name.clone()).or_insert(blocks.len());
+                if place == blocks.len() {
+                    blocks.push((name, Vec::new()));
                 }
-                all[place].fields.extend_from_slice(&extend.fields);
+                blocks[place].1.push(extend);
             }
         }
-        for extend in if self.is_normalized() { &all } else { extends } {
-            self.put(&format!("extend {} {{", extend.name));
-            let fields = self.sorted(&extend.fields, |field| field.number);
-            self.part(&fields, Printer::field)?;
+        for (name, extends) in blocks {
+            self.put(&format!("extend {name} {{"));
+            self.fields(extends.iter().flat_map(|extend| &extend.fields))?;
+            self.groups(extends.iter().flat_map(|extend| &extend.groups))?;
             self.put("}\n");
         }
         self.indent -= indent;
@@ -341,12 +400,14 @@ impl<'a> Printer<'a> {
         self.label(field.label.filter(|_| !is_map || !self.is_normalized()));
         self.put(&format!("{kind} {} = {}", field.name, field.number));
         let mut options = field.options.clone();
-        if let Some(default) = &field.default {
-            let value = match kind.rsplit('.').next() {
-                Some("string") => Value::Text(default.clone()),
-                Some("bool") => Value::Word(default.clone()),
-                Some(kind) if is_scalar(kind) => Value::Number(default.clone()),
-                _ => Value::Word(default.clone()),
+        if let Some(default) = field.default.as_deref() {
+            let value = match (kind.rsplit('.').next(), default.as_text().map(str::to_owned)) {
+                // Java's library drops the quotes.
+                (Some("bytes"), _) if self.is_exact() && matches!(default, Value::Text(_)) => default.clone(),
+                (_, None) => default.clone(),
+                (Some("string"), Some(text)) => Value::Text(text),
+                (Some(kind), Some(text)) if is_scalar(kind) && kind != "bool" => Value::Number(text),
+                (_, Some(text)) => Value::Word(text),
             };
             options.push(Setting::new("default", value));
         }
@@ -384,6 +445,7 @@ impl<'a> Printer<'a> {
     }
 
     fn enumeration(&mut self, constants: &Enum) -> Written {
+        self.visibility(constants.visibility);
         self.put(&format!("enum {} {{", constants.name));
         self.reserved(&constants.reserved)?;
         if constants.reserved.is_empty() && !(constants.options.is_empty() && constants.constants.is_empty()) {
@@ -392,7 +454,12 @@ impl<'a> Printer<'a> {
         self.indented(|printer| {
             let options = printer.options(&constants.options);
             options.iter().for_each(|option| printer.option_line(option));
-            let sorted = printer.sorted(&constants.constants, |constant| (constant.number, constant.name.clone()));
+            // The first constant is the default, and the first of several with one number is the name in JSON.
+            let is_exact = printer.is_exact();
+            let sorted = printer.sorted(&constants.constants, |constant| {
+                let is_default = is_exact && std::ptr::eq(constant, &constants.constants[0]);
+                (!is_default, constant.number, if is_exact { "" } else { constant.name.as_str() })
+            });
             sorted.iter().for_each(|constant| printer.constant(constant));
             Ok(())
         })?;
@@ -447,7 +514,9 @@ impl Printer<'_> {
                 let is_kept = |option: &&Setting| !option.is_custom || option.name.starts_with("confluent.");
                 Cow::Owned(options.iter().filter(is_kept).cloned().collect())
             }
-            Style::Normalized(names, scope) => Cow::Owned(merge::normalized(names, scope, options)),
+            Style::Normalized(names, scope) => {
+                Cow::Owned(merge::normalized(Site { names, scope, dialect: self.dialect }, options))
+            }
         }
     }
 
@@ -516,8 +585,12 @@ impl Printer<'_> {
 
     fn value(&mut self, value: &Value) {
         match value {
-            Value::Text(text) => self.put(&format!("\"{}\"", escaped(text))),
+            Value::Text(text) => self.put(&format!("\"{}\"", escaped(text, self.dialect))),
+            Value::Bytes(bytes) => self.put(&format!("\"{}\"", escaped_bytes(bytes))),
             Value::Word(word) => self.put(word),
+            Value::Number(number) if self.is_normalized() && self.is_exact() => {
+                self.put(&numbers::normalized_exactly(number));
+            }
             Value::Number(number) if self.is_normalized() => self.put(&numbers::normalized(number)),
             Value::Number(number) => self.put(number),
             Value::Map(members) => self.members(members),
@@ -554,25 +627,7 @@ impl Printer<'_> {
     }
 }
 
-fn escaped(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for letter in text.chars() {
-        let short = match letter {
-            '\u{7}' => 'a',
-            '\u{8}' => 'b',
-            '\u{c}' => 'f',
-            '\n' => 'n',
-            '\r' => 'r',
-            '\t' => 't',
-            '\u{b}' => 'v',
-            '\\' | '\'' | '"' => letter,
-            _ => {
-                escaped.push(letter);
-                continue;
-            }
-        };
-        escaped.push('\\');
-        escaped.push(short);
-    }
-    escaped
+fn is_identifier(name: &str) -> bool {
+    name.starts_with(|first: char| !first.is_ascii_digit())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }

@@ -1,18 +1,36 @@
 //! The characters of a .proto file as words, texts and numbers.
 
-use crate::Invalid;
+use super::model::Dialect;
+use crate::{Budget, Invalid};
 
 pub(super) type Read<T> = Result<T, Invalid>;
 
-/// Where a text is read. Java's library decides what a word is, and where comments may stand.
+/// A position in a text. The reader accepts what protoc accepts, and what Java's library accepts.
 pub(super) struct Reader<'a> {
     text: &'a str,
     at: usize,
+    /// A line feed, as for protoc, unless the file's lines end with carriage returns alone.
+    line_end: char,
+    dialect: Dialect,
+    budget: &'a Budget,
+    /// The length of the full name of the package or message that is being read.
+    pub(super) scope_bytes: usize,
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(text: &'a str) -> Reader<'a> {
-        Reader { text, at: 0 }
+    pub(super) fn new(text: &'a str, dialect: Dialect, budget: &'a Budget) -> Reader<'a> {
+        let lines = text.trim_end();
+        let line_end = if lines.contains('\r') && !lines.contains('\n') { '\r' } else { '\n' };
+        Reader { text, at: 0, line_end, dialect, budget, scope_bytes: 0 }
+    }
+
+    /// Charges the memory of a part of the model.
+    pub(super) fn spend(&self, bytes: usize) -> Read<()> {
+        self.budget.spend(bytes)
+    }
+
+    pub(super) fn spent_bytes(&self) -> usize {
+        self.budget.spent_bytes()
     }
 
     pub(super) fn at(&self) -> usize {
@@ -25,8 +43,8 @@ impl<'a> Reader<'a> {
 
     pub(super) fn wrong_at<T>(&self, at: usize, why: &str) -> Read<T> {
         let before = &self.text[..self.text.floor_char_boundary(at)];
-        let line_start = before.rfind('\n').map_or(0, |at| at + 1);
-        let line = before.bytes().filter(|byte| *byte == b'\n').count() + 1;
+        let line_start = before.rfind(self.line_end).map_or(0, |at| at + 1);
+        let line = before.matches(self.line_end).count() + 1;
         Err(Invalid(format!("line {line}, column {}: {why}", before[line_start..].chars().count() + 1)))
     }
 
@@ -38,7 +56,7 @@ impl<'a> Reader<'a> {
     pub(super) fn is_at_end(&mut self) -> Read<bool> {
         while let Some(byte) = self.byte() {
             match byte {
-                b' ' | b'\t' | b'\r' | b'\n' => self.at += 1,
+                b' ' | b'\t' | b'\r' | b'\n' | 0x0b | 0x0c => self.at += 1,
                 b'/' => self.skip_comment()?,
                 _ => return Ok(false),
             }
@@ -49,7 +67,7 @@ impl<'a> Reader<'a> {
     fn skip_comment(&mut self) -> Read<()> {
         let rest = &self.text[self.at..];
         if rest.starts_with("//") {
-            self.at += rest.find('\n').map_or(rest.len(), |end| end + 1);
+            self.at += rest.find(self.line_end).map_or(rest.len(), |end| end + 1);
         } else if let Some(body) = rest.strip_prefix("/*") {
             match body.find("*/") {
                 Some(end) => self.at += end + 4,
@@ -59,30 +77,6 @@ impl<'a> Reader<'a> {
             return self.wrong("a comment starts with // or /*");
         }
         Ok(())
-    }
-
-    /// What may follow a declaration in its line: nothing but a comment can come after a comment there.
-    pub(super) fn trailing_comment(&mut self) -> Read<()> {
-        while let Some(b' ' | b'\t') = self.byte() {
-            self.at += 1;
-        }
-        match self.byte() {
-            Some(b'/') => {}
-            Some(_) => return Ok(()),
-            None => return self.wrong("the text ends where } was expected"),
-        }
-        let is_block = self.text[self.at..].starts_with("/*");
-        self.skip_comment()?;
-        if !is_block {
-            return Ok(());
-        }
-        while let Some(b' ' | b'\t') = self.byte() {
-            self.at += 1;
-        }
-        match self.byte() {
-            Some(b'\n') | None => Ok(()),
-            Some(_) => self.wrong("nothing may follow this comment in its line"),
-        }
     }
 
     /// The next character that counts, which stays.
@@ -125,25 +119,71 @@ impl<'a> Reader<'a> {
         Ok(&rest[..length])
     }
 
-    /// A word, which may stand in parentheses or brackets.
-    pub(super) fn name(&mut self) -> Read<&'a str> {
+    /// Whether one of these words comes next. Nothing is consumed.
+    pub(super) fn is_at_word(&mut self, words: &[&str]) -> bool {
+        let at = self.at;
+        // A failed read would cost a search for its line.
+        let is_there = self.is_at_end() == Ok(false)
+            && self.byte().is_some_and(|byte| byte.is_ascii_alphabetic())
+            && self.word().is_ok_and(|word| words.contains(&word));
+        self.at = at;
+        is_there
+    }
+
+    /// The rest of a name with dots, around which there may be white space and comments.
+    pub(super) fn rest_of_dotted(&mut self, first: &str) -> Read<String> {
+        let mut name = first.to_owned();
+        while name.ends_with('.') || self.peek()? == b'.' {
+            name.push_str(self.word()?);
+        }
+        Ok(name)
+    }
+
+    /// A word, or a name in parentheses or brackets. In brackets it may be the type URL of an `Any`.
+    pub(super) fn name(&mut self) -> Read<String> {
         let close = match self.peek()? {
             b'(' => b')',
             b'[' => b']',
-            _ => return self.word(),
+            _ => return self.word().map(str::to_owned),
         };
         self.at += 1;
-        let word = self.word()?;
-        self.require(close)?;
-        Ok(word)
+        let mut name = String::new();
+        loop {
+            name.push_str(self.word()?);
+            let rest = self.text[self.at..].trim_start();
+            if close == b']' && rest.starts_with('/') && !rest[1..].starts_with(['/', '*']) {
+                self.at = self.text.len() - rest.len() + 1;
+                name.push('/');
+            } else if !name.ends_with('.') && self.peek()? != b'.' {
+                self.require(close)?;
+                return Ok(name);
+            }
+        }
+    }
+
+    /// A number or a word as it is written, but without white space after its sign.
+    pub(super) fn literal(&mut self) -> Read<String> {
+        let mut text = self.word()?.to_owned();
+        if text == "-" && matches!(self.peek()?, b'.' | b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z') {
+            text.push_str(self.word()?);
+        }
+        let is_number = text.trim_start_matches(['-', '.']).starts_with(|first: char| first.is_ascii_digit());
+        if is_number && text.ends_with(['e', 'E']) && self.byte() == Some(b'+') {
+            self.at += 1;
+            text.push('+');
+            text.push_str(self.word()?);
+        }
+        Ok(text)
     }
 
     pub(super) fn number(&mut self) -> Read<i32> {
         let at = self.at;
-        let word = self.word()?;
-        let hexadecimal = word.strip_prefix("0x").or_else(|| word.strip_prefix("0X"));
-        let number = match hexadecimal {
-            Some(digits) => i32::from_str_radix(digits, 16),
+        let word = self.literal()?;
+        let (sign, digits) = word.strip_prefix('-').map_or(("", word.as_str()), |digits| ("-", digits));
+        let is_octal = digits.starts_with('0') && digits.bytes().all(|digit| matches!(digit, b'0'..=b'7'));
+        let number = match digits.strip_prefix("0x").or_else(|| digits.strip_prefix("0X")) {
+            Some(digits) => i32::from_str_radix(&format!("{sign}{digits}"), 16),
+            None if is_octal && self.dialect == Dialect::Protoc => i32::from_str_radix(&word, 8),
             None => word.parse(),
         };
         number.or_else(|_| self.wrong_at(at, &format!("a whole number was expected, not {word}")))
@@ -153,41 +193,62 @@ impl<'a> Reader<'a> {
         Ok(matches!(self.peek()?, b'"' | b'\''))
     }
 
-    /// A text in quotes, or several in a row.
+    /// A string literal that is used as a name.
     pub(super) fn quoted(&mut self) -> Read<String> {
+        Ok(String::from_utf8_lossy(&self.quoted_bytes()?).into_owned())
+    }
+
+    /// A string literal, or several in a row.
+    pub(super) fn quoted_bytes(&mut self) -> Read<Vec<u8>> {
         let start = self.at;
-        let mut text = String::new();
+        let mut bytes = Vec::new();
         if !self.is_at_quote()? {
             return self.wrong("a text in quotes was expected");
         }
         while self.is_at_quote()? {
             let quote = self.take()?;
             loop {
-                let rest = &self.text[self.at..];
-                let Some(end) = rest.bytes().position(|byte| byte == quote || byte == b'\\') else {
+                let rest = &self.text.as_bytes()[self.at..];
+                let Some(end) = rest.iter().position(|byte| *byte == quote || *byte == b'\\') else {
                     return self.wrong_at(start, "this text has no closing quote");
                 };
-                text.push_str(&rest[..end]);
+                bytes.extend_from_slice(&rest[..end]);
                 self.at += end + 1;
-                if rest.as_bytes()[end] == quote {
+                if rest[end] == quote {
                     break;
                 }
-                text.push(self.escape()?);
+                self.escape(&mut bytes)?;
             }
         }
-        Ok(text)
+        bytes.shrink_to_fit();
+        Ok(bytes)
     }
 
-    fn escape(&mut self) -> Read<char> {
+    /// Appends the bytes of the escape sequence whose backslash was read.
+    fn escape(&mut self, bytes: &mut Vec<u8>) -> Read<()> {
         let Some(letter) = self.text[self.at..].chars().next() else {
             return self.wrong("the text ends too early");
         };
-        let (radix, digits_max) = match letter {
-            'x' | 'X' => (16, 2),
-            '0'..='7' => (8, 3),
+        let character = match letter {
+            'x' | 'X' | '0'..='7' => {
+                let code = self.numeric_escape(!letter.is_ascii_digit())?;
+                if self.dialect == Dialect::Protoc {
+                    bytes.push(code as u8);
+                    return Ok(());
+                }
+                // Java's library takes the byte for a code point.
+                char::from_u32(code).unwrap_or_default()
+            }
             _ => {
                 self.at += letter.len_utf8();
-                return Ok(match letter {
+                match letter {
+                    'u' | 'U' if self.dialect == Dialect::Protoc => match self.unicode_escape(letter) {
+                        Some(code) => {
+                            push_code_point(bytes, code);
+                            return Ok(());
+                        }
+                        None => letter,
+                    },
                     'a' => '\u{7}',
                     'b' => '\u{8}',
                     'f' => '\u{c}',
@@ -196,17 +257,51 @@ impl<'a> Reader<'a> {
                     't' => '\t',
                     'v' => '\u{b}',
                     other => other,
-                });
+                }
             }
         };
-        self.at += usize::from(radix == 16);
+        push_code_point(bytes, character.into());
+        Ok(())
+    }
+
+    fn numeric_escape(&mut self, is_hexadecimal: bool) -> Read<u32> {
+        let (radix, digits_max) = if is_hexadecimal { (16, 2) } else { (8, 3) };
+        self.at += usize::from(is_hexadecimal);
         let digits = self.text[self.at..].chars().take(digits_max);
         let digits: Vec<u32> = digits.map_while(|digit| digit.to_digit(radix)).collect();
         self.at += digits.len();
         if digits.is_empty() {
             return self.wrong("digits were expected after \\x");
         }
-        let code = digits.iter().fold(0, |code, digit| code * radix + digit);
-        char::from_u32(code).map_or_else(|| self.wrong("no such character"), Ok)
+        Ok(digits.iter().fold(0, |code, digit| code * radix + digit))
+    }
+
+    /// The code point after `\u` or `\U`, joined with a following low surrogate. `None` if no valid digits follow.
+    fn unicode_escape(&mut self, letter: char) -> Option<u32> {
+        let text = self.text;
+        let code_at = |at: usize, length: usize| {
+            let digits =
+                text.get(at..at + length).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
+            u32::from_str_radix(digits?, 16).ok()
+        };
+        let length = if letter == 'u' { 4 } else { 8 };
+        let code = code_at(self.at, length).filter(|code| *code <= u32::from(char::MAX))?;
+        self.at += length;
+        let is_high_surrogate = (0xd800..0xdc00).contains(&code) && text[self.at..].starts_with("\\u");
+        match code_at(self.at + 2, 4).filter(|low| is_high_surrogate && (0xdc00..0xe000).contains(low)) {
+            Some(low) => {
+                self.at += 6;
+                Some(0x10000 + ((code - 0xd800) << 10) + (low - 0xdc00))
+            }
+            None => Some(code),
+        }
+    }
+}
+
+/// Appends UTF-8. An unpaired surrogate gets three bytes, as from protoc.
+fn push_code_point(bytes: &mut Vec<u8>, code: u32) {
+    match char::from_u32(code) {
+        Some(character) => bytes.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes()),
+        None => bytes.extend([0xe0 | code >> 12, 0x80 | code >> 6 & 0x3f, 0x80 | code & 0x3f].map(|byte| byte as u8)),
     }
 }

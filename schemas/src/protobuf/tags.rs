@@ -122,7 +122,7 @@ fn change_one(options: &mut Vec<Setting>, change: &Change) {
     if !tags.is_empty() && !options.iter().any(is_ours) {
         options.push(Setting { name: name.to_owned(), is_custom: true, value: Value::Map(Members::default()) });
     }
-    *options = merge::distinct(options);
+    *options = merge::distinct(options, name);
     let Some(place) = options.iter().position(is_ours) else { return };
     if let Value::Map(members) = &mut options[place].value {
         let has_tags = !tags.is_empty();

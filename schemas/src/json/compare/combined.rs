@@ -38,6 +38,7 @@ impl Comparison<'_> {
         let mut branches = Vec::with_capacity(combined.schemas.len());
         for &id in &combined.schemas {
             let text = fingerprint(model, id);
+            self.steps += text.len() / 1024;
             let mut hash = DefaultHasher::new();
             text.hash(&mut hash);
             if seen.insert(text) {

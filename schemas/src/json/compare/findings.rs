@@ -2,9 +2,14 @@
 
 use super::kinds::{Kind, Policy};
 use crate::Difference;
+use crate::budget::clipped;
 
 /// More than this is not told of a schema: what many schemas refer to would be told once for each way there.
 const FOUND_MAX: usize = 1000;
+/// The memory of the findings of the outermost pair. Pairs within pairs get less, because all their lists are held at once.
+const FOUND_MAX_BYTES: usize = 256 << 10;
+/// Longer paths are cut.
+const PATH_MAX_BYTES: usize = 2048;
 
 #[derive(Clone, Debug)]
 pub(super) struct Found {
@@ -25,15 +30,37 @@ impl Found {
     }
 }
 
+/// The findings of one pair of schemas. The first is always kept, so the limits never change a verdict.
+pub(super) struct FoundList {
+    pub(super) found: Vec<Found>,
+    pub(super) bytes: usize,
+    max_bytes: usize,
+}
+
+impl FoundList {
+    pub(super) fn at_depth(depth: usize) -> FoundList {
+        FoundList { found: Vec::new(), bytes: 0, max_bytes: FOUND_MAX_BYTES / depth.max(1) }
+    }
+
+    fn is_full(&self) -> bool {
+        self.found.len() == FOUND_MAX || self.bytes > self.max_bytes
+    }
+
+    fn push(&mut self, kind: Kind, path: String) {
+        self.bytes += size_of::<Found>() + path.capacity();
+        self.found.push(Found { kind, path });
+    }
+}
+
 /// A list of [`Found`], and the place that is looked at.
 pub(super) struct Findings<'a> {
-    found: &'a mut Vec<Found>,
+    found: &'a mut FoundList,
     path: String,
     policy: Policy,
 }
 
 impl<'a> Findings<'a> {
-    pub(super) fn new(found: &'a mut Vec<Found>, policy: Policy) -> Findings<'a> {
+    pub(super) fn new(found: &'a mut FoundList, policy: Policy) -> Findings<'a> {
         Findings { found, path: String::new(), policy }
     }
 
@@ -43,8 +70,8 @@ impl<'a> Findings<'a> {
     }
 
     pub(super) fn note(&mut self, kind: Kind) {
-        if !kind.is_allowed(self.policy) && self.found.len() < FOUND_MAX {
-            self.found.push(Found { kind, path: self.path.clone() });
+        if !kind.is_allowed(self.policy) && !self.found.is_full() {
+            self.found.push(kind, self.path.clone());
         }
     }
 
@@ -54,15 +81,16 @@ impl<'a> Findings<'a> {
 
     /// Adds what was found in a schema that stands here.
     pub(super) fn extend(&mut self, found: &[Found]) {
-        let room = FOUND_MAX.saturating_sub(self.found.len());
-        let path = &self.path;
-        self.found.extend(found.iter().take(room).map(|found| Found {
-            kind: found.kind,
-            path: if found.path.is_empty() { path.clone() } else { joined(path, &found.path) },
-        }));
+        for Found { kind, path } in found {
+            if self.found.is_full() {
+                break;
+            }
+            self.found.push(*kind, if path.is_empty() { self.path.clone() } else { joined(&self.path, path) });
+        }
     }
 }
 
 fn joined(path: &str, step: &str) -> String {
-    if path.is_empty() { step.to_owned() } else { format!("{path}/{step}") }
+    let slash = if path.is_empty() { "" } else { "/" };
+    clipped(format_args!("{path}{slash}{step}"), PATH_MAX_BYTES)
 }

@@ -18,7 +18,7 @@ use super::model::{Criterion, Kept, Model, Node, NodeId, Rule};
 use crate::Difference;
 use crate::document::Value;
 use combined::Branch;
-use findings::{Findings, Found};
+use findings::{Findings, Found, FoundList};
 use kinds::Kind;
 pub(super) use kinds::Policy;
 
@@ -27,6 +27,17 @@ pub(super) use kinds::Policy;
 const STEPS_MAX: usize = 250_000;
 /// Schemas within schemas, by way of references too, that are followed. Each takes some of the stack.
 const DEPTH_MAX: usize = 200;
+/// Comparing rules of this size counts as one more step.
+const RULE_BYTES_PER_STEP: usize = 2048;
+/// The rules that are being compared within each other. The comparison holds lists of their names.
+const OPEN_MAX_BYTES: usize = 12 << 20;
+/// Above this size the memo takes only results that were expensive or that may depend on an assumption.
+const MEMO_SELECTIVE_BYTES: usize = 1 << 20;
+const MEMO_MAX_BYTES: usize = 6 << 20;
+/// An entry of the memo, without its findings.
+const MEMO_ENTRY_BYTES: usize = 96;
+/// A result that took no more steps than this is cheap to compute again.
+const CHEAP_STEPS: usize = 16;
 
 /// A schema in one of the two that are compared: below `not` they change places.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -53,6 +64,8 @@ struct Comparison<'a> {
     has_assumed: bool,
     steps: usize,
     depth: usize,
+    open_bytes: usize,
+    memo_bytes: usize,
     is_too_large: bool,
 }
 
@@ -69,6 +82,8 @@ pub(super) fn differences(reader: &Model, writer: &Model, policy: Policy) -> Vec
         has_assumed: false,
         steps: 0,
         depth: 0,
+        open_bytes: 0,
+        memo_bytes: 0,
         is_too_large: false,
     };
     let (old, new) = (At { is_of_reader: false, id: writer.root }, At { is_of_reader: true, id: reader.root });
@@ -85,6 +100,7 @@ pub(super) fn differences(reader: &Model, writer: &Model, policy: Policy) -> Vec
         }
         // Not every pair is compared each time, and what does not fit once never will.
         comparison.known.extend(misfits);
+        comparison.memo_bytes = comparison.known.len() * MEMO_ENTRY_BYTES;
         comparison.has_assumed = false;
     }
 }
@@ -93,6 +109,10 @@ impl<'a> Comparison<'a> {
     fn node(&self, at: At) -> &'a Node {
         let model = if at.is_of_reader { self.reader } else { self.writer };
         model.node(at.id)
+    }
+
+    fn rule_bytes(&self, at: At) -> usize {
+        if at.is_of_reader { self.reader } else { self.writer }.rule_bytes(at.id)
     }
 
     /// What a reference leads to. The library follows one, not what that leads to.
@@ -126,12 +146,17 @@ impl<'a> Comparison<'a> {
         if let Some(found) = self.done.get(&pair) {
             return Rc::clone(found);
         }
-        self.steps += 1;
+        let (old, new) = (self.node(pair.0), self.node(pair.1));
+        // Rules of different kinds are told apart without being read.
+        let is_same_kind = discriminant(&old.rule) == discriminant(&new.rule);
+        let rule_bytes = if is_same_kind { self.rule_bytes(pair.0) + self.rule_bytes(pair.1) } else { 0 };
+        let steps_before = self.steps;
+        self.steps += 1 + rule_bytes / RULE_BYTES_PER_STEP;
         self.is_too_large |= self.steps > STEPS_MAX || self.depth > DEPTH_MAX;
+        self.is_too_large |= self.open_bytes > OPEN_MAX_BYTES || self.memo_bytes > MEMO_MAX_BYTES;
         if self.is_too_large {
             return nothing();
         }
-        let (old, new) = (self.node(pair.0), self.node(pair.1));
         let has_schemas = has_schemas(&old.rule) || has_schemas(&new.rule);
         if has_schemas && !self.begun.insert(pair) {
             return self.known.get(&pair).map(Rc::clone).unwrap_or_else(|| {
@@ -140,12 +165,18 @@ impl<'a> Comparison<'a> {
             });
         }
         self.depth += 1;
-        let mut found = Vec::new();
-        self.compare_rules(pair, &mut Findings::new(&mut found, self.policy));
+        self.open_bytes += rule_bytes;
+        let mut list = FoundList::at_depth(self.depth);
+        self.compare_rules(pair, &mut Findings::new(&mut list, self.policy));
+        self.open_bytes -= rule_bytes;
         self.depth -= 1;
-        let found: Rc<[Found]> = found.into();
+        let found: Rc<[Found]> = list.found.into();
         if has_schemas {
             self.begun.remove(&pair);
+        }
+        let is_cheap = self.steps - steps_before <= CHEAP_STEPS && !self.has_assumed;
+        if (has_schemas || rule_bytes > RULE_BYTES_PER_STEP) && !(is_cheap && self.memo_bytes > MEMO_SELECTIVE_BYTES) {
+            self.memo_bytes += MEMO_ENTRY_BYTES + list.bytes;
             self.done.insert(pair, Rc::clone(&found));
         }
         found

@@ -127,8 +127,10 @@ impl Comparison<'_> {
             if self.is_too_large {
                 return false;
             }
-            self.steps += pattern.effort(name);
-            pattern.finds(name) == Some(true)
+            let search = pattern.search(name);
+            self.steps += search.microseconds.min(STEPS_MAX);
+            self.is_too_large |= self.steps > STEPS_MAX;
+            !self.is_too_large && search.finds() == Some(true)
         });
         if let Some(schema) = pattern.map(|(_, schema)| *schema).or(rule.additional) {
             return Some(side.at(schema));

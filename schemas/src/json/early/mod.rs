@@ -8,7 +8,7 @@ mod object;
 use std::collections::{HashMap, VecDeque};
 use std::rc::Rc;
 
-use super::documents::{Documents, child, draft_of, step};
+use super::documents::{Documents, child, draft_of, steps_with_fallback};
 use super::model::{Model, Node, NodeId, Nodes, Reference, Rule, TOO_MANY};
 use super::place::Place;
 use super::uri;
@@ -54,12 +54,14 @@ struct Scope {
 
 impl Scope {
     /// The scope of what stands in this value.
-    fn inside(&self, value: &Value) -> Scope {
+    fn inside(&self, value: &Value, documents: &Documents) -> Result<Scope, Invalid> {
         let mut scope = self.clone();
         if let Some(id) = value.get(self.draft.id_keyword()).and_then(Value::as_str) {
-            scope.base = Some(self.resolve(id).into());
+            let base = self.resolve(id);
+            documents.charge_uri(&base)?;
+            scope.base = Some(base.into());
         }
-        scope
+        Ok(scope)
     }
 
     fn resolve(&self, reference: &str) -> String {
@@ -89,7 +91,7 @@ struct Reader<'a> {
 }
 
 /// Reads the first of the documents.
-pub(super) fn read(documents: &Documents) -> Result<Model, Invalid> {
+pub(super) fn read(documents: &Documents, nodes: Nodes) -> Result<Model, Invalid> {
     let root = &documents.root;
     if let Some(schema) = root.get("$schema") {
         Place::top("#/$schema").text(schema)?;
@@ -98,12 +100,13 @@ pub(super) fn read(documents: &Documents) -> Result<Model, Invalid> {
     let scope = Scope { document: 0, draft, base: None };
     let base = root.get(draft.id_keyword()).map(|id| id.as_str().map_or_else(|| id.to_string(), str::to_owned));
     let imports = documents.imports.iter().zip(1..).map(|((name, _), number)| {
-        (base.as_ref().map_or_else(|| name.clone(), |base| uri::resolve(base, name)), number)
+        let uri = base.as_ref().map_or_else(|| name.clone(), |base| uri::resolve(base, name));
+        documents.charge_uri(&uri).map(|()| (uri, number))
     });
     let mut reader = Reader {
         documents,
-        imports: imports.collect(),
-        nodes: Nodes::default(),
+        imports: imports.collect::<Result<_, _>>()?,
+        nodes,
         targets: HashMap::new(),
         waiting: VecDeque::new(),
         ids: HashMap::new(),
@@ -112,7 +115,7 @@ pub(super) fn read(documents: &Documents) -> Result<Model, Invalid> {
     let root = reader.add(node, &Place::top("#"))?;
     while let Some(next) = reader.waiting.pop_front() {
         let node = reader.schema(next.value, &next.scope, &Place::top(&next.place))?;
-        *reader.nodes.get_mut(next.node) = node;
+        reader.nodes.set(next.node, node).ok_or_else(|| Place::top(&next.place).error(TOO_MANY))?;
     }
     Ok(reader.nodes.finish(root))
 }
@@ -123,7 +126,7 @@ impl<'a> Reader<'a> {
             Value::Bool(true) => Ok(Rule::True.into()),
             Value::Bool(false) => Ok(Rule::False.into()),
             Value::Object(members) => {
-                let scope = around.inside(value);
+                let scope = around.inside(value, self.documents)?;
                 if !scope.base.as_deref().is_none_or(uri::is_valid) {
                     let id = scope.draft.id_keyword();
                     return Err(place.below(id).error("this is no URI: spaces, <, >, | and the like are written %20"));
@@ -146,6 +149,7 @@ impl<'a> Reader<'a> {
     /// What a `$ref` leads to, which is read later.
     fn reference(&mut self, text: &str, scope: &Scope, place: &Place<'_>) -> Result<Node, Invalid> {
         let resolved = scope.resolve(text);
+        self.documents.charge_uri(&resolved)?;
         if !uri::is_valid(text) || !uri::is_valid(&resolved) {
             return Err(place.error(format_args!("{text} is no URI: spaces, <, >, | and the like are written %20")));
         }
@@ -166,12 +170,13 @@ impl<'a> Reader<'a> {
     }
 
     fn find(&mut self, text: &str, uri: &str, scope: &Scope, place: &Place<'_>) -> Result<(&'a Value, Scope), Invalid> {
-        if let Some(found) = self.with_id(scope.document, scope.draft, uri) {
+        if let Some(found) = self.with_id(scope.document, scope.draft, uri)? {
             return Ok(found);
         }
         if text.starts_with('#') || uri.starts_with('#') {
             let fragment = if text.starts_with('#') { text } else { uri };
             let top = Scope { base: self.base_of(scope.document), ..scope.clone() };
+            self.documents.charge_uri(top.base.as_deref().unwrap_or_default())?;
             return self.follow(fragment, top, place);
         }
         let (document_uri, fragment) = uri::without_fragment(uri);
@@ -201,42 +206,44 @@ impl<'a> Reader<'a> {
 
     /// What a fragment leads to in a document, and the scope around that.
     fn follow(&mut self, fragment: &str, top: Scope, place: &Place<'_>) -> Result<(&'a Value, Scope), Invalid> {
-        if let Some(found) = self.with_id(top.document, top.draft, fragment) {
+        if let Some(found) = self.with_id(top.document, top.draft, fragment)? {
             return Ok(found);
         }
         let documents = self.documents;
         let (mut value, mut scope) = (documents.get(top.document), top);
-        for name in fragment.trim_end_matches('/').split('/').skip(1) {
-            let name = step(name);
-            scope = scope.inside(value);
+        for name in steps_with_fallback(value, fragment) {
+            scope = scope.inside(value, documents)?;
             value = child(value, &name)
                 .ok_or_else(|| place.error(format_args!("{fragment} leads nowhere: there is no {name}")))?;
         }
         Ok((value, scope))
     }
 
-    fn with_id(&mut self, document: usize, draft: Draft, id: &str) -> Option<(&'a Value, Scope)> {
-        let documents = self.documents;
-        let base = self.base_of(document);
-        let ids = self.ids.entry(document).or_insert_with(|| {
-            let mut ids = HashMap::new();
-            collect_ids(documents.get(document), &Scope { document, draft, base }, &mut ids);
-            ids
-        });
-        ids.get(id).cloned()
+    fn with_id(&mut self, document: usize, draft: Draft, id: &str) -> Result<Option<(&'a Value, Scope)>, Invalid> {
+        if !self.ids.contains_key(&document) {
+            let (mut ids, scope) = (HashMap::new(), Scope { document, draft, base: self.base_of(document) });
+            collect_ids(self.documents, self.documents.get(document), &scope, &mut ids)?;
+            self.ids.insert(document, ids);
+        }
+        Ok(self.ids[&document].get(id).cloned())
     }
 }
 
-fn collect_ids<'a>(value: &'a Value, around: &Scope, ids: &mut HashMap<&'a str, (&'a Value, Scope)>) {
+fn collect_ids<'a>(
+    documents: &Documents,
+    value: &'a Value,
+    around: &Scope,
+    ids: &mut HashMap<&'a str, (&'a Value, Scope)>,
+) -> Result<(), Invalid> {
     match value {
         Value::Object(members) => {
             if let Some(id) = value.get(around.draft.id_keyword()).and_then(Value::as_str) {
                 ids.insert(id, (value, around.clone()));
             }
-            let scope = around.inside(value);
-            members.iter().for_each(|(_, value)| collect_ids(value, &scope, ids));
+            let scope = around.inside(value, documents)?;
+            members.iter().try_for_each(|(_, value)| collect_ids(documents, value, &scope, ids))
         }
-        Value::Array(items) => items.iter().for_each(|value| collect_ids(value, around, ids)),
-        _ => {}
+        Value::Array(items) => items.iter().try_for_each(|value| collect_ids(documents, value, around, ids)),
+        _ => Ok(()),
     }
 }

@@ -116,7 +116,7 @@ impl<'a> Object<'a, '_> {
         let place = self.place.below(keyword);
         let Some(value) = self.get(keyword) else { return Ok(Vec::new()) };
         let id_keyword = self.scope.draft.id_keyword();
-        let scope = self.scope.inside(value);
+        let scope = self.scope.inside(value, self.reader.documents)?;
         let members = place.object(value)?.iter();
         let members = members.filter(|(name, value)| name != id_keyword || matches!(value, Value::Object(_)));
         members
@@ -311,7 +311,7 @@ impl<'a> Object<'a, '_> {
     fn dependencies(&mut self, rule: &mut ObjectRule) -> Result<(), Invalid> {
         let Some(dependencies) = self.get("dependencies") else { return Ok(()) };
         let place = self.place.below("dependencies");
-        let scope = self.scope.inside(dependencies);
+        let scope = self.scope.inside(dependencies, self.reader.documents)?;
         let (mut names, mut schemas) = (Vec::new(), Vec::new());
         for (name, value) in place.object(dependencies)? {
             let place = place.below(name);
@@ -348,7 +348,8 @@ impl<'a> Object<'a, '_> {
             notes.write_only = self.read("writeOnly", |place, value| place.boolean(value))?;
         }
         let left = self.members.iter().filter(|(name, _)| !self.taken.contains(&name.as_str()));
-        notes.kept = left.map(|(name, value)| (name.clone(), Kept::Value(value.clone()))).collect();
+        notes.kept = left.map(|(name, value)| (name.clone(), Kept::of(value))).collect();
+        notes.kept.shrink_to_fit();
         Ok(notes)
     }
 }

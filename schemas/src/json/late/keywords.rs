@@ -95,6 +95,7 @@ pub(super) fn read<'a>(
     let mut node = keywords.joined()?;
     keywords.add_notes(&mut node)?;
     if let Some(uri) = uri {
+        keywords.reader.nodes.charge_copy(&node).ok_or_else(|| place.error(TOO_MANY))?;
         keywords.reader.read.insert(Rc::clone(uri), node.clone());
     }
     keywords.keep_the_rest(&mut node)?;
@@ -363,7 +364,7 @@ impl<'a> Keywords<'a, '_> {
     /// Keeps what the library does not read. It then forgets whatever the schema kept before, limits of `contains` too.
     fn keep_the_rest(&mut self, node: &mut Node) -> Result<(), Invalid> {
         let unknown = self.members.iter().filter(|(name, _)| !is_known(name));
-        let mut kept: Vec<_> = unknown.map(|(name, value)| (name.clone(), Kept::Value(value.clone()))).collect();
+        let mut kept: Vec<_> = unknown.map(|(name, value)| (name.clone(), Kept::of(value))).collect();
         if let Some(value) = self.get("$defs") {
             let place = self.place.below("$defs");
             for (name, value) in self.ordered(place.object(value)?) {
@@ -373,6 +374,7 @@ impl<'a> Keywords<'a, '_> {
             }
         }
         if !kept.is_empty() {
+            kept.shrink_to_fit();
             node.notes_mut().kept = kept;
         }
         Ok(())

@@ -23,6 +23,10 @@ const CLOSING_DEPTH_MAX: usize = 3;
 /// Where schemas are nested more deeply than this, a `$dynamicRef` is read as a `$ref`.
 const INLINED_DEPTH_MAX: usize = 64;
 
+/// Once a model is this large, references to one schema share a node. Until then each gets a copy, as in the registry's
+/// library; the difference shows only in how often a finding within a cycle is reported.
+const COPIES_MAX_BYTES: usize = 1 << 20;
+
 /// Where a schema stands.
 #[derive(Clone)]
 struct Scope {
@@ -47,6 +51,8 @@ struct Reader<'a> {
     open: VecDeque<Open>,
     /// Where references lead: they are made before what they refer to.
     ends: HashMap<NodeId, NodeId>,
+    /// The latest copy of each schema in `read`.
+    copies: HashMap<Rc<str>, NodeId>,
     closing_depth: usize,
     /// How many schemas are being read, each within another.
     depth: usize,
@@ -62,15 +68,16 @@ struct Closing {
 }
 
 /// Reads the first of the documents.
-pub(super) fn read(documents: &Documents) -> Result<Model, Invalid> {
+pub(super) fn read(documents: &Documents, nodes: Nodes) -> Result<Model, Invalid> {
     let (targets, scope) = Targets::new(documents)?;
     let mut reader = Reader {
         targets,
-        nodes: Nodes::default(),
+        nodes,
         read: HashMap::new(),
         begun: HashSet::new(),
         open: VecDeque::new(),
         ends: HashMap::new(),
+        copies: HashMap::new(),
         closing_depth: 0,
         depth: 0,
     };
@@ -118,6 +125,7 @@ impl<'a> Reader<'a> {
         };
         self.depth -= 1;
         if let Some(uri) = uri {
+            self.copies.remove(uri);
             self.read.insert(Rc::clone(uri), node.clone());
         }
         Ok(node)
@@ -128,13 +136,17 @@ impl<'a> Reader<'a> {
     fn inlined(&mut self, text: &str, scope: &Scope, place: &Place<'_>) -> Result<Node, Invalid> {
         let uri = self.targets.resolve(text, scope, place)?;
         if let Some(node) = self.read.get(&uri) {
+            self.nodes.charge_copy(node).ok_or_else(|| place.error(TOO_MANY))?;
             return Ok(node.clone());
         }
         if self.begun.contains(&uri) || self.depth > INLINED_DEPTH_MAX {
             return self.reference(text, scope, place);
         }
         match self.targets.find(&uri)? {
-            Target::Schema(value, scope) => self.schema(value, &scope, &Place::top(&uri), Some(&uri)),
+            Target::Schema(value, scope) => {
+                self.targets.documents.charge_copy(value)?;
+                self.schema(value, &scope, &Place::top(&uri), Some(&uri))
+            }
             Target::MetaSchema(draft) => Ok(Rule::MetaSchema(draft.into()).into()),
         }
     }
@@ -149,7 +161,8 @@ impl<'a> Reader<'a> {
 
     /// Finds what the open references lead to, and reads it if that has not happened.
     fn close(&mut self) -> Result<(), Invalid> {
-        if self.closing_depth == CLOSING_DEPTH_MAX {
+        // The target of a reference is read on top of the current stack, so deep definitions leave it to an outer call.
+        if self.closing_depth == CLOSING_DEPTH_MAX || self.depth > INLINED_DEPTH_MAX {
             return Ok(());
         }
         self.closing_depth += 1;
@@ -167,7 +180,11 @@ impl<'a> Reader<'a> {
             if let Some(end) = closing.shared.get(&open.uri) {
                 self.ends.insert(open.reference, *end);
             } else if let Some(node) = self.read.get(&open.uri) {
-                let end = self.nodes.add(node.clone()).ok_or_else(|| place.error(TOO_MANY))?;
+                let end = match self.copies.get(&open.uri).filter(|_| self.nodes.spent_bytes() > COPIES_MAX_BYTES) {
+                    Some(copy) => *copy,
+                    None => self.nodes.add(node.clone()).ok_or_else(|| place.error(TOO_MANY))?,
+                };
+                self.copies.insert(Rc::clone(&open.uri), end);
                 closing.shared.insert(Rc::clone(&open.uri), end);
                 self.ends.insert(open.reference, end);
             } else if self.begun.contains(&open.uri) {

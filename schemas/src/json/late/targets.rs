@@ -22,7 +22,7 @@ pub(super) enum Target<'a> {
 }
 
 pub(super) struct Targets<'a> {
-    documents: &'a Documents,
+    pub(super) documents: &'a Documents,
     names: HashMap<String, usize>,
     /// Schemas that have a URI, with the scope in them.
     schemas: HashMap<Rc<str>, (&'a Value, Scope)>,
@@ -54,6 +54,7 @@ impl<'a> Targets<'a> {
             && !scope.base.ends_with(id)
         {
             scope.base = without_end(&resolve(&scope.base, id, &place.below("$id"))?).into();
+            self.documents.charge_uri(&scope.base)?;
         }
         Ok(scope)
     }
@@ -62,6 +63,7 @@ impl<'a> Targets<'a> {
         let (document, _) = uri::without_fragment(reference);
         let is_whole = uri::is_valid(reference) && (uri::has_scheme(reference) || self.names.contains_key(document));
         let resolved = if is_whole { reference.to_owned() } else { resolve(&scope.base, reference, place)? };
+        self.documents.charge_uri(&resolved)?;
         Ok(without_end(&resolved).into())
     }
 
@@ -123,6 +125,7 @@ impl<'a> Targets<'a> {
                 for keyword in ["$anchor", "$dynamicAnchor"] {
                     if let Some(anchor) = text(keyword) {
                         let uri = resolve(&scope.base, &format!("#{anchor}"), &place.below(keyword))?;
+                        self.documents.charge_uri(&uri)?;
                         self.note(uri.into(), value, &scope, place)?;
                     }
                 }

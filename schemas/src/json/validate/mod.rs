@@ -2,7 +2,7 @@
 
 mod unevaluated;
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use super::fingerprint::of_value;
 use super::model::{ArrayRule, Combined, Criterion, Model, NodeId, NumberRule, ObjectRule, Rule, StringRule};
@@ -18,6 +18,9 @@ const STEPS_MAX: usize = 5_000_000;
 const DEPTH_MAX: usize = 400;
 /// What a microsecond of looking for a pattern costs, in steps.
 const PATTERN_STEPS: usize = 10;
+
+/// Scanning this many bytes of a rule or a value counts as one step.
+const BYTES_PER_STEP: usize = 1024;
 
 /// # Errors
 /// The place in the value, the rule, and what was found.
@@ -42,7 +45,7 @@ struct Validator<'a> {
 type Verdict = Result<(), Invalid>;
 
 fn demand(fits: bool, place: &Place<'_>, rule: impl FnOnce() -> String, value: &Value) -> Verdict {
-    if fits { Ok(()) } else { Err(place.error(format_args!("{}, not {}", rule(), shortened(&value.to_string())))) }
+    if fits { Ok(()) } else { Err(place.error(format_args!("{}, not {}", rule(), shortened(value)))) }
 }
 
 impl Validator<'_> {
@@ -50,13 +53,18 @@ impl Validator<'_> {
         self.check(schema, value, place).is_ok()
     }
 
-    fn check(&mut self, schema: NodeId, value: &Value, place: &Place<'_>) -> Verdict {
+    /// Takes a step and descends one level, unless a limit is reached.
+    fn enter(&mut self) -> bool {
         self.steps += 1;
         self.is_too_much |= self.steps > STEPS_MAX || self.depth > DEPTH_MAX;
-        if self.is_too_much {
+        self.depth += usize::from(!self.is_too_much);
+        !self.is_too_much
+    }
+
+    fn check(&mut self, schema: NodeId, value: &Value, place: &Place<'_>) -> Verdict {
+        if !self.enter() {
             return Err(Invalid(String::new()));
         }
-        self.depth += 1;
         let parts = match &self.model.node(schema).rule {
             Rule::Combined(combined) if combined.is_implied && combined.criterion == Criterion::All => {
                 &combined.schemas
@@ -65,6 +73,8 @@ impl Validator<'_> {
         };
         let verdict = parts.iter().try_for_each(|part| self.check_rule(*part, value, place));
         let verdict = verdict.and_then(|()| self.check_unevaluated(parts, value, place));
+        // A branch that does not fit costs the formatting of its error.
+        self.steps += verdict.as_ref().err().map_or(0, |why| why.0.len() / 128);
         self.depth -= 1;
         verdict
     }
@@ -78,16 +88,21 @@ impl Validator<'_> {
             Rule::Null => demand(*value == Value::Null, place, || wanted("null"), value),
             Rule::Boolean => demand(matches!(value, Value::Bool(_)), place, || wanted("true or false"), value),
             Rule::String(rule) => self.check_string(rule, value, place),
-            Rule::Number(rule) => check_number(rule, value, place),
+            Rule::Number(rule) => {
+                self.steps += (model.rule_bytes(schema) + scalar_bytes(value)) / (BYTES_PER_STEP / 4);
+                check_number(rule, value, place)
+            }
             Rule::Object(rule) => self.check_object(rule, value, place),
             Rule::Array(rule) => self.check_array(rule, value, place),
             Rule::Enum(values) => {
-                let list = || shortened(&values.iter().map(Value::to_string).collect::<Vec<_>>().join(", "));
+                let list = || shortened(values.iter().take(40).map(shortened).collect::<Vec<_>>().join(", "));
+                self.steps += model.rule_bytes(schema) / BYTES_PER_STEP;
                 let is_one = values.iter().any(|other| is_equal(other, value));
                 demand(is_one, place, || format!("one of {} was expected", list()), value)
             }
             Rule::Const(constant) => {
-                let constant_text = || wanted(&shortened(&constant.to_string()));
+                self.steps += model.rule_bytes(schema) / BYTES_PER_STEP;
+                let constant_text = || wanted(&shortened(constant));
                 demand(is_equal(constant, value), place, constant_text, value)
             }
             Rule::Not(schema) => {
@@ -109,9 +124,13 @@ impl Validator<'_> {
     }
 
     fn finds(&mut self, pattern: &Pattern, text: &str) -> Option<bool> {
-        self.steps = self.steps.saturating_add(pattern.effort(text).saturating_mul(PATTERN_STEPS));
+        if self.is_too_much {
+            return None;
+        }
+        let search = pattern.search(text);
+        self.steps += search.microseconds.min(STEPS_MAX) * PATTERN_STEPS;
         self.is_too_much |= self.steps > STEPS_MAX;
-        if self.is_too_much { None } else { pattern.finds(text) }
+        if self.is_too_much { None } else { search.finds() }
     }
 
     fn check_combined(&mut self, combined: &Combined, value: &Value, place: &Place<'_>) -> Verdict {
@@ -143,6 +162,7 @@ impl Validator<'_> {
         let Value::String(text) = value else {
             return demand(!rule.is_required, place, || "a text was expected".to_owned(), value);
         };
+        self.steps += text.len() / BYTES_PER_STEP;
         let length = || i32::try_from(text.chars().count()).unwrap_or(i32::MAX);
         if let Some(least) = rule.min_length {
             demand(length() >= least, place, || format!("at least {least} characters were expected"), value)?;
@@ -162,6 +182,7 @@ impl Validator<'_> {
             return demand(!rule.is_required, place, || "a list was expected".to_owned(), value);
         };
         check_count(items.len(), (rule.min_items, rule.max_items), "items", place, value)?;
+        self.steps += items.len() / 4;
         let mut contained = 0;
         for (at, item) in items.iter().enumerate() {
             let name = at.to_string();
@@ -186,6 +207,7 @@ impl Validator<'_> {
             )?;
         }
         if rule.has_unique_items {
+            self.steps += value.heap_bytes() / 64;
             let mut seen = HashSet::new();
             let are_unique = items.iter().all(|item| seen.insert(of_value(item)));
             demand(are_unique, place, || "items that differ were expected".to_owned(), value)?;
@@ -198,6 +220,8 @@ impl Validator<'_> {
             return demand(!rule.is_required, place, || "an object was expected".to_owned(), value);
         };
         check_count(members.len(), (rule.min_properties, rule.max_properties), "properties", place, value)?;
+        self.steps +=
+            (members.len() + rule.required.len() + rule.dependencies.len() + rule.schema_dependencies.len()) / 4;
         let names: HashSet<&str> = members.iter().map(|(name, _)| name.as_str()).collect();
         let has = |name: &String| names.contains(name.as_str());
         if let Some(missing) = rule.required.iter().find(|name| !has(name)) {
@@ -208,8 +232,12 @@ impl Validator<'_> {
                 return Err(place.error(format_args!("who has the property {name} needs {missing}, which is missing")));
             }
         }
-        for (_, schema) in rule.schema_dependencies.iter().filter(|(name, _)| names.contains(name)) {
-            self.check(*schema, value, place)?;
+        // A schema may apply to this same object again at every level, so the set is not held while descending.
+        drop(names);
+        if !rule.schema_dependencies.is_empty() {
+            for schema in members.iter().filter_map(|(name, _)| rule.schema_dependencies.get(name)) {
+                self.check(*schema, value, place)?;
+            }
         }
         for (name, member) in members {
             self.check_member(rule, name, member, place)?;
@@ -240,6 +268,10 @@ impl Validator<'_> {
             None => demand(rule.allows_additional, &place, || "no further property was expected".to_owned(), value),
         }
     }
+}
+
+fn scalar_bytes(value: &Value) -> usize {
+    if let Value::Number(text) | Value::String(text) = value { text.len() } else { 0 }
 }
 
 fn check_count(
@@ -296,9 +328,9 @@ fn is_equal(one: &Value, other: &Value) -> bool {
         (Value::Array(one), Value::Array(other)) => {
             one.len() == other.len() && one.iter().zip(other).all(|(one, other)| is_equal(one, other))
         }
-        (Value::Object(one), Value::Object(members)) => {
-            one.len() == members.len()
-                && one.iter().all(|(name, value)| other.get(name).is_some_and(|other| is_equal(value, other)))
+        (Value::Object(one), Value::Object(other)) if one.len() == other.len() => {
+            let other: HashMap<&String, &Value> = other.iter().map(|(name, value)| (name, value)).collect();
+            one.iter().all(|(name, value)| other.get(name).is_some_and(|other| is_equal(value, other)))
         }
         _ => one == other,
     }

@@ -42,7 +42,15 @@ impl Validator<'_> {
 
     /// Whether a schema that the value fits says anything of a part of it.
     fn describes(&mut self, schema: NodeId, value: &Value, part: Part<'_>, place: &Place<'_>) -> bool {
-        self.steps += 1;
+        if !self.enter() {
+            return false;
+        }
+        let describes = self.rule_describes(schema, value, part, place);
+        self.depth -= 1;
+        describes
+    }
+
+    fn rule_describes(&mut self, schema: NodeId, value: &Value, part: Part<'_>, place: &Place<'_>) -> bool {
         let model = self.model;
         let mut branch = |schema: NodeId| self.fits(schema, value, place) && self.describes(schema, value, part, place);
         match (&model.node(schema).rule, part) {
@@ -60,7 +68,9 @@ impl Validator<'_> {
                     || rule.additional.is_some()
                     || rule.patterns.iter().any(|(pattern, _)| self.finds(pattern, name) != Some(false))
                     || rule.schema_dependencies.iter().any(|(name, schema)| {
-                        value.get(name).is_some()
+                        self.steps += 1 + value.members().len() / 64;
+                        self.steps <= super::STEPS_MAX
+                            && value.get(name).is_some()
                             && self.fits(*schema, value, place)
                             && self.describes(*schema, value, part, place)
                     })

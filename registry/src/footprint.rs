@@ -1,0 +1,49 @@
+//! Upper estimates of the heap memory of what the store holds.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemas::allocation_bytes;
+
+/// A node of a B-tree has room for this many entries.
+const NODE_ENTRIES: usize = 11;
+
+pub(crate) fn text_bytes(text: &str) -> usize {
+    allocation_bytes(text.len())
+}
+
+pub(crate) fn optional_bytes<const N: usize>(texts: [&Option<String>; N]) -> usize {
+    texts.into_iter().flatten().map(|text| text_bytes(text)).sum()
+}
+
+/// The first node of a B-tree, which even one entry takes.
+pub(crate) fn tree_root_bytes<Entry>() -> usize {
+    allocation_bytes(16 + NODE_ENTRIES * size_of::<Entry>())
+}
+
+/// An entry's share of a B-tree: a node holds at least five, and inner nodes also have pointers.
+pub(crate) fn tree_entry_bytes<Entry>() -> usize {
+    tree_root_bytes::<Entry>() / 5 + 8
+}
+
+/// A B-tree with this many entries, without what the entries own.
+pub(crate) fn tree_bytes<Entry>(entries: usize) -> usize {
+    match entries {
+        0 => 0,
+        1..=NODE_ENTRIES => tree_root_bytes::<Entry>(),
+        _ => tree_root_bytes::<Entry>() + entries * tree_entry_bytes::<Entry>(),
+    }
+}
+
+/// An entry's share of a hash table, which doubles when seven eighths are taken.
+pub(crate) fn table_entry_bytes<Entry>() -> usize {
+    3 * (size_of::<Entry>() + 1)
+}
+
+pub(crate) fn set_bytes(set: &BTreeSet<String>) -> usize {
+    tree_bytes::<String>(set.len()) + set.iter().map(|text| text_bytes(text)).sum::<usize>()
+}
+
+pub(crate) fn map_bytes(map: &BTreeMap<String, String>) -> usize {
+    let texts = map.iter().map(|(name, value)| text_bytes(name) + text_bytes(value));
+    tree_bytes::<(String, String)>(map.len()) + texts.sum::<usize>()
+}

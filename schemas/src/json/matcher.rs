@@ -1,0 +1,97 @@
+//! Compiled patterns. A short pattern can compile to a megabyte and a schema can have thousands, so schemas hold only the
+//! text of their patterns, and the process has one cache of bounded size.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// Size limits that compilation tries in turn. The first that is enough bounds both memory and matching time.
+const SIZES: [usize; 6] = [1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20];
+/// Matching one byte takes at most a microsecond for each this many bytes of a compiled pattern.
+const BYTES_PER_MICROSECOND: usize = 16 << 10;
+/// Compiling takes about as long as matching this many bytes.
+const COMPILE_AS_BYTES: usize = 16;
+const CACHE_MAX_BYTES: usize = 4 << 20;
+
+struct Compiled {
+    /// `None` if the pattern needs backtracking or is too large.
+    regex: Option<re2::Pattern>,
+    /// The size limit with which compilation ended.
+    size_bytes: usize,
+}
+
+impl Compiled {
+    fn new(pattern: &str) -> Compiled {
+        let whole = format!("(?s:.*)(?:{pattern})(?s:.*)");
+        for size_bytes in SIZES {
+            match re2::Pattern::within(&whole, size_bytes) {
+                Err(why) if re2::is_too_large(&why) => {}
+                result => return Compiled { regex: result.ok(), size_bytes },
+            }
+        }
+        Compiled { regex: None, size_bytes: SIZES[SIZES.len() - 1] }
+    }
+
+    /// The engine adds its source text and the scratch space of a search to the compiled states.
+    fn retained_bytes(&self, pattern: &str) -> usize {
+        512 + pattern.len() + if self.regex.is_some() { 3 * self.size_bytes } else { 0 }
+    }
+
+    fn microseconds(&self, text_bytes: usize) -> usize {
+        self.size_bytes.saturating_mul(text_bytes) / BYTES_PER_MICROSECOND
+    }
+}
+
+struct Cache {
+    patterns: BTreeMap<Box<str>, Arc<Compiled>>,
+    bytes: usize,
+}
+
+static CACHE: Mutex<Cache> = Mutex::new(Cache { patterns: BTreeMap::new(), bytes: 0 });
+
+impl Cache {
+    /// Evicts in key order. When a schema cycles through more patterns than fit, most of the cache then stays useful.
+    fn insert(&mut self, pattern: &str, compiled: &Arc<Compiled>) {
+        let bytes = compiled.retained_bytes(pattern);
+        if bytes > CACHE_MAX_BYTES || self.patterns.contains_key(pattern) {
+            return;
+        }
+        while self.bytes + bytes > CACHE_MAX_BYTES
+            && let Some((pattern, evicted)) = self.patterns.pop_last()
+        {
+            self.bytes -= evicted.retained_bytes(&pattern);
+        }
+        self.bytes += bytes;
+        self.patterns.insert(pattern.into(), Arc::clone(compiled));
+    }
+}
+
+/// A search that has not run yet, so that the caller can refuse it by its cost.
+pub(super) struct Search<'a> {
+    compiled: Arc<Compiled>,
+    text: &'a str,
+    /// An upper estimate of the time for compiling and matching.
+    pub(super) microseconds: usize,
+}
+
+impl Search<'_> {
+    /// Whether the pattern matches a part of the text; `None` if the pattern is not supported.
+    pub(super) fn finds(&self) -> Option<bool> {
+        self.compiled.regex.as_ref().map(|regex| regex.matches(self.text))
+    }
+}
+
+pub(super) fn search<'a>(pattern: &str, text: &'a str) -> Search<'a> {
+    let cache = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    let cached = cache().patterns.get(pattern).cloned();
+    let mut microseconds = 1;
+    let compiled = cached.unwrap_or_else(|| {
+        let compiled = Arc::new(Compiled::new(pattern));
+        microseconds += compiled.microseconds(COMPILE_AS_BYTES) + pattern.len() / 8;
+        cache().insert(pattern, &compiled);
+        compiled
+    });
+    if compiled.regex.is_some() {
+        microseconds = microseconds.saturating_add(compiled.microseconds(text.len() + 1));
+    }
+    Search { compiled, text, microseconds }
+}

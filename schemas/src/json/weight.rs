@@ -1,0 +1,100 @@
+//! The memory of a model's nodes, and the nodes that each contains.
+
+use super::model::{Kept, Named, Node, NodeId, Notes, ObjectRule, Rule};
+use crate::allocation_bytes;
+use crate::document::{Value, items_heap_bytes};
+
+fn text_bytes(text: &str) -> usize {
+    allocation_bytes(text.len())
+}
+
+fn optional_bytes<const N: usize>(texts: [&Option<String>; N]) -> usize {
+    texts.into_iter().flatten().map(|text| text_bytes(text)).sum()
+}
+
+fn boxed_bytes<T>(value: &T) -> usize {
+    allocation_bytes(size_of_val(value))
+}
+
+fn vec_bytes<T>(items: &Vec<T>) -> usize {
+    allocation_bytes(items.capacity() * size_of::<T>())
+}
+
+fn texts_bytes(texts: &Vec<String>) -> usize {
+    vec_bytes(texts) + texts.iter().map(|text| text_bytes(text)).sum::<usize>()
+}
+
+fn named_bytes<T>(named: &Named<T>) -> usize {
+    let entries = allocation_bytes(named.len() * size_of::<(String, u32, T)>());
+    entries + named.iter().map(|(name, _)| text_bytes(name)).sum::<usize>()
+}
+
+/// The heap memory of a rule, without the nodes that it contains.
+pub(super) fn rule_bytes(rule: &Rule) -> usize {
+    match rule {
+        Rule::True | Rule::Empty | Rule::False | Rule::Null | Rule::Boolean | Rule::Not(_) => 0,
+        Rule::String(rule) => {
+            let pattern = rule.pattern.as_ref().map_or(0, |pattern| text_bytes(&pattern.text));
+            boxed_bytes(&**rule) + pattern + optional_bytes([&rule.format])
+        }
+        Rule::Number(rule) => {
+            let bounds = [&rule.minimum, &rule.maximum, &rule.exclusive_minimum, &rule.exclusive_maximum];
+            boxed_bytes(&**rule) + optional_bytes(bounds) + optional_bytes([&rule.multiple_of])
+        }
+        Rule::Object(rule) => object_bytes(rule),
+        Rule::Array(rule) => boxed_bytes(&**rule) + rule.first.as_ref().map_or(0, vec_bytes),
+        Rule::Enum(values) => items_heap_bytes(values),
+        Rule::Const(value) => boxed_bytes(&**value) + value.heap_bytes(),
+        Rule::If(rule) => boxed_bytes(&**rule),
+        Rule::Combined(combined) => vec_bytes(&combined.schemas),
+        Rule::Reference(reference) => boxed_bytes(&**reference) + text_bytes(&reference.text),
+        Rule::MetaSchema(draft) => text_bytes(draft),
+    }
+}
+
+fn object_bytes(rule: &ObjectRule) -> usize {
+    let patterns: usize = rule.patterns.iter().map(|(pattern, _)| text_bytes(&pattern.text)).sum();
+    let needed: usize = rule.dependencies.iter().map(|(_, needed)| texts_bytes(needed)).sum();
+    let named =
+        named_bytes(&rule.properties) + named_bytes(&rule.dependencies) + named_bytes(&rule.schema_dependencies);
+    boxed_bytes(rule) + named + needed + texts_bytes(&rule.required) + vec_bytes(&rule.patterns) + patterns
+}
+
+/// The heap memory of a node's annotations.
+pub(super) fn notes_bytes(node: &Node) -> usize {
+    let Some(notes): Option<&Notes> = node.notes.as_deref() else { return 0 };
+    let kept = notes.kept.iter().map(|(name, kept)| {
+        text_bytes(name)
+            + match kept {
+                Kept::Value(value) => value.heap_bytes(),
+                Kept::Object(text) => text_bytes(text),
+                Kept::Schema(_) => 0,
+            }
+    });
+    let texts = optional_bytes([&notes.id, &notes.title, &notes.description]);
+    let default = notes.default.as_ref().map_or(0, Value::heap_bytes);
+    boxed_bytes(notes) + texts + default + vec_bytes(&notes.kept) + kept.sum::<usize>()
+}
+
+/// The nodes that a recursive walk enters from this one. Such walks do not follow references.
+pub(super) fn children(node: &Node) -> Vec<NodeId> {
+    let kept = node.notes.iter().flat_map(|notes| &notes.kept);
+    let mut children: Vec<NodeId> =
+        kept.filter_map(|(_, kept)| if let Kept::Schema(id) = kept { Some(*id) } else { None }).collect();
+    match &node.rule {
+        Rule::Object(rule) => {
+            children.extend(rule.properties.iter().chain(rule.schema_dependencies.iter()).map(|(_, id)| *id));
+            children.extend(rule.patterns.iter().map(|(_, id)| *id));
+            children.extend([rule.additional, rule.names].into_iter().flatten());
+        }
+        Rule::Array(rule) => {
+            children.extend(rule.first.iter().flatten());
+            children.extend([rule.all, rule.additional, rule.contains].into_iter().flatten());
+        }
+        Rule::Not(id) => children.push(*id),
+        Rule::If(rule) => children.extend([rule.condition, rule.then, rule.otherwise].into_iter().flatten()),
+        Rule::Combined(combined) => children.extend(&combined.schemas),
+        _ => {}
+    }
+    children
+}

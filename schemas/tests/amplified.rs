@@ -1,0 +1,108 @@
+//! No schema or payload overflows the stack, or takes much more memory than its length explains.
+//!
+//! `INPUT_MAX_BYTES=1048576` runs the shapes up to the largest schema, and `--nocapture` shows what each takes.
+
+#[path = "../../fuzz/src/generated.rs"]
+mod generated;
+#[path = "support/heap.rs"]
+mod heap;
+
+use generated::{SHAPES, Shape};
+use heap::{freed_bytes, peak_bytes};
+use schemas::{Kind, Schema, Strictness, TEXT_MAX_BYTES};
+
+const MIB: usize = 1 << 20;
+/// What the broker's threads have in a release build, whose frames are smaller than these.
+const STACK_BYTES: usize = MIB;
+/// Around the limits on depth, which are 32, 64, 100, 200, 256, 400 and 1000 levels of different things.
+const DEPTHS: [usize; 8] = [15, 31, 60, 125, 190, 248, 330, 2000];
+
+/// The limit on one operation. The pattern cache of the process is part of it.
+fn allowed_bytes(input_bytes: usize) -> usize {
+    16 * MIB + 24 * input_bytes
+}
+
+/// Runs every operation on an input, and returns the highest peak with its operation.
+fn exercise(shape: &Shape, text: &str, payload: &[u8]) -> (usize, &'static str) {
+    let parse = |text: &str, strictness| Schema::parse(shape.kind, text, &[], strictness);
+    let (bytes, _) = peak_bytes(|| parse(text, Strictness::New).is_ok());
+    let mut peaks = vec![(bytes, "parse")];
+    // What is imported, or was stored earlier, has not passed the checks of a new schema.
+    if let Ok(schema) = parse(text, Strictness::Known) {
+        let other = parse(
+            &text.replace("string", "integer").replace(r#""p"#, r#""q"#).replace("qrop", "prop"),
+            Strictness::Known,
+        );
+        let other = other.unwrap_or_else(|_| schema.clone());
+        let estimate = schema.retained_bytes();
+        other.retained_bytes();
+        let json = String::from_utf8_lossy(payload);
+        let operations: [(&str, &dyn Fn()); 6] = [
+            ("normalize", &|| drop(schema.normalized_text())),
+            ("format", &|| drop([schema.formatted_text("serialized"), schema.formatted_text("resolved")])),
+            ("tags", &|| drop(schema.tags())),
+            ("compare", &|| drop(schema.differences(&other))),
+            ("decode", &|| drop(schema.decode(&[0], payload))),
+            ("encode", &|| drop(schema.encode(&[0], &json))),
+        ];
+        peaks.extend(operations.map(|(name, operation)| (peak_bytes(operation).0, name)));
+        drop(other);
+        let retained = freed_bytes(schema);
+        assert!(estimate >= retained, "{}: {retained} bytes were estimated as {estimate}", shape.name);
+    }
+    peaks.into_iter().max().unwrap_or_default()
+}
+
+fn try_shape(shape: &Shape, max_bytes: usize) {
+    let length = |size| (shape.schema)(size).len().max((shape.payload)(size).len());
+    let bytes_per_size = (length(4000) - length(2000)).div_ceil(2000).max(2);
+    let largest = max_bytes.saturating_sub(length(1)) / bytes_per_size * 9 / 10;
+    let mut highest = (0, "", 0);
+    for size in DEPTHS.into_iter().filter(|size| *size < largest).chain([largest]) {
+        let (text, payload) = ((shape.schema)(size), (shape.payload)(size));
+        let input_bytes = text.len() + payload.len();
+        let (peak, operation) = exercise(shape, &text, &payload);
+        assert!(peak <= allowed_bytes(input_bytes), "{}: {operation} takes {peak} bytes for {input_bytes}", shape.name);
+        highest = highest.max((peak, operation, input_bytes));
+    }
+    println!("{}: {} takes {} KiB for {} KiB", shape.name, highest.1, highest.0 / 1024, highest.2 / 1024);
+}
+
+fn try_shapes(kind: Kind) {
+    let max_bytes =
+        std::env::var("INPUT_MAX_BYTES").map_or(TEXT_MAX_BYTES / 4, |bytes| bytes.parse().expect("a number"));
+    let fails = |shape: &&'static Shape| {
+        let (shape, thread) = (*shape, std::thread::Builder::new().name(shape.name.to_owned()).stack_size(STACK_BYTES));
+        thread.spawn(move || try_shape(shape, max_bytes)).expect("a thread").join().is_err()
+    };
+    let failed: Vec<&str> =
+        SHAPES.iter().filter(|shape| shape.kind == kind).filter(fails).map(|shape| shape.name).collect();
+    assert!(failed.is_empty(), "{failed:?}");
+}
+
+#[test]
+fn avro() {
+    try_shapes(Kind::Avro);
+}
+
+#[test]
+fn json_schema() {
+    try_shapes(Kind::Json);
+}
+
+#[test]
+fn protobuf() {
+    try_shapes(Kind::Protobuf);
+}
+
+#[test]
+fn a_record_is_written_by_a_schema_with_thousands_of_patterns() {
+    let patterns: Vec<String> =
+        (0..3000).map(|at| format!(r#""^p{at}_[a-z]{{1,60}}$":{{"type":"integer"}}"#)).collect();
+    let text = format!(r#"{{"patternProperties":{{{}}}}}"#, patterns.join(","));
+    let schema = Schema::parse(Kind::Json, &text, &[], Strictness::New).unwrap();
+    let (peak, written) = peak_bytes(|| schema.encode(&[], r#"{"p2999_a":1}"#));
+    assert_eq!(written.unwrap(), br#"{"p2999_a":1}"#);
+    assert!(peak < 6 * MIB, "{peak}");
+    assert!(schema.encode(&[], r#"{"p2999_a":"x"}"#).unwrap_err().0.contains("a number was expected"));
+}

@@ -1,0 +1,55 @@
+//! An allocator that counts what each thread holds.
+
+#![allow(unsafe_code, reason = "counting allocations takes an allocator")]
+
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::cell::Cell;
+
+struct Counting;
+
+thread_local! {
+    static HELD: Cell<isize> = const { Cell::new(0) };
+    static PEAK: Cell<isize> = const { Cell::new(0) };
+}
+
+fn count(added: usize, removed: usize) {
+    let [added, removed] = [added, removed].map(|bytes| schemas::allocation_bytes(bytes).cast_signed());
+    HELD.set(HELD.get() + added - removed);
+    PEAK.set(PEAK.get().max(HELD.get()));
+}
+
+// SAFETY: every call is passed to the system's allocator unchanged.
+unsafe impl GlobalAlloc for Counting {
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        count(layout.size(), 0);
+        unsafe { System.alloc(layout) }
+    }
+
+    unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        count(size, layout.size());
+        unsafe { System.realloc(pointer, layout, size) }
+    }
+
+    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
+        count(0, layout.size());
+        unsafe { System.dealloc(pointer, layout) }
+    }
+}
+
+#[global_allocator]
+static ALLOCATOR: Counting = Counting;
+
+/// The most that `work` holds at once, in bytes. Reserved capacity counts, although it need not be resident.
+pub(crate) fn peak_bytes<T>(work: impl FnOnce() -> T) -> (usize, T) {
+    let before = HELD.get();
+    PEAK.set(before);
+    let result = work();
+    ((PEAK.get() - before).cast_unsigned(), result)
+}
+
+/// The memory that dropping a value frees.
+pub(crate) fn freed_bytes<T>(value: T) -> usize {
+    let before = HELD.get();
+    drop(value);
+    (before - HELD.get()).cast_unsigned()
+}

@@ -1,0 +1,67 @@
+//! No request to the Schema Registry stops the broker, or the registration of other users' schemas.
+
+use client::Connection;
+use protocol::ErrorCode;
+use protocol::messages::CreateAclsRequest;
+use protocol::messages::create_acls::AclCreation;
+use serde_json::json;
+
+use crate::broker_process::BrokerProcess;
+use crate::http_client::send;
+
+fn registry(broker: &BrokerProcess) -> String {
+    let line = broker.await_line(&["the Schema Registry over HTTP", "address="]);
+    line.split_once("address=").unwrap().1.trim().to_owned()
+}
+
+#[test]
+fn deep_and_empty_schemas_are_refused() {
+    let broker = BrokerProcess::start(&["offsets.topic.num.partitions=1"]);
+    let address = registry(&broker);
+    let post =
+        |path, text: &str| send(&address, "POST", path, &json!({"schemaType": "PROTOBUF", "schema": text}).to_string());
+    let groups = format!("message A{{{}{}}}", "optional group G=1{".repeat(5000), "}".repeat(5000));
+    for text in [&groups, "// nothing yet\n"] {
+        for path in ["/compatibility/subjects/s/versions", "/subjects/s/versions"] {
+            assert_eq!(post(path, text).status, 422, "{path}");
+        }
+    }
+    let entry_of_itself = "syntax = 'proto3'; message E { option map_entry = true; string key = 1; E value = 2; }";
+    assert!(post("/subjects/s/versions", entry_of_itself).body.contains("\"id\":1,"));
+    assert_eq!(post("/compatibility/subjects/s/versions", entry_of_itself).body, r#"{"is_compatible":true}"#);
+}
+
+#[tokio::test]
+async fn permissions_on_topics_do_not_allow_choosing_ids() {
+    const CLUSTER: i8 = 4;
+    const ALTER: i8 = 7;
+    const DENY: i8 = 2;
+    let broker = BrokerProcess::start(&[
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+        "offsets.topic.num.partitions=1",
+    ]);
+    let address = registry(&broker);
+    let status = |method, path, body: serde_json::Value| send(&address, method, path, &body.to_string()).status;
+    assert_eq!(status("PUT", "/mode/a-value", json!({"mode": "IMPORT"})), 200);
+    assert_eq!(status("POST", "/subjects/a-value/versions", json!({"schema": "\"int\"", "id": i32::MAX})), 200);
+
+    // With one ACL on the cluster, nothing else is allowed there. Topics still have none.
+    let acl = AclCreation {
+        resource_type: CLUSTER,
+        resource_name: "kafka-cluster".into(),
+        resource_pattern_type: 3,
+        principal: "User:*".into(),
+        host: "*".into(),
+        operation: ALTER,
+        permission_type: DENY,
+    };
+    let connection = Connection::connect(&broker.address, "test").await.unwrap();
+    let created = connection.send(&CreateAclsRequest { creations: vec![acl] }).await.unwrap();
+    assert_eq!(created.results[0].error_code, ErrorCode::NONE);
+
+    assert_eq!(status("POST", "/subjects/a-value/versions", json!({"schema": "\"long\"", "id": 7})), 403);
+    assert_eq!(status("PUT", "/mode/b-value", json!({"mode": "IMPORT"})), 403);
+    assert_eq!(status("PUT", "/mode/b-value", json!({"mode": "READWRITE"})), 200);
+    assert_eq!(status("POST", "/subjects/b-value/versions", json!({"schema": "\"long\""})), 200);
+}
