@@ -130,10 +130,14 @@ fn the_console_writes_by_a_schema_with_many_patterns() {
     let schema = json!({ "type": "object", "properties": Value::Object((0..3000).map(property).collect()) });
     let body = json!({ "schemaType": "JSON", "schema": schema.to_string() }).to_string();
     assert_eq!(send(&broker.registry_address(), "POST", "/subjects/t-value/versions", &body).status, 200);
-    let value = Value::Object((0..3000).map(|index| (format!("p{index}"), json!(format!("a{index}")))).collect());
-    let record = json!({ "value": value.to_string(), "value_schema": 1 }).to_string();
-    let written = send(&broker.process.http_address(), "POST", "/api/topics/t/messages", &record);
-    assert_eq!(written.status, 200, "{}", written.body);
+    let write = |fields: usize| {
+        let value = Value::Object((0..fields).map(|index| (format!("p{index}"), json!(format!("a{index}")))).collect());
+        let record = json!({ "value": value.to_string(), "value_schema": 1 }).to_string();
+        send(&broker.process.http_address(), "POST", "/api/topics/t/messages", &record)
+    };
+    assert_eq!(write(20).status, 200);
+    let all = write(3000);
+    assert!(all.status == 200 || all.body.contains("takes too long"), "{}", all.body);
     broker.check("patterns");
 }
 

@@ -191,6 +191,10 @@ impl Memory {
         Ok(self.hold(vec![buffer.into()], heap_bytes)?.pop().unwrap_or_default())
     }
 
+    pub(crate) fn spill_dir(&self) -> &Path {
+        &self.spill_dir
+    }
+
     /// Creates a spill file. Blocks.
     ///
     /// # Errors
@@ -202,6 +206,11 @@ impl Memory {
     /// The most that one decompressed batch, or one record in another form, may take in memory.
     pub(crate) fn decompress_bytes(&self) -> usize {
         self.sizes.decompress_bytes
+    }
+
+    /// The size limit of a response that has to be built whole and that the client can ask for in pages.
+    pub(crate) fn list_max_bytes(&self) -> usize {
+        self.sizes.limit_bytes.map_or(usize::MAX, |_| self.sizes.work_bytes)
     }
 
     /// The records of a batch, in a spill file if they are large. Blocks.

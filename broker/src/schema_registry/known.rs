@@ -7,17 +7,18 @@ use protocol::Uuid;
 use protocol::records::{self, Batch};
 use protocol::wire::Records;
 use registry::{Registry, Settings};
+use storage::StorageError;
+use storage::spill::DecompressError;
 use tokio::sync::Mutex;
 use tracing::warn;
 
 use crate::error::PartitionError;
+use crate::memory::{Memory, StateAccount, StateKind};
 use crate::panics;
 use crate::partition::Partition;
 
 /// How much of the log is read at a time, bytes.
 const READ_BYTES: usize = 1 << 20;
-/// The records of one batch, uncompressed, bytes.
-const RECORDS_MAX_BYTES: usize = 64 << 20;
 
 /// Nothing is read but when somebody asks.
 pub(super) struct Known {
@@ -29,10 +30,13 @@ pub(super) struct Known {
     epoch: AtomicI32,
     /// One reads for all who wait.
     reading: Mutex<()>,
+    memory: Arc<Memory>,
+    /// Where the registry's state is charged.
+    pub(super) account: StateAccount,
 }
 
 impl Known {
-    pub(super) fn new(topic_id: Uuid, settings: Settings) -> Arc<Known> {
+    pub(super) fn new(topic_id: Uuid, settings: Settings, memory: &Arc<Memory>) -> Arc<Known> {
         let registry = RwLock::new(Registry::new(settings));
         Arc::new(Known {
             topic_id,
@@ -40,6 +44,8 @@ impl Known {
             next_offset: AtomicI64::new(0),
             epoch: AtomicI32::new(-1),
             reading: Mutex::default(),
+            memory: Arc::clone(memory),
+            account: memory.state.account(StateKind::Schemas),
         })
     }
 
@@ -116,7 +122,8 @@ impl Known {
                     return Err(damaged("the checksum is wrong".to_owned()));
                 }
                 if !batch.is_control() {
-                    take_batch(&mut registry, &batch, partition);
+                    take_batch(&mut registry, &batch, partition, &self.memory)?;
+                    self.account.set_bytes(registry.retained_bytes());
                 }
                 self.go_to(batch.next_offset(), partition);
             }
@@ -125,13 +132,22 @@ impl Known {
     }
 }
 
-fn take_batch(registry: &mut Registry, batch: &Batch<'_>, partition: &Partition) {
-    let set = match batch.records(RECORDS_MAX_BYTES) {
+fn take_batch(
+    registry: &mut Registry,
+    batch: &Batch<'_>,
+    partition: &Partition,
+    memory: &Memory,
+) -> Result<(), StorageError> {
+    let set = match memory.decompress(batch) {
         Ok(set) => set,
-        Err(error) => {
+        // Skipping valid records would let their ids be issued again.
+        Err(DecompressError::Spill(source)) => {
+            return Err(StorageError::Io { operation: "spill to", path: memory.spill_dir().to_owned(), source });
+        }
+        Err(DecompressError::Batch(error)) => {
             let offset = batch.base_offset();
             warn!(%partition, offset, %error, "schemas are skipped: their records cannot be unpacked");
-            return;
+            return Ok(());
         }
     };
     for record in set.iter().filter_map(Result::ok) {
@@ -139,6 +155,7 @@ fn take_batch(registry: &mut Registry, batch: &Batch<'_>, partition: &Partition)
             registry.apply(record.offset, record.timestamp, key, record.value);
         }
     }
+    Ok(())
 }
 
 #[cfg(test)]

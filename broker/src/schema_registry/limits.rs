@@ -1,18 +1,28 @@
 //! The memory that the registry may use for a request.
 
 use registry::{MemoryLimits, Outcome, Registry, Request};
-use tracing::warn;
 
-/// Handles a request within the registry's share of memory, and logs a write that is refused for lack of it.
-pub(super) fn handle(registry: &Registry, request: &Request<'_>, leads: bool) -> Outcome {
-    let limits = MemoryLimits { growth_bytes: usize::MAX, list_bytes: usize::MAX };
+use crate::memory::{Memory, StateAccount};
+
+/// Parsing a schema takes up to about this many times its text.
+const PARSED_FACTOR: usize = 16;
+
+/// Handles a request within the state budget, and logs a write that is refused for lack of it.
+pub(super) fn handle(
+    registry: &Registry,
+    request: &Request<'_>,
+    leads: bool,
+    account: &StateAccount,
+    memory: &Memory,
+) -> Outcome {
+    memory.will_allocate(PARSED_FACTOR * request.body.len());
+    let limits = MemoryLimits { growth_bytes: account.headroom().new_bytes, list_bytes: memory.list_max_bytes() };
     let outcome = registry.handle_within(request, leads, limits);
-    if matches!(&outcome, Outcome::Answer(response) if response.is_over_memory_limit()) {
-        warn!(
-            retained_bytes = registry.retained_bytes(),
-            "Schema Registry write refused: the stored schemas have used their share of ottla.memory.limit; \
-             delete subjects permanently or raise the limit"
-        );
+    if let Outcome::Answer(response) = &outcome {
+        memory.will_allocate(response.body.len());
+        if response.is_over_memory_limit() {
+            account.log_refusal();
+        }
     }
     outcome
 }

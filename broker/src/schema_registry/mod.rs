@@ -168,7 +168,7 @@ impl SchemaRegistry {
 
     /// There is no topic yet, and there need not be one for whoever only reads.
     async fn begin(&self, asked: &Asked, caller: Caller<'_>) -> Result<Response, NotNow> {
-        let nothing = Known::new(protocol::Uuid::default(), self.settings());
+        let nothing = Known::new(protocol::Uuid::default(), self.settings(), self.cluster.memory());
         if let Outcome::Answer(response) = self.ask(&nothing, asked, caller, false).await {
             return Ok(response);
         }
@@ -309,8 +309,11 @@ impl SchemaRegistry {
         }
         let access = self.cluster.access();
         let registry = known.registry();
+        let handle = |request: &registry::Request<'_>| {
+            limits::handle(&registry, request, leads, &known.account, self.cluster.memory())
+        };
         if access.is_open() {
-            return limits::handle(&registry, &asked.request(None), leads);
+            return handle(&asked.request(None));
         }
         let may_read = |subject: &str| {
             access.may_see(
@@ -321,7 +324,7 @@ impl SchemaRegistry {
         };
         let request = asked.request(Some(&may_read));
         if registry.rights(&request).iter().all(|right| rights::has(access, caller, right)) {
-            return limits::handle(&registry, &request, leads);
+            return handle(&request);
         }
         let who = caller.principal.as_str();
         Outcome::Answer(Response::error(403, 40301, &format!("{who} is not allowed to do this")))
@@ -358,7 +361,7 @@ impl SchemaRegistry {
         if let Some(known) = known.as_ref().filter(is_good) {
             return Arc::clone(known);
         }
-        Arc::clone(known.insert(Known::new(topic.id, self.settings())))
+        Arc::clone(known.insert(Known::new(topic.id, self.settings(), self.cluster.memory())))
     }
 
     fn settings(&self) -> Settings {
