@@ -52,6 +52,7 @@ const FILTER_COPIES: usize = 16;
 impl Profile {
     pub(super) fn of(key: i16) -> Profile {
         const TOPICS: &[&str] = &["topics", "partitions"];
+        const ALL_METADATA: Reads = Reads::All(StateKind::Metadata);
         let whole = |reads| Profile { request_lists: &[], response_lists: &[], waits_for_free: false, reads };
         let paged = |request_lists, response_lists, reads| Profile { request_lists, response_lists, ..whole(reads) };
         match key {
@@ -70,7 +71,14 @@ impl Profile {
                 paged(&["transactional_ids"], &["transaction_states"], Reads::Entities(StateKind::Transactions))
             }
             DescribeProducersRequest::KEY => paged(&["topics", "partition_indexes"], TOPICS, Reads::Producers),
-            DescribeUserScramCredentialsRequest::KEY => whole(Reads::All(StateKind::Metadata)),
+            DescribeUserScramCredentialsRequest::KEY => paged(&["users"], &["results"], ALL_METADATA),
+            ListPartitionReassignmentsRequest::KEY => paged(&["topics", "partition_indexes"], TOPICS, ALL_METADATA),
+            ElectLeadersRequest::KEY => paged(
+                &["topic_partitions", "partitions"],
+                &["replica_election_results", "partition_result"],
+                ALL_METADATA,
+            ),
+            LeaveGroupRequest::KEY => paged(&["members"], &["members"], Reads::Little),
             ListOffsetsRequest::KEY | OffsetForLeaderEpochRequest::KEY => paged(TOPICS, TOPICS, Reads::Little),
             OffsetCommitRequest::KEY | TxnOffsetCommitRequest::KEY => paged(TOPICS, TOPICS, Reads::Little),
             OffsetDeleteRequest::KEY | DeleteRecordsRequest::KEY => paged(TOPICS, TOPICS, Reads::Little),
@@ -92,9 +100,7 @@ impl Profile {
             | DescribeDelegationTokenRequest::KEY
             | DescribeLogDirsRequest::KEY
             | DescribeTopicPartitionsRequest::KEY
-            | ListConfigResourcesRequest::KEY
-            | ListPartitionReassignmentsRequest::KEY
-            | ElectLeadersRequest::KEY => whole(Reads::All(StateKind::Metadata)),
+            | ListConfigResourcesRequest::KEY => whole(ALL_METADATA),
             ListGroupsRequest::KEY => whole(Reads::All(StateKind::Groups)),
             ListTransactionsRequest::KEY => whole(Reads::All(StateKind::Transactions)),
             // The request in an Envelope is admitted on its own.

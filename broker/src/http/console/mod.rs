@@ -148,6 +148,7 @@ pub(super) async fn answer(health: &Arc<Health>, request: &Request) -> Response 
 
 async fn route(health: &Arc<Health>, broker: &Arc<Broker>, request: &Request, path: &str) -> Result<Response, Problem> {
     let (path, query) = address(path, request.query())?;
+    values::check_body(&request.body)?;
     let path: Vec<&str> = path.iter().map(String::as_str).collect();
     let asker = Asker::new(health, broker, &request.client);
     let told = |value: Value| Response::json(200, value.to_string());

@@ -1,10 +1,31 @@
-//! What stands in the address of a request.
+//! The path, query and body of a request.
 
 use std::str::FromStr;
 
 use registry::percent_decoded;
 
 use super::Problem;
+
+/// Each value of a body takes hundreds of bytes once it is parsed and translated to a Kafka request.
+const BODY_VALUES_MAX: usize = 2000;
+
+/// Refuses a JSON body with too many values, before it is parsed.
+pub(super) fn check_body(body: &[u8]) -> Result<(), Problem> {
+    let (mut values, mut in_string, mut is_escaped) = (0, false, false);
+    for byte in body {
+        match byte {
+            _ if is_escaped => is_escaped = false,
+            b'\\' => is_escaped = true,
+            b'"' => in_string = !in_string,
+            b',' | b'[' | b'{' if !in_string => values += 1,
+            _ => {}
+        }
+    }
+    if values <= BODY_VALUES_MAX {
+        return Ok(());
+    }
+    Err(Problem::new(413, "INVALID_REQUEST", format!("the body has more than {BODY_VALUES_MAX} JSON values")))
+}
 
 /// The parts of a path, and what stands behind the question mark. Browsers take the names `.` and `..` out of paths: then `-` stands
 /// there for the `name` in the query.
@@ -114,5 +135,12 @@ mod tests {
         for wrong in ["%", "%4", "%zz", "%+4", "%ff", "topics//messages", "/messages", ""] {
             assert!(segments(wrong).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn values_are_counted_outside_strings() {
+        let commas = "1,".repeat(BODY_VALUES_MAX);
+        assert!(check_body(format!(r#"{{"value":"\"{commas}\\"}}"#).as_bytes()).is_ok());
+        assert!(check_body(format!(r#"["\\",{commas}1]"#).as_bytes()).is_err());
     }
 }
