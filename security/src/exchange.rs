@@ -135,6 +135,14 @@ impl Exchange {
         step
     }
 
+    /// Why the login fails, if the client has been sent the refusal and has yet to acknowledge it.
+    pub fn pending_refusal(&self) -> Option<&str> {
+        match &self.state {
+            State::Bearer(server) => server.refusal(),
+            _ => None,
+        }
+    }
+
     fn failed(&self, refusal: Refusal) -> Step {
         let told = refusal.told.unwrap_or_else(|| {
             let Exchange { mechanism, occasion, .. } = self;

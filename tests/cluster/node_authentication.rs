@@ -1,12 +1,14 @@
-//! Which nodes a secured cluster admits, with and without `ottla.cluster.secret`.
+//! Which nodes a secured cluster admits, with and without `ottla.cluster.secret`, and what it logs of refusals.
 
 use std::path::Path;
 use std::process::Command;
 
+use client::Connection;
 use fastrand::Rng;
+use protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use security::Authority;
 
-use crate::broker_process::OTTLA;
+use crate::broker_process::{BrokerProcess, OTTLA};
 use crate::supervisor::{Node, Supervisor};
 use crate::workload::{SETTINGS, Workload};
 
@@ -219,4 +221,25 @@ async fn client_auth_none_is_honoured_and_nodes_are_then_checked_by_address() {
     // Its certificate is not asked for, so it gets as far as the address check.
     outside.start_all();
     until_logged(&mut nodes, 1, &[REFUSED, "refused node 4 at", BY_ADDRESS]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_with_tls_is_logged_by_a_node_without() {
+    let (authority, mut nodes) = (Authority::create("ours", 2).unwrap(), Supervisor::new(2, Path::new(OTTLA), &[]));
+    use_tls(nodes.node(2), &authority, &authority, "node");
+    nodes.start_all();
+    until_logged(&mut nodes, 1, &[REFUSED, "the same security protocol", "peer=127."]).await;
+    until_logged(&mut nodes, 2, &[REFUSED, "does not speak TLS", "peer=127."]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refused_token_is_logged_although_the_client_only_disconnects() {
+    let listeners = "listeners=SASL_PLAINTEXT://127.0.0.1:0";
+    let node =
+        BrokerProcess::start(&[listeners, "sasl.enabled.mechanisms=OAUTHBEARER", "ottla.oauthbearer.unsecured=true"]);
+    let connection = Connection::connect(&node.address, "test").await.unwrap();
+    connection.send(&SaslHandshakeRequest { mechanism: "OAUTHBEARER".to_owned() }).await.unwrap();
+    connection.send(&SaslAuthenticateRequest { auth_bytes: "n,,\x01auth=Bearer a.b.c\x01\x01".into() }).await.unwrap();
+    drop(connection);
+    node.await_line(&["failed authentication: a token is refused", "client=127.0.0.1:"]);
 }

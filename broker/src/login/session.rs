@@ -301,3 +301,14 @@ impl Session {
         self.door.note_refusal(self.peer, reason);
     }
 }
+
+impl Drop for Session {
+    /// Some clients close the connection instead of acknowledging that their token was refused.
+    fn drop(&mut self) {
+        if let Talk::Under(_, exchange) = &*lock(&self.talk)
+            && let Some(reason) = exchange.pending_refusal()
+        {
+            self.refuse(reason);
+        }
+    }
+}

@@ -96,6 +96,11 @@ async fn meet(
         Err(CallError::Unwelcome(reason)) => warnings.refused(origin, address, &reason.to_string()),
         Err(error) => match error.tls_failure() {
             Some(reason) => warnings.refused(origin, address, &format!("TLS handshake failed: {reason}")),
+            None if matches!(&error, CallError::Unreachable(error) if error.kind() == ErrorKind::InvalidData) => {
+                let reason = "it does not speak the protocol between nodes: Kafka clients must connect to a broker's listener, \
+                              and all nodes need the same security protocol on this one";
+                warnings.refused(origin, address, reason);
+            }
             None => tracing::debug!(%address, %error, "somebody who is no node came and went"),
         },
     }

@@ -17,6 +17,10 @@ pub(crate) struct Server {
 }
 
 impl Server {
+    pub(crate) fn refusal(&self) -> Option<&str> {
+        self.refused.as_deref()
+    }
+
     pub(crate) fn next(&mut self, message: &[u8], accounts: &dyn Accounts) -> Result<Step, Refusal> {
         // Whatever else the client says to a refusal: it is one.
         if let Some(reason) = self.refused.take() {

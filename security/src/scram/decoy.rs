@@ -64,6 +64,10 @@ enum SaltForm {
 impl ScramDecoys {
     /// Adds the form of a stored credential. `other_salt` is the same user's salt for the other mechanism.
     pub fn observe(&mut self, salt: &[u8], iterations: u32, other_salt: Option<&[u8]>) {
+        // Accounts in the settings get these forms too, and clients refuse an empty salt or few iterations.
+        if salt.is_empty() || iterations < ITERATIONS_MIN {
+            return;
+        }
         self.0.insert(Form { salt: SaltForm::of(salt), iterations, is_shared: other_salt == Some(salt) });
     }
 
@@ -200,6 +204,7 @@ mod tests {
         let before = decoys(&stored, Mechanism::ScramSha512);
         stored.observe(&[200; 24], 4096, None);
         stored.observe(&[201; 24], 4096, None);
+        stored.observe(&[], 4096, None);
         assert_eq!(decoys(&stored, Mechanism::ScramSha512), before);
         stored.observe(JAVA, 8192, None);
         let after = decoys(&stored, Mechanism::ScramSha512);
