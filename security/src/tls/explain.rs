@@ -13,7 +13,7 @@ pub fn explain_tls(error: &Error) -> String {
             "the client showed no certificate, and ssl.client.auth=required asks for one: give it a key store in \
              ssl.keystore.location"
         }
-        Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
+        Error::InvalidMessage(InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion) => {
             "the other side does not speak TLS: a client of this port needs security.protocol=SSL or SASL_SSL"
         }
         Error::PeerIncompatible(
