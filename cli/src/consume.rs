@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::failure::{Failure, Outcome};
 use crate::interrupts::Interrupts;
 use crate::newest;
-use crate::output::say;
+use crate::output::say_data;
 use crate::print::{PrintArgs, write_record, write_row};
 use crate::schema::{Decoder, Registry, RegistryArgs};
 use crate::subscription::{ReadSettings, Subscription};
@@ -91,7 +91,7 @@ pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, registry: Option<
         if args.read.topics.len() > 1 {
             return Err(Failure::Usage("--csv has no column for the topic: read one at a time".into()));
         }
-        say(csv::HEAD)?;
+        say_data(csv::HEAD)?;
     }
     let mut write = |out: &mut dyn Write, record: &FetchedRecord| {
         let decoded = match Coordinator::of_topic(&record.topic) {

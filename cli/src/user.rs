@@ -259,12 +259,15 @@ mod tests {
 
     #[test]
     fn a_file_has_a_password_and_perhaps_a_line_break() {
-        for (written, read) in [("a b", "a b"), ("a\n", "a"), ("a\r\n", "a"), ("a\n\n", "a\n")] {
+        for (written, read) in [("a b", "a b"), ("a\n", "a"), ("a\r\n", "a"), ("a\n\n", "a"), ("\u{feff}a\r \r", "a")] {
             let mut file = tempfile::NamedTempFile::new().unwrap();
             file.write_all(written.as_bytes()).unwrap();
             assert_eq!(read_password(&file.path().to_owned()).unwrap().reveal(), read);
         }
-        let empty = tempfile::NamedTempFile::new().unwrap();
-        assert!(read_password(&empty.path().to_owned()).is_err());
+        for (written, cause) in [("", "no password"), (" \n", "no password"), ("# mine\na\n", "more than one line")] {
+            let mut file = tempfile::NamedTempFile::new().unwrap();
+            file.write_all(written.as_bytes()).unwrap();
+            assert!(read_password(&file.path().to_owned()).unwrap_err().to_string().contains(cause), "{written:?}");
+        }
     }
 }

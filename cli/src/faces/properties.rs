@@ -190,7 +190,7 @@ mod tests {
         let all = resolved(&["config.providers=file", class, &reference, "acks=1 "]);
         assert_eq!(all.as_deref(), Ok(r#"{"acks": "1", "client.id": "me"}"#));
         assert!(resolved(&[&reference]).unwrap_err().contains("config.providers does not list file"));
-        for key in ["security.protocl=SSL", "SECURITY_PROTOCOL=SSL", "security.protocol\u{a0}=SSL"] {
+        for key in ["security.protocl=SSL", "SECURITY_PROTOCOL=SSL", "security.protocol\u{200b}=SSL"] {
             assert!(resolved(&[key]).unwrap_err().contains("did you mean security.protocol?"), "{key}");
         }
     }
