@@ -53,7 +53,8 @@ impl Schema {
 
     /// Builds the model, because its size cannot be predicted from the text.
     pub(crate) fn heap_bytes(&self) -> usize {
-        let model = self.model().map_or_else(|why| allocation_bytes(why.0.capacity()), Model::heap_bytes);
+        // The error is a copy, and the original may have twice the capacity.
+        let model = self.model().map_or_else(|why| allocation_bytes(2 * why.0.len()), Model::heap_bytes);
         model + allocation_bytes(self.text.capacity()) + imports_heap_bytes(&self.imports)
     }
 
