@@ -78,6 +78,22 @@ fn stalled_uploads_stay_within_their_budget_and_block_no_small_request() {
 }
 
 #[test]
+fn pipelined_reads_of_a_large_schema_block_no_small_request() {
+    let broker = BrokerProcess::start(&["ottla.memory.limit=64MiB"]);
+    let address = registry_address(&broker);
+    let schema = format!(r#"{{"type":"record","name":"r","doc":"{}","fields":[]}}"#, "d".repeat(900_000));
+    let body = serde_json::json!({ "schema": schema }).to_string();
+    assert_eq!(send(&address, "POST", "/subjects/large/versions", &body).status, 200);
+    assert_eq!(get(&address, "/schemas/ids/1").status, 200);
+    let reads = "GET /schemas/ids/1 HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(50);
+    let _crowd: Vec<_> = (0..200).map(|_| open(&address, &reads)).collect();
+    let started = std::time::Instant::now();
+    assert_eq!(get(&address, "/subjects").status, 200);
+    // Waiting behind the crowd takes 10 s in an unoptimised build.
+    assert!(started.elapsed().as_secs() < 5, "{:?}", started.elapsed());
+}
+
+#[test]
 fn the_registry_refuses_rebound_host_names() {
     let broker = BrokerProcess::start(&["ottla.http.hosts=*.example.org"]);
     let address = registry_address(&broker);

@@ -89,6 +89,8 @@ struct Permits {
     tails: Arc<Semaphore>,
     searches: Arc<Semaphore>,
     scrapes: Arc<Semaphore>,
+    schema_writes: Arc<Semaphore>,
+    large_schema_reads: Arc<Semaphore>,
 }
 
 impl Permits {
@@ -100,6 +102,8 @@ impl Permits {
             tails: permits(connections_max / 4),
             searches: permits(connections_max / 4),
             scrapes: permits(SCRAPES_MAX),
+            schema_writes: permits(connections_max / 4),
+            large_schema_reads: permits(connections_max / 4),
         }
     }
 
@@ -110,6 +114,8 @@ impl Permits {
             Pool::Tails => &self.tails,
             Pool::Searches => &self.searches,
             Pool::Scrapes => &self.scrapes,
+            Pool::SchemaWrites => &self.schema_writes,
+            Pool::LargeSchemaReads => &self.large_schema_reads,
         }
     }
 }

@@ -60,6 +60,10 @@ pub(crate) enum Pool {
     /// Streams of existing records: pages, searches and downloads.
     Searches,
     Scrapes,
+    /// Registry requests other than reads, which parse schemas or wait for the leader.
+    SchemaWrites,
+    /// Registry reads with a large response.
+    LargeSchemaReads,
 }
 
 impl Terms {

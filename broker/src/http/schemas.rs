@@ -5,7 +5,7 @@ use std::sync::Arc;
 use registry::Response as Answer;
 
 use super::response::Response;
-use super::routes::{Answering, Guard, HostCheck, Request, Right, Routes, Terms};
+use super::routes::{Answering, Guard, HostCheck, Pool, Request, Right, Routes, Terms};
 use crate::health::Health;
 use crate::schema_registry::Asked;
 
@@ -48,10 +48,16 @@ impl Schemas {
 }
 
 impl Routes for Schemas {
-    fn terms(&self, _method: &str, _path: &str, _query: &str) -> Terms {
+    fn terms(&self, method: &str, path: &str, _query: &str) -> Terms {
         // Each subject has rights of its own. Clients come by whatever names their networks have.
         let guard = Guard { hosts: HostCheck::Api, origins: true, ..Guard::NONE };
-        Terms { right: Right::Login, body_max_bytes: BODY_MAX_BYTES, guard, pool: None }
+        // A request that waits inside the registry cannot be evicted, so slow kinds must not occupy every connection.
+        let is_large = || self.health.serving().is_some_and(|broker| broker.schema_registry().has_large_response(path));
+        let pool = match method {
+            "GET" | "HEAD" => is_large().then_some(Pool::LargeSchemaReads),
+            _ => Some(Pool::SchemaWrites),
+        };
+        Terms { right: Right::Login, body_max_bytes: BODY_MAX_BYTES, guard, pool }
     }
 
     fn answer(&self, request: Request) -> Answering<'_> {

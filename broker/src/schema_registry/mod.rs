@@ -109,6 +109,11 @@ impl SchemaRegistry {
         }
     }
 
+    /// Whether a request for `path` is expected to have a large response.
+    pub(crate) fn has_large_response(&self, path: &str) -> bool {
+        self.workers.has_large_response(path)
+    }
+
     /// Answers a client.
     pub(crate) async fn answer(&self, asked: &Asked, caller: Caller<'_>) -> Response {
         let mut images = self.cluster.followed();

@@ -37,12 +37,14 @@ impl Workers {
         }
     }
 
+    pub(super) fn has_large_response(&self, path: &str) -> bool {
+        path.trim_end_matches('/').ends_with("/schemas")
+            || lock(&self.bulky_paths).contains(&crc32c::crc32c(path.as_bytes()))
+    }
+
     /// Runs `work`, which answers `asked` from `known`. A panic in it becomes a 500 response.
     pub(super) async fn run(&self, known: &Known, asked: &Asked, work: impl FnOnce() -> Outcome) -> Outcome {
-        let path = crc32c::crc32c(asked.path.as_bytes());
-        let is_bulky = asked.body.len() > SMALL_BODY_MAX_BYTES
-            || asked.path.trim_end_matches('/').ends_with("/schemas")
-            || lock(&self.bulky_paths).contains(&path);
+        let is_bulky = asked.body.len() > SMALL_BODY_MAX_BYTES || self.has_large_response(&asked.path);
         let queue = match asked.method.as_str() {
             _ if is_bulky => Some(&self.bulky),
             // The consumers' hot path copies one short text, which costs less than a thread handoff.
@@ -62,7 +64,7 @@ impl Workers {
             if paths.len() >= BULKY_PATHS_MAX {
                 paths.clear();
             }
-            paths.insert(path);
+            paths.insert(crc32c::crc32c(asked.path.as_bytes()));
         }
         // A broken state may have produced a wrong answer, such as an id that is already taken.
         outcome.ok().filter(|_| !known.is_broken()).unwrap_or_else(|| Outcome::Answer(internal_error()))
