@@ -111,10 +111,11 @@ impl Asker {
             return Err(Problem::of(ErrorCode::LEADER_NOT_AVAILABLE, None));
         }
         let written = dispatch::written(request);
+        // Boxed, or every route's future would contain them, and polling the routes would take much of each thread's stack.
         let answer = if broker_id == self.broker.node_id() {
-            dispatch::answer(&self.broker, &self.connection, written).await
+            Box::pin(dispatch::answer(&self.broker, &self.connection, written)).await
         } else {
-            self.hand_on(broker_id, written).await?
+            Box::pin(self.hand_on(broker_id, written)).await?
         };
         let none =
             || Problem::new(502, "UNSUPPORTED_VERSION", format!("broker {broker_id} does not answer {}", R::NAME));

@@ -138,9 +138,9 @@ pub(super) async fn answer(health: &Arc<Health>, request: &Request) -> Response 
     };
     let path = request.path().strip_prefix(API).unwrap_or_default();
     if let Some(path) = path.strip_prefix("schemas/") {
-        return schemas(&broker, request, path).await;
+        return Box::pin(schemas(&broker, request, path)).await;
     }
-    match route(health, &broker, request, path).await {
+    match Box::pin(route(health, &broker, request, path)).await {
         Ok(response) => response,
         Err(problem) => problem.into(),
     }
@@ -161,8 +161,10 @@ async fn route(health: &Arc<Health>, broker: &Arc<Broker>, request: &Request, pa
         ("DELETE", ["topics", name]) => Ok(told(topic::delete(&asker, name).await?)),
         ("POST", ["topics", name, "partitions"]) => Ok(told(topic::grow(&asker, name, &request.body).await?)),
         ("PATCH", ["topics", name, "settings"]) => Ok(told(settings::alter(&asker, name, &request.body).await?)),
-        ("GET", ["topics", name, "messages"]) => messages::read(asker, name, &query).await,
-        ("POST", ["topics", name, "messages"]) => Ok(told(produce::write(&asker, name, &request.body).await?)),
+        ("GET", ["topics", name, "messages"]) => Box::pin(messages::read(asker, name, &query)).await,
+        ("POST", ["topics", name, "messages"]) => {
+            Ok(told(Box::pin(produce::write(&asker, name, &request.body)).await?))
+        }
         ("DELETE", ["topics", name, "messages"]) => Ok(told(topic::purge(&asker, name, &query).await?)),
         ("GET", ["lag"]) => respond(&asker, groups::slowest(&asker)).await,
         ("GET", ["groups"]) => respond(&asker, groups::list(&asker, &query)).await,
@@ -175,7 +177,7 @@ async fn route(health: &Arc<Health>, broker: &Arc<Broker>, request: &Request, pa
         ("GET", ["acls"]) => respond(&asker, acls::list(&asker)).await,
         ("GET", ["quotas"]) => respond(&asker, quotas::list(&asker)).await,
         (_, ["users" | "acls" | "quotas" | "connectors" | "snippets", ..]) => {
-            Ok(told(access(&asker, method, &path, request, &query).await?))
+            Ok(told(Box::pin(access(&asker, method, &path, request, &query)).await?))
         }
         (_, ["cluster" | "topics" | "lag" | "groups", ..]) => Err(wrong_method()),
         _ => Err(Problem::new(404, "NOT_FOUND", "there is no such route; docs/console.md has them all")),
