@@ -174,7 +174,7 @@ pub(crate) async fn start_unless(
     // Whoever waits for this line may know it by this name.
     info!(target: "broker::broker", node_id, topics, ms, listeners = ?addresses, ipv6, "ready");
     if let Some(lines) = addresses.first().and_then(|address| config.client_lines(address.port())) {
-        info!("{lines}");
+        info!(name: crate::logging::MULTILINE, "{lines}");
     }
     Ok(RunningBroker {
         broker,

@@ -14,6 +14,9 @@ use tracing_subscriber::registry::LookupSpan;
 
 use super::rate::Rate;
 
+/// The name of an event whose line breaks are kept. It must contain no text that a client chose.
+pub(crate) const MULTILINE: &str = "multiline";
+
 /// Where a line of text, or a text of a JSON line, is cut, bytes. A client id alone may have 32 KiB, and a client can
 /// have it written down.
 const TEXT_MAX_BYTES: usize = 4096;
@@ -64,7 +67,8 @@ where
             let mut line = String::new();
             self.text.format_event(context, Writer::new(&mut line), event)?;
             // A name that a client chose must not start a line of its own or drive the reader's terminal.
-            return writeln!(writer, "{}", cut(&escape::line(line.trim_end_matches('\n'))));
+            let escape = if metadata.name() == MULTILINE { escape::lines } else { escape::line };
+            return writeln!(writer, "{}", cut(&escape(line.trim_end_matches('\n'))));
         }
         write!(writer, "{{\"time\":\"")?;
         SystemTime.format_time(&mut writer)?;

@@ -20,6 +20,7 @@ use lines::Lines;
 
 use crate::mutex::lock;
 
+pub(crate) use lines::MULTILINE;
 pub(crate) use rate::LEFT_OUT;
 
 /// The logger that all others inherit from.
