@@ -156,11 +156,11 @@ mod tests {
         assert_eq!(line(Cell::Bytes(b"\0\x07"), Cell::Json("-5"), &headers), format!("{expected}\r\n"));
         for text in ["=1+1", "+1", "-1", "@SUM(A1)", "\t=1", "\r=1", "\n=1", "x;=1+1;'y", "'=1", "''", "'", "", "a=1;b"]
         {
-            let mut field = String::new();
-            push(&mut field, text);
-            let shown = field.trim_matches('"');
-            assert!(shown.split(CELL_ENDS).all(|cell| !cell.starts_with(['=', '+', '-', '@'])), "{text:?}");
-            let cells = shown.split_inclusive(CELL_ENDS).map(|cell| cell.strip_prefix('\'').unwrap_or(cell));
+            let mut field = Vec::new();
+            Quoted::new(&mut field).write_all(text.as_bytes()).unwrap();
+            let (shown, ends) = (String::from_utf8(field).unwrap(), CELL_ENDS.map(char::from));
+            assert!(shown.split(ends).all(|cell| !cell.starts_with(['=', '+', '-', '@'])), "{text:?}");
+            let cells = shown.split_inclusive(ends).map(|cell| cell.strip_prefix('\'').unwrap_or(cell));
             assert_eq!(cells.collect::<String>(), text);
         }
         assert_eq!(HEAD.split(',').count(), line(Cell::Null, Cell::Null, &[]).split(',').count());

@@ -144,9 +144,16 @@ pub(crate) fn hold_until_sent(found: &mut [Found], budget: &Arc<ByteBudget>) -> 
         |found: &Found| found.slice.records.chunks().iter().rposition(|chunk| chunk.len() >= SHARED_MIN_BYTES);
     let mut holders = found.iter_mut().rev().filter(|found| is_held && found.slice.held_bytes > 0);
     if let Some((index, last)) = holders.find_map(|found| Some((last_large(found)?, found))) {
-        let mut chunks = last.slice.records.chunks().to_vec();
-        chunks[index] = permit.keep_with(std::mem::take(&mut chunks[index]));
-        last.slice.records = Records::from_chunks(chunks);
+        let kept = permit.keep_with(last.slice.records.chunks()[index].clone());
+        last.slice.records = match last.slice.records.chunks() {
+            // The usual case needs no list.
+            [_] => Records::from(kept),
+            chunks => {
+                let mut chunks = chunks.to_vec();
+                chunks[index] = kept;
+                Records::from_chunks(chunks)
+            }
+        };
     }
     is_held
 }

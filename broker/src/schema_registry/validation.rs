@@ -202,8 +202,10 @@ mod tests {
         let guid = SchemaId::Guid(std::array::from_fn(|place| place as u8));
         let expected =
             vec![(0, Part::Key, None), (0, Part::Value, Some(SchemaId::Number(258))), (2, Part::Value, Some(guid))];
-        assert_eq!(named(&builder.build(), both).unwrap(), expected);
-        assert_eq!(named(b"nothing", both).unwrap_err().code, ErrorCode::CORRUPT_MESSAGE);
+        let dir = tempfile::tempdir().unwrap();
+        let memory = Memory::for_tests(1 << 20, dir.path());
+        assert_eq!(named(&builder.build(), both, &memory).unwrap(), expected);
+        assert_eq!(named(b"nothing", both, &memory).unwrap_err().code, ErrorCode::CORRUPT_MESSAGE);
     }
 
     #[test]

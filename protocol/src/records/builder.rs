@@ -451,7 +451,9 @@ mod tests {
                 true
             };
             streamed.decompress_to(1 << 20, collect).unwrap();
-            assert!(streamed.records_in(plain.into()).unwrap().iter().map(Result::unwrap).eq(kept()), "{codec:?}");
+            let records = streamed.records_in(plain.into()).unwrap();
+            let expected: Vec<_> = kept().collect();
+            assert!(records.iter().map(Result::unwrap).collect::<Vec<_>>() == expected, "{codec:?}");
             assert_eq!(builder().build_from(kept().take(0)).unwrap(), builder().build());
         }
     }

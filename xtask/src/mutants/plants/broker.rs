@@ -96,8 +96,8 @@ pub(super) const PLANTS: &[Plant] = &[
     Plant {
         name: "ready-answers-overtake",
         file: "broker/src/server/answers.rs",
-        find: "Slot::Ready(answer) if self.queue.is_empty() =>",
-        replace: "Slot::Ready(answer) =>",
+        find: "Slot::Ready(answer) if self.queue.is_empty() && !self.out.is_broken =>",
+        replace: "Slot::Ready(answer) if !self.out.is_broken =>",
         package: "broker",
         target: "lib",
         test: "server::answers::tests::an_answer_that_is_ready_waits_for_those_before_it",
@@ -226,8 +226,8 @@ pub(super) const PLANTS: &[Plant] = &[
     Plant {
         name: "answers-held-for-nothing",
         file: "broker/src/partition/read.rs",
-        find: "            chunks.push(permit.keep_with(chunk));\n",
-        replace: "            chunks.push(chunk);\n",
+        find: "permit.keep_with(last.slice.records.chunks()[index].clone());",
+        replace: "last.slice.records.chunks()[index].clone();",
         package: "broker",
         target: "lib",
         test: "partition::read::tests::what_waits_for_its_reader_counts_until_the_last_of_it_is_gone",
@@ -236,8 +236,8 @@ pub(super) const PLANTS: &[Plant] = &[
     Plant {
         name: "answers-beyond-their-budget",
         file: "broker/src/handlers/fetch.rs",
-        find: "    if hold_until_sent(&mut found, context.broker.answer_budget()) {\n",
-        replace: "    if hold_until_sent(&mut found, context.broker.answer_budget()) || !found.is_empty() {\n",
+        find: "&& hold_until_sent(&mut found, &memory.fetches) {",
+        replace: "&& hold_until_sent(&mut found, &memory.fetches) || !found.is_empty() {",
         package: "ottla",
         target: "system",
         test: "readers::readers_that_do_not_read_hold_a_bounded_part_of_memory",
