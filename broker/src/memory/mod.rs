@@ -102,6 +102,11 @@ impl Memory {
         }
     }
 
+    /// Whether the process has room for work that can be neither paged nor spilled. Always true without a memory limit.
+    pub(crate) fn has_room(&self, bytes: usize) -> bool {
+        self.sizes.limit_bytes.is_none() || self.resident.as_ref().is_none_or(|resident| resident.has_room(bytes))
+    }
+
     /// Waits for a permit of the work budget.
     pub(crate) async fn acquire_work(&self, bytes: usize) -> BytePermit {
         let permit = self.work.acquire(bytes).await;

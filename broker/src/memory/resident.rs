@@ -49,6 +49,16 @@ impl Resident {
         self.sampled_bytes.store(resident_bytes, Ordering::Relaxed);
     }
 
+    /// Whether `bytes` more fit into the limit now, after a purge if necessary.
+    pub(super) fn has_room(&self, bytes: usize) -> bool {
+        let Some(purge) = PURGE.get() else { return true };
+        let fits = || anonymous_bytes().unwrap_or(0) + bytes <= self.limit_bytes;
+        fits() || {
+            purge();
+            fits()
+        }
+    }
+
     /// Whether `bytes` more would leave less than a quarter of the limit for work and for what is not accounted.
     pub(super) fn is_tight(&self, bytes: usize) -> bool {
         self.sampled_bytes.load(Ordering::Relaxed) + bytes > self.limit_bytes / 4 * 3
