@@ -24,7 +24,7 @@ thread_local! {
 pub(crate) struct Panicked;
 
 impl Panicked {
-    /// What the client is told.
+    /// The error message for the client.
     pub(crate) const MESSAGE: &str = "internal error; see the broker's log";
 
     /// Also fails the enclosing contained section, without a second log line. Returns if there is none.

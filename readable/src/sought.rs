@@ -19,7 +19,7 @@ pub struct Part<'a> {
     /// What its schema makes of it.
     decoded: Option<&'a str>,
     text: OnceCell<Cow<'a, str>>,
-    /// Read when somebody asks for it; none if it is no JSON, or too large for a tree.
+    /// Parsed on first use; `None` if it is not JSON, or too large for a tree.
     json: OnceCell<Option<Value>>,
 }
 

@@ -71,7 +71,7 @@ pub struct Settings {
 pub struct MemoryLimits {
     /// By how much [`Registry::retained_bytes`] may rise. Deletions, and requests that write nothing, need none.
     pub growth_bytes: usize,
-    /// The schemas in one response to `GET /schemas`. A client that asks for more is told which page size fits.
+    /// The schemas in one response to `GET /schemas`. The error for a larger one suggests a page size.
     pub list_bytes: usize,
 }
 

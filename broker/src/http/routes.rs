@@ -113,7 +113,7 @@ impl Guard {
 #[derive(Clone)]
 pub(crate) struct Request {
     pub(super) head: Arc<Head>,
-    /// Whole. It counts in the listener's budget for request bodies as long as anybody holds a part of it.
+    /// The complete body. It is charged to the listener's request budget until its last reference is dropped.
     pub(crate) body: Bytes,
     pub(crate) client: Client,
 }

@@ -1,4 +1,4 @@
-//! What an operator can cure between nodes: it is logged once in five minutes.
+//! Warnings about misconfigured connections between nodes, each logged once in five minutes.
 //!
 //! Whoever reaches the port chooses some of the words, and so could say something else each time. Each address has a few lines,
 //! and those where no node is known have few together: they take none from nodes.
