@@ -266,3 +266,25 @@ fn schemas_are_limited_by_bytes() {
     in_parallel(4, || assert!(get(&address, "/schemas").status < 500));
     broker.check("schemas");
 }
+
+#[test]
+fn schemas_that_are_produced_directly_count_against_the_same_budget() {
+    let broker = Limited::start(&[]);
+    let address = broker.registry_address();
+    assert_eq!(send(&address, "POST", "/subjects/first/versions", r#"{"schema":"\"int\""}"#).status, 200);
+    let record = |round: usize, has_value: bool| {
+        let (subject, id) = (format!("s{round}"), round + 2);
+        let schema = format!(r#"{{"type":"record","name":"r{round}","doc":"{}","fields":[]}}"#, "d".repeat(500_000));
+        let key = serde_json::json!({ "keytype": "SCHEMA", "subject": subject, "version": 1, "magic": 1 }).to_string();
+        let value = serde_json::json!({ "subject": subject, "version": 1, "id": id, "schema": schema }).to_string();
+        let mut batch = BatchBuilder::new(0);
+        batch.append(1, Some(key.as_bytes()), has_value.then_some(value.as_bytes()), &[]);
+        batch.build().freeze()
+    };
+    let mut client = broker.connect();
+    let add = |round| client.produce("_schemas", 0..1, &record(round, true));
+    let accepted = fill(&broker, "schemas", ErrorCode::POLICY_VIOLATION, add);
+    assert!((10..64).contains(&accepted), "{accepted}");
+    assert_eq!(get(&address, "/subjects/s0/versions").body, "[1]");
+    assert!(all_ok(&client.produce("_schemas", 0..1, &record(0, false))), "a tombstone is accepted");
+}

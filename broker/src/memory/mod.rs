@@ -107,6 +107,11 @@ impl Memory {
         self.sizes.limit_bytes.is_none() || self.resident.as_ref().is_none_or(|resident| resident.has_room(bytes))
     }
 
+    /// Whether there is a configured or cgroup limit.
+    pub(crate) fn is_limited(&self) -> bool {
+        self.sizes.limit_bytes.is_some()
+    }
+
     /// Waits for a permit of the work budget.
     pub(crate) async fn acquire_work(&self, bytes: usize) -> BytePermit {
         let permit = self.work.acquire(bytes).await;

@@ -303,11 +303,12 @@ impl Partition {
         self.flush_messages.store(messages.unwrap_or(i64::MAX), Ordering::Release);
         let at_once = config.flush_ms.is_some_and(|ms| u128::from(ms) < flusher::LAZY_INTERVAL.as_millis());
         self.flush_at_once.store(at_once, Ordering::Release);
-        self.needs_schemas.store(config.schema_validation != SchemaValidation::default(), Ordering::Release);
+        let is_validated = config.schema_validation != SchemaValidation::default();
+        self.needs_schemas.store(is_validated || self.topic() == state::cluster::SCHEMAS_TOPIC, Ordering::Release);
         self.log.set_config(config.log_config());
     }
 
-    /// Whether producers have to say which schema their records have.
+    /// Whether the Schema Registry must check produced batches: the topic validates schemas, or it is `_schemas` itself.
     pub(crate) fn needs_schemas(&self) -> bool {
         self.needs_schemas.load(Ordering::Acquire)
     }

@@ -1,14 +1,23 @@
 //! The memory that the registry may use for a request.
 
+use std::sync::Arc;
+
+use bytes::Bytes;
+use protocol::ErrorCode;
+use protocol::records::Batch;
 use registry::{MemoryLimits, Outcome, Registry, Request, Response};
 use tracing::warn;
 
+use super::SchemaRegistry;
+use crate::error::AppendFailure;
 use crate::memory::{Memory, StateAccount};
 
 /// Parsing, normalizing and comparing a schema take up to this many times its text.
 const PARSED_FACTOR: usize = 40;
 /// A request up to this size is handled however little memory is left.
 const UNCHECKED_BODY_BYTES: usize = 64 << 10;
+/// The estimated size of the index entries for one record of `_schemas`.
+const RECORD_OVERHEAD_BYTES: usize = 512;
 
 /// Handles a request within the state budget, and logs a write that is refused for lack of it.
 pub(super) fn handle(
@@ -34,4 +43,37 @@ pub(super) fn handle(
         }
     }
     outcome
+}
+
+impl SchemaRegistry {
+    /// Checks a batch that a client, such as MirrorMaker or another registry, produces to `_schemas`. The registry loads every
+    /// committed record, so the budget must apply before the append. Tombstones are always accepted.
+    ///
+    /// # Errors
+    /// `POLICY_VIOLATION` if the records would exceed the state budget.
+    pub(crate) async fn admit_direct_write(&self, batch: &Bytes) -> Result<(), AppendFailure> {
+        let memory = Arc::clone(self.cluster.memory());
+        if !memory.is_limited() {
+            return Ok(());
+        }
+        let _permit = self.unpacking.acquire().await;
+        let schemas = self.schemas().await.ok_or(AppendFailure::code(ErrorCode::NOT_LEADER_OR_FOLLOWER))?;
+        let batch = batch.clone();
+        let growth_bytes = crate::panics::spawn_blocking(move || growth_bytes(&batch, &memory)).await;
+        // The append rejects a batch that cannot be read, and reports the precise cause.
+        if growth_bytes.flatten().is_none_or(|bytes| bytes <= schemas.0.account.headroom().new_bytes) {
+            return Ok(());
+        }
+        schemas.0.account.log_refusal();
+        let message = "no memory for more schemas; delete unused ones, or raise ottla.memory.limit";
+        Err(AppendFailure::new(ErrorCode::POLICY_VIOLATION, message))
+    }
+}
+
+/// Estimates how much the registry grows when it loads a batch.
+fn growth_bytes(batch: &[u8], memory: &Memory) -> Option<usize> {
+    let records = memory.decompress(&Batch::parse(batch).ok()?).ok()?;
+    let sizes =
+        records.iter().filter_map(Result::ok).filter_map(|record| Some(record.key?.len() + record.value?.len()));
+    Some(sizes.map(|bytes| bytes + RECORD_OVERHEAD_BYTES).sum())
 }

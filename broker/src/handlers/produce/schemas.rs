@@ -1,9 +1,10 @@
-//! Topics whose records need a schema.
+//! The Schema Registry's checks of produced batches.
 
 use protocol::ErrorCode;
 use protocol::api::Request;
 use protocol::messages::ProduceRequest;
 use protocol::messages::produce::ProduceResponse;
+use state::cluster::SCHEMAS_TOPIC;
 
 use super::{at, fail};
 use crate::context::Context;
@@ -11,7 +12,7 @@ use crate::error::AppendFailure;
 use crate::panics::contained;
 use crate::partition::AppendJob;
 
-/// Refuses batches with records that lack the schema which their topic wants.
+/// Refuses batches that fail schema validation, and direct writes to `_schemas` that would exceed the state budget.
 pub(super) async fn check_schemas(context: &Context, response: &mut ProduceResponse, jobs: &mut Vec<AppendJob>) {
     let mut checked = Vec::with_capacity(jobs.len());
     let mut is_lost = false;
@@ -24,7 +25,13 @@ pub(super) async fn check_schemas(context: &Context, response: &mut ProduceRespo
                 fail(at(response, job.place), AppendFailure::code(ErrorCode::NOT_LEADER_OR_FOLLOWER), -1);
                 continue;
             }
-            let looked = context.broker.schema_registry().check(topic, wanted, &job.batch, ProduceRequest::KEY);
+            let registry = context.broker.schema_registry();
+            let looked = async {
+                match topic == SCHEMAS_TOPIC {
+                    true => registry.admit_direct_write(&job.batch).await,
+                    false => registry.check(topic, wanted, &job.batch, ProduceRequest::KEY).await,
+                }
+            };
             // Boxed, so that the future of every produce request stays small.
             let looked = Box::pin(contained(looked)).await;
             let looked = looked.unwrap_or_else(|_| Err(AppendFailure::code(ErrorCode::UNKNOWN_SERVER_ERROR)));
