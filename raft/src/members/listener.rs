@@ -101,7 +101,7 @@ async fn meet(
                               and all nodes need the same security protocol on this one";
                 warnings.refused(origin, address, reason);
             }
-            None => tracing::debug!(%address, %error, "somebody who is no node came and went"),
+            None => tracing::debug!(%address, %error, "controller connection closed before the handshake"),
         },
     }
 }
