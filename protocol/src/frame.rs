@@ -128,8 +128,10 @@ pub enum FrameError {
 impl fmt::Display for FrameError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            FrameError::NegativeSize(size) => write!(f, "a frame cannot have {size} bytes"),
-            FrameError::TooLarge { announced, limit } => write!(f, "a frame of {announced} bytes; {limit} are allowed"),
+            FrameError::NegativeSize(size) => write!(f, "invalid frame size {size}"),
+            FrameError::TooLarge { announced, limit } => {
+                write!(f, "frame size of {announced} bytes exceeds the limit of {limit} bytes")
+            }
         }
     }
 }

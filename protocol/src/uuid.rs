@@ -53,7 +53,7 @@ pub struct InvalidUuid;
 
 impl fmt::Display for InvalidUuid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an id is 22 characters of A-Z, a-z, 0-9, - and _")
+        f.write_str("an ID must be 22 characters from A-Z, a-z, 0-9, - and _")
     }
 }
 

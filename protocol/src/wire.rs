@@ -46,13 +46,13 @@ pub enum DecodeError {
 impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            DecodeError::Truncated => f.write_str("it ends inside a field"),
-            DecodeError::InvalidLength(length) => write!(f, "a length of {length} makes no sense here"),
-            DecodeError::TooManyItems => f.write_str("it has more items than its size explains"),
+            DecodeError::Truncated => f.write_str("the message ends in the middle of a field"),
+            DecodeError::InvalidLength(length) => write!(f, "invalid field length {length}"),
+            DecodeError::TooManyItems => f.write_str("the message declares more items than its size allows"),
             DecodeError::InvalidVarint => f.write_str("a variable-length integer is too long"),
-            DecodeError::InvalidMarker(marker) => write!(f, "{marker} does not say whether a struct is there"),
-            DecodeError::TagLeftOver(bytes) => write!(f, "a tagged field has {bytes} bytes too many"),
-            DecodeError::UnknownVersion(version) => write!(f, "version {version} is not known here"),
+            DecodeError::InvalidMarker(marker) => write!(f, "invalid null marker {marker} for a nullable struct"),
+            DecodeError::TagLeftOver(bytes) => write!(f, "a tagged field has {bytes} trailing bytes"),
+            DecodeError::UnknownVersion(version) => write!(f, "unsupported version {version}"),
         }
     }
 }

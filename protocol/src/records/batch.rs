@@ -327,11 +327,11 @@ impl From<CodecError> for BatchError {
 impl fmt::Display for BatchError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            BatchError::Truncated { needed } => write!(f, "the record batch is cut short: it takes {needed} bytes"),
-            BatchError::InvalidSize(length) => write!(f, "a record batch cannot have the length {length}"),
-            BatchError::UnsupportedMagic(magic) => write!(f, "record format version {magic} is not 2"),
+            BatchError::Truncated { needed } => write!(f, "the record batch is truncated: {needed} bytes are required"),
+            BatchError::InvalidSize(length) => write!(f, "invalid record batch length {length}"),
+            BatchError::UnsupportedMagic(magic) => write!(f, "unsupported record format version {magic}: expected 2"),
             BatchError::UnknownCodec(id) => write!(f, "unknown compression codec {id}"),
-            BatchError::NegativeCount(count) => write!(f, "a record batch cannot hold {count} records"),
+            BatchError::NegativeCount(count) => write!(f, "invalid record count {count} in the record batch"),
             BatchError::Compression(error) => error.fmt(f),
             BatchError::InvalidRecord { index, reason } => write!(f, "record {index} of the batch: {reason}"),
             BatchError::BytesLeftOver(count) => write!(f, "{count} bytes follow the last record of the batch"),

@@ -365,7 +365,7 @@ pub struct OffsetOutOfOrder {
 
 impl fmt::Display for OffsetOutOfOrder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "a record with offset {} cannot stand in a batch where {} is next", self.offset, self.expected)
+        write!(f, "record offset {} is invalid for a batch whose next offset is {}", self.offset, self.expected)
     }
 }
 

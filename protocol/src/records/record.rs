@@ -216,7 +216,7 @@ impl std::iter::FusedIterator for RecordIter<'_> {}
 /// What is wrong with a record, in words for a person.
 type Reason = &'static str;
 
-const VARINT: Reason = "a number is cut short or too long";
+const VARINT: Reason = "a varint is truncated or too long";
 
 fn read_record<'s>(cursor: &mut Cursor<'s>, base: Base) -> Result<Record<'s>, Reason> {
     let length = cursor.varint().ok_or(VARINT)?;

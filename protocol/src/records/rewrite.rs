@@ -141,7 +141,7 @@ impl fmt::Display for RewriteError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             RewriteError::TooLarge { max_bytes } => {
-                write!(f, "the batch takes more than {max_bytes} bytes once written anew")
+                write!(f, "the rewritten batch exceeds {max_bytes} bytes")
             }
             RewriteError::Batch(error) => error.fmt(f),
         }

@@ -105,7 +105,7 @@ impl From<CodecError> for Fault {
     }
 }
 
-const VARINT: Fault = Fault::Malformed("a number is cut short or too long");
+const VARINT: Fault = Fault::Malformed("a varint is truncated or too long");
 pub(super) const ENDS_EARLY: Fault = Fault::Malformed("it is longer than the batch");
 
 pub(super) fn byte(source: &mut impl Source) -> Result<u8, Fault> {

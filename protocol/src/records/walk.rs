@@ -143,7 +143,7 @@ fn read(source: &mut impl Source, base_timestamp: i64, index: u32) -> Result<Out
     }
     match source.position() - start == length {
         true => Ok(Outline { index, timestamp, offset_delta, has_key }),
-        false => Err(Fault::Malformed("its length is not that of its content")),
+        false => Err(Fault::Malformed("its length does not match its content")),
     }
 }
 

@@ -135,9 +135,9 @@ impl fmt::Display for CodecError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             CodecError::TooLarge { max_bytes } => {
-                write!(f, "the records take more than {max_bytes} bytes uncompressed")
+                write!(f, "the uncompressed records exceed {max_bytes} bytes")
             }
-            CodecError::Corrupt(codec) => write!(f, "the records do not decompress as {}", codec.name()),
+            CodecError::Corrupt(codec) => write!(f, "failed to decompress the records as {}", codec.name()),
         }
     }
 }

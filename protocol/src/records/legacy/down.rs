@@ -191,7 +191,7 @@ impl From<BatchError> for DownError {
 impl fmt::Display for DownError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            DownError::Zstd => write!(f, "the batch is compressed with zstd, which old consumers do not know"),
+            DownError::Zstd => write!(f, "the batch is compressed with zstd, which old consumers do not support"),
             DownError::Batch(error) => error.fmt(f),
         }
     }

@@ -61,7 +61,7 @@ impl<'a> Message<'a> {
             let offset = i64::from_be_bytes(offset);
             cursor.rest.is_empty().then_some(Message { offset, format, attributes, timestamp, key, value, crc, bytes })
         };
-        fields().ok_or(MessageError::Invalid("the key and value of a message do not fit its size"))
+        fields().ok_or(MessageError::Invalid("the key and value lengths of a message do not match its size"))
     }
 
     /// The size in bytes, with offset and size field.

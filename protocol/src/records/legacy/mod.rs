@@ -69,12 +69,12 @@ impl From<CodecError> for MessageError {
 impl fmt::Display for MessageError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            MessageError::Truncated => write!(f, "a message is cut short"),
-            MessageError::InvalidSize(size) => write!(f, "a message cannot have the size {size}"),
+            MessageError::Truncated => write!(f, "a message is truncated"),
+            MessageError::InvalidSize(size) => write!(f, "invalid message size {size}"),
             MessageError::UnsupportedMagic(magic) => write!(f, "message format version {magic} is neither 0 nor 1"),
             MessageError::Checksum => write!(f, "the checksum of a message does not match"),
             MessageError::TooLarge { size_bytes, max_bytes } => {
-                write!(f, "a message has {size_bytes} bytes, and {max_bytes} are allowed")
+                write!(f, "message size of {size_bytes} bytes exceeds the limit of {max_bytes} bytes")
             }
             MessageError::Compression(error) => error.fmt(f),
             MessageError::InvalidTimestamp(reason) | MessageError::Invalid(reason) => f.write_str(reason),

@@ -48,15 +48,15 @@ pub fn up_convert(
             return Err(MessageError::TooLarge { size_bytes, max_bytes });
         }
         if first.get_or_insert(message).format != message.format {
-            return Err(MessageError::Invalid("the messages of a set are not of one format"));
+            return Err(MessageError::Invalid("the message set mixes message format versions"));
         }
         if message.is_log_append_time() {
-            return Err(MessageError::InvalidTimestamp("producers do not set the log append time"));
+            return Err(MessageError::InvalidTimestamp("producers must not set the timestamp type to LogAppendTime"));
         }
         match Codec::from_id(message.codec_id()) {
             Some(Codec::None) => conversion.append(&message)?,
             Some(Codec::Zstd) | None => {
-                return Err(MessageError::Invalid("the codec of a message is none that its format knows"));
+                return Err(MessageError::Invalid("the message format version does not support the compression codec"));
             }
             Some(wrapped) => {
                 conversion.unwrap(&message, wrapped)?;
@@ -91,15 +91,17 @@ impl UpConversion {
         for message in messages(&set) {
             let message = check(message?)?;
             if message.format != wrapper.format {
-                return Err(MessageError::Invalid("a message is not of the format of the one it is compressed in"));
+                return Err(MessageError::Invalid(
+                    "an inner message has a different format version than its wrapper message",
+                ));
             }
             if message.codec_id() != 0 {
-                return Err(MessageError::Invalid("a compressed message is inside another"));
+                return Err(MessageError::Invalid("nested compressed messages are not allowed"));
             }
             self.append(&message)?;
         }
         if self.builder.record_count() == before {
-            return Err(MessageError::Invalid("a compressed message has no messages inside"));
+            return Err(MessageError::Invalid("a compressed message contains no inner messages"));
         }
         Ok(())
     }
