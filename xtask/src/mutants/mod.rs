@@ -2,7 +2,7 @@
 //!
 //! Each plant (`plants/`) breaks one line of a copy of the tree and names the one test that has to go red. A plant
 //! that no longer fits the code, or does not compile, fails the command as a surviving one does: it proves nothing.
-//! `docs/traps.md` says which trap each plant stands for.
+//! `tests/INVARIANTS.md` lists the failure mode that each mutant represents.
 
 mod plants;
 mod seed;

@@ -1,6 +1,6 @@
 //! The rules of the house, as far as a program can check them: who may import whom, among the crates and inside the
 //! broker, how long a file may be, what it may be called, which words do not belong in a finished tree, whether the tests
-//! that the page of traps names are there, and whether links between pages lead somewhere.
+//! that tests/INVARIANTS.md names are there, and whether links between pages lead somewhere.
 //!
 //! Every file that git tracks or would track is looked at, so a rule is broken before the commit and not after it.
 

@@ -1,4 +1,4 @@
-//! `docs/traps.md` against the code: every test and every plant it names has to exist, and every plant has its row.
+//! `tests/INVARIANTS.md` against the code: every test and every plant it names has to exist, and every plant has its row.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -6,7 +6,7 @@ use std::path::Path;
 
 use crate::mutants;
 
-const PAGE: &str = "docs/traps.md";
+const PAGE: &str = "tests/INVARIANTS.md";
 /// Cells of a row, from its first bar: nothing, the trap, what is done, tests, plants.
 const TESTS: usize = 3;
 const PLANTS: usize = 4;
