@@ -8,6 +8,7 @@
 //! Start at [`main`]: one line per command.
 
 mod crash;
+mod dist;
 mod gate;
 mod image;
 mod mutants;
@@ -23,21 +24,23 @@ use std::process::ExitCode;
 const USAGE: &str = "\
 usage: cargo xtask <command>
 
-  test [--quick|--long] [NAME...]     every check there is, or those whose name starts with NAME
-  test --list                         their names, and why some are left to --long
-  tidy                                the rules of the house: imports, sizes, names, words
-  image [--target x86_64|aarch64]     the container image, as a tar that every engine loads
-  image program                       its program alone
-  image test [--load-seconds N]       and runs it: in containers, or in an emulator if it is another machine's
-  image twice                         and builds it in two places, which has to give the same bytes
-  crash [KILLS]                       the crash test for as long as that many kills take
-  crash cluster [FAULTS]              the same of three brokers, which are paused and restarted, too
-  crash disks [FAULTS]                three brokers whose files are damaged, rolled back and cloned
-  upgrade                             a rolling upgrade from the previous release, under load
-  simulate [SEEDS | --seed SEED]      the metadata quorum on a simulated network, disk and clock
-  gate                                what a request costs the broker, against the machine's own limit
-  mutants [--times N] [NAME...]       planted bugs, each of which a test has to notice
-  oracle <command>                    a real Apache Kafka, its tools and its message schemas
+  test [--quick|--long] [NAME...]     run all checks, or those whose name starts with NAME
+  test --list                         list the checks, and why some run only with --long
+  tidy                                check imports, file sizes, names and links
+  dist [--target x86_64|aarch64]      build a .tar.gz and a .deb in target/dist
+       [--binary FILE] [--out DIR]    package an existing binary; write to another directory
+  image [--target x86_64|aarch64]     build the container image as a tar archive
+  image program                       build only the image's static binary
+  image test [--load-seconds N]       build and test the image, in an emulator for another architecture
+  image twice                         check that the image is reproducible
+  crash [KILLS]                       kill a broker under load KILLS times and check for data loss
+  crash cluster [FAULTS]              kill, pause and restart the brokers of a three-node cluster
+  crash disks [FAULTS]                damage, roll back and clone the files of a three-node cluster
+  upgrade                             test a rolling upgrade from the previous release, under load
+  simulate [SEEDS | --seed SEED]      run the metadata quorum on a simulated network, disk and clock
+  gate                                check for performance regressions
+  mutants [--times N] [NAME...]       inject known bugs and check that a test catches each
+  oracle <command>                    run Apache Kafka and its tools, or fetch its message schemas
 ";
 
 fn main() -> ExitCode {
@@ -48,6 +51,7 @@ fn main() -> ExitCode {
     };
     let outcome = match command {
         "crash" => crash::run(rest),
+        "dist" => dist::run(rest),
         "gate" => gate::run(rest),
         "image" => image::run(rest),
         "mutants" => mutants::run(rest),
@@ -60,7 +64,7 @@ fn main() -> ExitCode {
             print!("{USAGE}");
             Ok(())
         }
-        other => Err(format!("no command named {other}\n{USAGE}")),
+        other => Err(format!("unknown command {other}\n{USAGE}")),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

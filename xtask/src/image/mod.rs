@@ -38,15 +38,15 @@ pub(crate) enum Target {
 }
 
 impl Target {
-    fn parse(word: &str) -> Result<Target, String> {
+    pub(crate) fn parse(word: &str) -> Result<Target, String> {
         match word {
             "x86_64" | "amd64" => Ok(Target::X86_64),
             "aarch64" | "arm64" => Ok(Target::Aarch64),
-            other => Err(format!("image: no target {other}; there are x86_64 and aarch64")),
+            other => Err(format!("unknown target {other}; use x86_64 or aarch64")),
         }
     }
 
-    fn of_this_machine() -> Target {
+    pub(crate) fn of_this_machine() -> Target {
         if cfg!(target_arch = "aarch64") { Target::Aarch64 } else { Target::X86_64 }
     }
 
@@ -66,7 +66,7 @@ impl Target {
     }
 
     /// Debian's name of the architecture, which is also that of containers.
-    fn debian(self) -> &'static str {
+    pub(crate) fn debian(self) -> &'static str {
         match self {
             Target::X86_64 => "amd64",
             Target::Aarch64 => "arm64",
@@ -74,7 +74,7 @@ impl Target {
     }
 
     /// What runs a program of another machine here, if it is installed (Debian's qemu-user-static).
-    fn emulator(self) -> Option<&'static str> {
+    pub(crate) fn emulator(self) -> Option<&'static str> {
         match self {
             _ if self == Target::of_this_machine() => None,
             Target::X86_64 => Some("qemu-x86_64-static"),
@@ -114,6 +114,12 @@ fn tools_for_another_machine(triple: &str, compiler: String, target: Target) -> 
 /// What the shipped image of this machine runs, once it was built.
 pub(crate) fn program() -> PathBuf {
     programs::directory(Target::of_this_machine(), SHIPPED_PROFILE).join("ottla")
+}
+
+/// Builds the static binary that ships, and returns its path.
+pub(crate) fn build_program(target: Target) -> Result<PathBuf, String> {
+    programs::ottla(target, SHIPPED_PROFILE)?;
+    Ok(programs::directory(target, SHIPPED_PROFILE).join("ottla"))
 }
 
 /// Builds `package` as the image's program is built, so that both share what they are made of; answers where it is.

@@ -1,0 +1,126 @@
+//! `cargo xtask dist`: a `.tar.gz` and a `.deb` of the static binary, in `target/dist`.
+//!
+//! Both hold the binary, the `kafka-*` links, shell completions and a systemd unit. The files are staged in a directory, and
+//! `tar` and `dpkg-deb` pack them. `tests/clients/dist/run` installs both packages and produces a record.
+
+mod stage;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use crate::image::{self, Target};
+use crate::paths;
+use stage::Stage;
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+const UNIT: &str = include_str!("files/ottla.service");
+const SYSUSERS: &str = include_str!("files/sysusers.conf");
+const PROPERTIES: &str = include_str!("files/server.properties");
+/// Each shell, and where it looks for completions below an installation prefix.
+const COMPLETIONS: [(&str, &str); 3] = [
+    ("bash", "share/bash-completion/completions/ottla"),
+    ("fish", "share/fish/vendor_completions.d/ottla.fish"),
+    ("zsh", "share/zsh/vendor-completions/_ottla"),
+];
+
+/// The binary that is packaged.
+struct Binary {
+    path: PathBuf,
+    target: Target,
+}
+
+pub(crate) fn run(args: &[String]) -> Result<(), String> {
+    let (mut target, mut path, mut out) = (Target::of_this_machine(), None, paths::target().join("dist"));
+    let mut args = args.iter();
+    while let Some(flag) = args.next() {
+        let mut value = || args.next().ok_or_else(|| format!("dist: {flag} needs a value"));
+        match flag.as_str() {
+            "--target" => target = Target::parse(value()?)?,
+            "--binary" => path = Some(PathBuf::from(value()?)),
+            "--out" => out = PathBuf::from(value()?),
+            other => return Err(format!("dist: unknown argument {other}")),
+        }
+    }
+    let binary = Binary { path: path.map_or_else(|| image::build_program(target), Ok)?, target };
+    let staging = out.join("staging");
+    if staging.exists() {
+        fs::remove_dir_all(&staging).map_err(|error| format!("{}: {error}", staging.display()))?;
+    }
+    println!("{}", tarball(&binary, &staging, &out)?.display());
+    println!("{}", deb(&binary, &staging, &out)?.display());
+    fs::remove_dir_all(&staging).map_err(|error| format!("{}: {error}", staging.display()))
+}
+
+/// The archive has one directory, laid out like `/usr/local`.
+fn tarball(binary: &Binary, staging: &Path, out: &Path) -> Result<PathBuf, String> {
+    let name = format!("ottla-{VERSION}-linux-{}", binary.target.debian());
+    let prefix = Stage::new(staging.join(&name));
+    install(binary, &prefix, "/usr/local")?;
+    prefix.write("share/doc/ottla/server.properties", PROPERTIES, 0o644)?;
+    let path = out.join(format!("{name}.tar.gz"));
+    let mut tar = Command::new("tar");
+    tar.args(["--create", "--gzip", "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--file"]);
+    output(tar.arg(&path).arg("--directory").arg(staging).arg(name))?;
+    Ok(path)
+}
+
+fn deb(binary: &Binary, staging: &Path, out: &Path) -> Result<PathBuf, String> {
+    let (directory, architecture) = (staging.join("deb"), binary.target.debian());
+    install(binary, &Stage::new(directory.join("usr")), "/usr")?;
+    let size_kib = fs::metadata(&binary.path).map_err(|error| error.to_string())?.len().div_ceil(1024);
+    let control = format!(
+        "Package: ottla\nVersion: {VERSION}\nArchitecture: {architecture}\nMaintainer: Ottla maintainers\n\
+         Installed-Size: {size_kib}\nSection: net\nPriority: optional\n\
+         Description: Kafka-compatible broker in one small binary\n \
+         It includes a Schema Registry, a web console and Kafka's command-line tools.\n"
+    );
+    let root = Stage::new(directory.clone());
+    root.write("etc/ottla/server.properties", PROPERTIES, 0o644)?;
+    root.write("etc/default/ottla", include_str!("files/environment"), 0o600)?;
+    root.write("DEBIAN/control", control, 0o644)?;
+    root.write("DEBIAN/conffiles", "/etc/default/ottla\n/etc/ottla/server.properties\n", 0o644)?;
+    root.write("DEBIAN/postinst", include_str!("files/postinst"), 0o755)?;
+    root.write("DEBIAN/prerm", include_str!("files/prerm"), 0o755)?;
+    let path = out.join(format!("ottla_{VERSION}_{architecture}.deb"));
+    output(
+        Command::new("dpkg-deb").args(["--root-owner-group", "-Zgzip", "-z6", "--build"]).arg(directory).arg(&path),
+    )?;
+    Ok(path)
+}
+
+/// Stages the files that both packages share. `prefix` is where they will be installed.
+fn install(binary: &Binary, stage: &Stage, prefix: &str) -> Result<(), String> {
+    let read = |path: &Path| fs::read(path).map_err(|error| format!("{}: {error}", path.display()));
+    stage.write("bin/ottla", read(&binary.path)?, 0o755)?;
+    for tool in binary.output(&["--list-faces"])?.lines().filter(|name| name.starts_with("kafka-")) {
+        stage.link(&format!("bin/{tool}"), "ottla")?;
+        stage.link(&format!("bin/{tool}.sh"), "ottla")?;
+    }
+    for (shell, path) in COMPLETIONS {
+        stage.write(path, binary.output(&["completion", shell])?, 0o644)?;
+    }
+    let unit = UNIT.replace("/usr/bin/ottla", &format!("{prefix}/bin/ottla"));
+    stage.write("lib/systemd/system/ottla.service", unit, 0o644)?;
+    stage.write("lib/sysusers.d/ottla.conf", SYSUSERS, 0o644)?;
+    stage.write("share/doc/ottla/copyright", read(&paths::root().join("LICENSE"))?, 0o644)
+}
+
+impl Binary {
+    /// Runs the binary, in an emulator if it is for another architecture.
+    fn output(&self, args: &[&str]) -> Result<String, String> {
+        match self.target.emulator() {
+            Some(emulator) => output(Command::new(emulator).arg(&self.path).args(args)),
+            None => output(Command::new(&self.path).args(args)),
+        }
+    }
+}
+
+fn output(command: &mut Command) -> Result<String, String> {
+    let program = command.get_program().to_string_lossy().into_owned();
+    let output = command.stderr(Stdio::inherit()).output().map_err(|error| format!("cannot run {program}: {error}"))?;
+    if !output.status.success() {
+        return Err(format!("{program} failed: {}", output.status));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
