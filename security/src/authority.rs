@@ -73,12 +73,14 @@ impl Authority {
     /// A sentence that says which of the two is wrong, and how.
     pub fn load(certificate_pem: &str, key_pem: &Secret) -> Result<Authority, String> {
         let certificates = read(certificate_pem, "certificate")?.certificates;
-        let certificate = certificates.into_iter().next().ok_or("the authority's certificate is missing")?;
-        let key = read(key_pem.reveal(), "key")?.keys.into_iter().next().ok_or("the authority's key is missing")?;
+        let certificate = certificates.into_iter().next().ok_or("the CA certificate is missing")?;
+        let key = read(key_pem.reveal(), "key")?.keys.into_iter().next().ok_or("the CA key is missing")?;
         let key = key.der.and_then(|der| stores::open_key(&der, &[], &mut Budget::default()));
-        let key = key.and_then(|der| PrivateKey::read(&der)).map_err(|fault| fault.about("the authority's key"))?;
+        let key = key.and_then(|der| PrivateKey::read(&der)).map_err(|fault| fault.about("the CA key"))?;
         let key = Certificate::read(&certificate).and_then(|certificate| key.fitting(&certificate));
-        let key = key.ok_or("the authority's key does not belong to its certificate: they must be made together")?;
+        let key = key.ok_or(
+            "the CA key does not match the CA certificate: use a key and certificate that were created together",
+        )?;
         Ok(Authority { certificate_pem: certificate_pem.into(), key_pem: key_pem.clone(), certificate, key })
     }
 
@@ -97,7 +99,7 @@ impl Authority {
     /// # Errors
     /// A sentence with the name that no certificate can have.
     pub fn issue(&self, common_name: &str, names: &[String], days: u32) -> Result<Issued, String> {
-        let own = Certificate::read(&self.certificate).ok_or("the authority's certificate is damaged")?;
+        let own = Certificate::read(&self.certificate).ok_or("the CA certificate is corrupt")?;
         let key = new_key()?;
         let hash = digest(&SHA1_FOR_LEGACY_USE_ONLY, own.key.bits);
         let issuers_key = element(0x80, &[own.key_identifier().unwrap_or(hash.as_ref())]);
@@ -135,7 +137,7 @@ impl Issued {
     pub fn pkcs12(&self, password: &Secret) -> Result<Vec<u8>, String> {
         let chain = read(&self.certificate_pem, "certificate")?.certificates;
         let key = read(self.key_pem.reveal(), "key")?.keys.into_iter().next().and_then(|key| key.der.ok());
-        write_pkcs12(&key.ok_or("there is no key")?, &chain, "kafka", password.reveal())
+        write_pkcs12(&key.ok_or("the private key is missing")?, &chain, "kafka", password.reveal())
     }
 }
 
@@ -161,22 +163,24 @@ fn read(pem: &str, what: &str) -> Result<stores::Store, String> {
 
 fn new_key() -> Result<NewKey, String> {
     let made = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, &SystemRandom::new());
-    let made = made.map_err(|_| "the system has no random numbers")?;
+    let made = made.map_err(|_| "the system's random number generator failed")?;
     match PrivateKey::read(made.as_ref()) {
         Ok(PrivateKey::Whole(signer)) => {
-            let public = signer.public_key().map(|public| public.to_vec()).ok_or("the key made has no public half")?;
+            let public =
+                signer.public_key().map(|public| public.to_vec()).ok_or("the generated key has no public key")?;
             Ok(NewKey { pem: Secret::new(pem("PRIVATE KEY", made.as_ref())), signer, public })
         }
-        _ => Err("the key made cannot be read".into()),
+        _ => Err("the generated key cannot be read".into()),
     }
 }
 
 fn sign(key: &dyn SigningKey, issuer: &[u8], contents: &Contents<'_>) -> Result<Vec<u8>, String> {
-    let signer = key.choose_scheme(&SCHEMES.map(|(scheme, _)| scheme)).ok_or("the authority's key cannot sign")?;
+    let signer =
+        key.choose_scheme(&SCHEMES.map(|(scheme, _)| scheme)).ok_or("the CA key cannot be used for signing")?;
     let algorithm = SCHEMES.iter().find(|(scheme, _)| *scheme == signer.scheme()).map(|(_, name)| sequence(&[name]));
-    let algorithm = algorithm.ok_or("the authority's key cannot sign")?;
+    let algorithm = algorithm.ok_or("the CA key cannot be used for signing")?;
     let mut serial = [0; 16];
-    SystemRandom::new().fill(&mut serial).map_err(|_| "the system has no random numbers")?;
+    SystemRandom::new().fill(&mut serial).map_err(|_| "the system's random number generator failed")?;
     serial[0] = serial[0] & 0x7f | 0x40; // never negative, always as long
     // The clock of TLS itself, which will judge what is made here.
     let now = i64::try_from(UnixTime::now().as_secs()).unwrap_or(i64::MAX);
@@ -191,7 +195,7 @@ fn sign(key: &dyn SigningKey, issuer: &[u8], contents: &Contents<'_>) -> Result<
         contents.key,
         &element(0xa3, &[&sequence(&[contents.extensions])]),
     ]);
-    let signature = signer.sign(&signed).map_err(|error| format!("the authority's key cannot sign: {error}"))?;
+    let signature = signer.sign(&signed).map_err(|error| format!("signing with the CA key failed: {error}"))?;
     Ok(sequence(&[&signed, &algorithm, &element(BIT_STRING, &[&[0], &signature])]))
 }
 
@@ -201,9 +205,9 @@ fn extension(name: &[u8], is_critical: bool, value: &[u8]) -> Vec<u8> {
 }
 
 fn key_identifier(public: &[u8]) -> Result<Vec<u8>, String> {
-    let mut key = Reader::new(public).enter(SEQUENCE).ok_or("the key made has no public half")?;
+    let mut key = Reader::new(public).enter(SEQUENCE).ok_or("the generated key has no public key")?;
     key.take(SEQUENCE);
-    let key = key.take(BIT_STRING).and_then(bits).ok_or("the key made has no public half")?;
+    let key = key.take(BIT_STRING).and_then(bits).ok_or("the generated key has no public key")?;
     let hash = digest(&SHA1_FOR_LEGACY_USE_ONLY, key);
     Ok(extension(&[0x55, 0x1d, 14], false, &element(OCTET_STRING, &[hash.as_ref()])))
 }
@@ -218,7 +222,7 @@ fn alternative_name(name: &str) -> Result<Vec<u8>, String> {
     let is_fit = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_' | b'*');
     if name.is_empty() || name.len() > 253 || !name.bytes().all(is_fit) {
         return Err(format!(
-            "{name:?} is no host name that a certificate can have: it has letters, digits, dots and dashes"
+            "{name:?} is not a valid host name for a certificate: use letters, digits, dots and hyphens"
         ));
     }
     Ok(element(0x82, &[name.as_bytes()]))

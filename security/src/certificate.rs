@@ -50,7 +50,7 @@ impl CertificateFacts {
     /// # Errors
     /// A sentence, if it is none.
     pub fn read(der: &[u8]) -> Result<CertificateFacts, String> {
-        let certificate = Certificate::read(der).ok_or("the bytes are no X.509 certificate")?;
+        let certificate = Certificate::read(der).ok_or("the data is not a valid X.509 certificate")?;
         Ok(certificate.facts())
     }
 

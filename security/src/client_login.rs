@@ -43,8 +43,8 @@ impl ClientLogin {
     pub(crate) fn read(get: Get<'_>) -> Result<ClientLogin, String> {
         let value = |key: &str| get(key).filter(|value| !value.trim().is_empty());
         let name = value("sasl.mechanism").or_else(|| value("sasl.mechanisms")).ok_or(
-            "sasl.mechanism is not set, and Kafka's default, GSSAPI, is not built: set it to SCRAM-SHA-512, SCRAM-SHA-256, \
-             PLAIN or OAUTHBEARER, whichever the broker has",
+            "sasl.mechanism is not set, and Kafka's default, GSSAPI, is not supported: set it to SCRAM-SHA-512, \
+             SCRAM-SHA-256, PLAIN or OAUTHBEARER, whichever the broker enables",
         )?;
         let mechanism: Mechanism = name.parse().map_err(|problem| format!("sasl.mechanism: {problem}"))?;
         let read = |text: String| parse_jaas(&text).and_then(|module| module.check(mechanism).map(|()| module));
@@ -61,7 +61,8 @@ impl ClientLogin {
             found.ok_or_else(|| {
                 let class = JaasModule::class_of(mechanism);
                 format!(
-                    "there is no {name}: set sasl.jaas.config={class} required username=\"NAME\" password=\"PASSWORD\";"
+                    "the SASL {name} is missing: set sasl.jaas.config={class} required username=\"NAME\" \
+                     password=\"PASSWORD\";"
                 )
             })
         };
@@ -127,7 +128,7 @@ impl ClientExchange {
     pub fn next(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, String> {
         match &mut self.0 {
             State::LastWord if challenge.is_empty() => Ok(None),
-            State::LastWord => Err("the server goes on after the end of the login".into()),
+            State::LastWord => Err("the server sent an unexpected message after authentication completed".into()),
             State::Scram(client) => client.next(challenge),
             State::Bearer(client) => client.next(challenge),
         }

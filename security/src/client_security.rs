@@ -30,7 +30,7 @@ impl ClientSecurity {
             "SSL" => (true, false),
             "SASL_PLAINTEXT" => (false, true),
             "SASL_SSL" => (true, true),
-            _ => return Err("security.protocol is one of PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL".into()),
+            _ => return Err("security.protocol must be one of PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL".into()),
         };
         let tls = if has_tls { Some(ClientTls::load(&TlsSettings::of_client(get)?)?) } else { None };
         let login = if has_login { Some(ClientLogin::read(get)?) } else { None };
@@ -82,22 +82,25 @@ mod tests {
         let protocol = ("security.protocol", "SASL_PLAINTEXT");
         let mechanism = ("sasl.mechanism", "SCRAM-SHA-512");
         for (settings, reason) in [
-            (vec![("security.protocol", "SASL")], "security.protocol is one of PLAINTEXT, SSL,"),
-            (vec![protocol], "sasl.mechanism is not set, and Kafka's default, GSSAPI, is not built: set it to"),
-            (vec![protocol, ("sasl.mechanism", "GSSAPI")], "sasl.mechanism: GSSAPI (Kerberos) is not built"),
+            (vec![("security.protocol", "SASL")], "security.protocol must be one of PLAINTEXT, SSL,"),
+            (vec![protocol], "sasl.mechanism is not set, and Kafka's default, GSSAPI, is not supported: set it to"),
+            (vec![protocol, ("sasl.mechanism", "GSSAPI")], "sasl.mechanism: GSSAPI (Kerberos) is not supported"),
             (
                 vec![protocol, mechanism],
-                "there is no username: set \
+                "the SASL username is missing: set \
                  sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=\"NAME\"",
             ),
-            (vec![protocol, mechanism, ("sasl.username", "alice")], "there is no password: set sasl.jaas.config="),
+            (
+                vec![protocol, mechanism, ("sasl.username", "alice")],
+                "the SASL password is missing: set sasl.jaas.config=",
+            ),
             (
                 vec![protocol, mechanism, ("sasl.jaas.config", "C required;")],
-                "sasl.jaas.config: C is no login module for",
+                "sasl.jaas.config: C is not a login module for",
             ),
             (
                 vec![protocol, mechanism, ("sasl.jaas.config", "C required")],
-                "sasl.jaas.config: line 1, column 11: a ';'",
+                "sasl.jaas.config: line 1, column 11: expected ';'",
             ),
         ] {
             let error = read(&settings).err().unwrap();

@@ -126,7 +126,7 @@ impl Exchange {
             State::Plain => plain::log_in(message, accounts),
             State::Scram(server) => server.next(message, accounts),
             State::Bearer(server) => server.next(message, accounts),
-            State::Over => Err("there is a message after the end".to_owned().into()),
+            State::Over => Err("unexpected message after the SASL exchange completed".to_owned().into()),
         };
         let step = step.and_then(refuse_wildcard).unwrap_or_else(|refusal| self.failed(refusal));
         if !matches!(step, Step::Challenge(_)) {
@@ -157,7 +157,7 @@ impl Exchange {
 /// `User:*` is everybody to an ACL, so it can be nobody.
 fn refuse_wildcard(step: Step) -> Result<Step, Refusal> {
     match step {
-        Step::Done { user, .. } if user == "*" => Err("nobody can be called *".to_owned().into()),
+        Step::Done { user, .. } if user == "*" => Err("* is not a valid user name".to_owned().into()),
         step => Ok(step),
     }
 }
@@ -177,7 +177,14 @@ impl Refusal {
     /// The client shows one name and wants to be another.
     pub(crate) fn other_identity(user: &str) -> Refusal {
         let told = "Authentication failed: Client requested an authorization id that is different from username";
-        Refusal::new(told, format!("{} wants to be somebody else; take the authorization id away", shown(user)))
+        Refusal::new(
+            told,
+            format!(
+                "{} requested a different authorization ID; remove the authorization ID from the client's \
+             configuration",
+                shown(user)
+            ),
+        )
     }
 }
 

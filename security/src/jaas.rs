@@ -50,7 +50,7 @@ impl JaasModule {
         if self.class == class || self.class.ends_with(&format!(".{class}")) {
             return Ok(());
         }
-        Err(format!("{} is no login module for {mechanism}; write {class}", self.class))
+        Err(format!("{} is not a login module for {mechanism}; use {class}", self.class))
     }
 }
 
@@ -64,7 +64,7 @@ pub fn parse_jaas(text: &str) -> Result<JaasModule, String> {
         && entry.trim().chars().all(is_of_word)
     {
         return Err(format!(
-            "{}: it is written as in a file: leave out '{} {{' at the beginning and '}};' at the end",
+            "{}: the value uses JAAS file syntax: remove the leading '{} {{' and the trailing '}};'",
             parser.skip()?,
             entry.trim()
         ));
@@ -74,7 +74,7 @@ pub fn parse_jaas(text: &str) -> Result<JaasModule, String> {
     let place = parser.skip()?;
     match parser.next()? {
         None => Ok(module),
-        Some(_) => Err(format!("{place}: nothing was expected behind the ';': one login module is all")),
+        Some(_) => Err(format!("{place}: unexpected text after ';': only one login module is allowed")),
     }
 }
 
@@ -91,10 +91,10 @@ pub fn parse_jaas_file(text: &str) -> Result<BTreeMap<String, Vec<JaasModule>>, 
             None => return Ok(entries),
             Some(Token::Word(name) | Token::Quoted(name)) => name,
             Some(Token::Sign(_)) => {
-                return Err(format!("{place}: the name of an entry was expected, such as KafkaServer"));
+                return Err(format!("{place}: expected an entry name, such as KafkaServer"));
             }
         };
-        parser.expect('{', "behind the name of an entry")?;
+        parser.expect('{', "after the entry name")?;
         let mut modules = Vec::new();
         loop {
             parser.skip()?;
@@ -103,13 +103,16 @@ pub fn parse_jaas_file(text: &str) -> Result<BTreeMap<String, Vec<JaasModule>>, 
                 Some(_) => modules.push(parser.module()?),
             }
         }
-        parser.expect('}', "behind the last login module")?;
-        parser.expect(';', "behind the '}'")?;
+        parser.expect('}', "after the last login module")?;
+        parser.expect(';', "after '}'")?;
         if modules.iter().flat_map(|module| module.options.values()).any(|value| value.reveal().contains("${")) {
-            return Err(format!("{place}: a value of {name} has a ${{property}} of the JVM; write what it stands for"));
+            return Err(format!(
+                "{place}: a value in {name} refers to a JVM ${{property}}, which is not expanded; replace it with \
+                 the value"
+            ));
         }
         if entries.insert(name.clone(), modules).is_some() {
-            return Err(format!("{place}: {name} is there twice"));
+            return Err(format!("{place}: {name} is defined twice"));
         }
     }
 }
@@ -136,7 +139,7 @@ impl<'a> Parser<'a> {
         let place = self.skip()?;
         let class = match self.next()? {
             Some(Token::Word(class) | Token::Quoted(class)) => class,
-            _ => return Err(format!("{place}: the class of a login module was expected")),
+            _ => return Err(format!("{place}: expected a login module class")),
         };
         let place = self.skip()?;
         let flag = match self.next()? {
@@ -144,7 +147,7 @@ impl<'a> Parser<'a> {
             _ => String::new(),
         };
         if !["required", "requisite", "sufficient", "optional"].contains(&flag.as_str()) {
-            return Err(format!("{place}: 'required' was expected behind the class"));
+            return Err(format!("{place}: expected 'required' after the class"));
         }
         let mut options = BTreeMap::new();
         // What was read last, for the cure: a value that ends too early is the usual mistake.
@@ -154,19 +157,19 @@ impl<'a> Parser<'a> {
             let key = match self.next()? {
                 Some(Token::Sign(';')) => return Ok(JaasModule { class, options }),
                 Some(Token::Word(key) | Token::Quoted(key)) => key,
-                None => return Err(format!("{place}: a ';' was expected at the end")),
+                None => return Err(format!("{place}: expected ';' at the end")),
                 Some(Token::Sign(_)) => {
                     return Err(format!(
-                        "{place}: key=\"value\" or ';' was expected behind {last}; a value with other characters than \
-                         letters, digits, '.', '-', '_' and '$' needs quotes"
+                        "{place}: expected key=\"value\" or ';' after {last}; quote values that contain characters \
+                         other than letters, digits, '.', '-', '_' and '$'"
                     ));
                 }
             };
-            self.expect('=', &format!("behind a key, which stands behind {last}"))?;
+            self.expect('=', &format!("after the key that follows {last}"))?;
             let place = self.skip()?;
             let Some(Token::Word(value) | Token::Quoted(value)) = self.next()? else {
                 return Err(format!(
-                    "{place}: a value for {key} was expected; one that begins with no letter needs quotes"
+                    "{place}: expected a value for {key}; quote values that do not start with a letter"
                 ));
             };
             last = format!("the value of {key}");
@@ -181,9 +184,7 @@ impl<'a> Parser<'a> {
         let Some(quote @ ('"' | '\'')) = ahead.next() else { return Ok(()) };
         let is_whole = ahead.take_while(|character| *character != quote).any(char::is_whitespace);
         if is_whole {
-            return Err(format!(
-                "{place}: the class of a login module was expected, without quotes around the whole text"
-            ));
+            return Err(format!("{place}: expected a login module class; remove the quotes around the whole value"));
         }
         Ok(())
     }
@@ -192,7 +193,7 @@ impl<'a> Parser<'a> {
         let place = self.skip()?;
         match self.next()? {
             Some(Token::Sign(found)) if found == sign => Ok(()),
-            _ => Err(format!("{place}: '{sign}' was expected {place_in_words}")),
+            _ => Err(format!("{place}: expected '{sign}' {place_in_words}")),
         }
     }
 
@@ -226,7 +227,7 @@ impl<'a> Parser<'a> {
             }
             last = character;
         }
-        Err(format!("{place}: the comment that begins here has no end"))
+        Err(format!("{place}: unterminated comment"))
     }
 
     fn next(&mut self) -> Result<Option<Token>, String> {
@@ -252,7 +253,7 @@ impl<'a> Parser<'a> {
             match self.take() {
                 Some(character) if character == quote => return Ok(Token::Quoted(text)),
                 None | Some('\n' | '\r') => {
-                    return Err(format!("{place}: the quote that begins here has no end on its line"));
+                    return Err(format!("{place}: unterminated quote; close it on the same line"));
                 }
                 Some('\\') => text.extend(self.escaped()),
                 Some(character) => text.push(character),

@@ -47,10 +47,13 @@ impl FromStr for Mechanism {
         let text = text.trim();
         Mechanism::ALL.into_iter().find(|mechanism| mechanism.name() == text).ok_or_else(|| match text {
             "GSSAPI" => {
-                "GSSAPI (Kerberos) is not built; SCRAM-SHA-512, SCRAM-SHA-256, PLAIN and OAUTHBEARER are".into()
+                "GSSAPI (Kerberos) is not supported; use SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER".into()
             }
             _ => {
-                format!("{text} is no mechanism of SASL; there are SCRAM-SHA-512, SCRAM-SHA-256, PLAIN and OAUTHBEARER")
+                format!(
+                    "{text} is not a supported SASL mechanism; use SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or \
+                     OAUTHBEARER"
+                )
             }
         })
     }

@@ -5,7 +5,7 @@ use crate::exchange::{Accounts, Refusal, Step, Verdict, shown};
 
 pub(crate) fn log_in(message: &[u8], accounts: &dyn Accounts) -> Result<Step, Refusal> {
     let wrong = |reason| Refusal::new("Authentication failed: Invalid username or password", reason);
-    let text = std::str::from_utf8(message).map_err(|_| wrong("the message is no UTF-8".to_owned()))?;
+    let text = std::str::from_utf8(message).map_err(|_| wrong("the message is not valid UTF-8".to_owned()))?;
     // Kafka counts no further.
     let parts: Vec<&str> = text.splitn(4, '\0').collect();
     let [authorization, user, password] = parts[..] else {
@@ -13,15 +13,15 @@ pub(crate) fn log_in(message: &[u8], accounts: &dyn Accounts) -> Result<Step, Re
         return Err(Refusal::new(&told, "the message is malformed".to_owned()));
     };
     if user.is_empty() {
-        return Err(Refusal::new("Authentication failed: username not specified", "there is no user in it".to_owned()));
+        return Err(Refusal::new("Authentication failed: username not specified", "the user name is empty".to_owned()));
     }
     if password.is_empty() {
-        let reason = format!("{} gives no password", shown(user));
+        let reason = format!("{} sent an empty password", shown(user));
         return Err(Refusal::new("Authentication failed: password not specified", reason));
     }
     match accounts.plain(user, &Secret::new(password)) {
-        Verdict::Unknown => return Err(wrong(format!("there is no user {}", shown(user)))),
-        Verdict::Wrong => return Err(wrong(format!("wrong password of {}", shown(user)))),
+        Verdict::Unknown => return Err(wrong(format!("unknown user {}", shown(user)))),
+        Verdict::Wrong => return Err(wrong(format!("wrong password for {}", shown(user)))),
         Verdict::Right => {}
     }
     if !authorization.is_empty() && authorization != user {

@@ -4,8 +4,8 @@ use regex_lite::Regex;
 
 const KEY: &str = "ssl.principal.mapping.rules";
 /// How a rule has to look, for whoever wrote another one.
-const FORM: &str = "a rule is DEFAULT or RULE:pattern/replacement/, with L or U behind the last slash for lower or upper \
-                    case, as in RULE:^CN=([^,]*),.*$/$1/L, and commas stand between rules";
+const FORM: &str = "use a comma-separated list of DEFAULT or RULE:pattern/replacement/, with an optional L or U after the last \
+     slash for lower or upper case, as in RULE:^CN=([^,]*),.*$/$1/L";
 
 /// The rules of a listener, in order. Without any, the user is the certificate's subject as it is.
 #[derive(Clone, Debug)]
@@ -66,7 +66,7 @@ impl PrincipalRules {
             rest = match rest.strip_prefix(',') {
                 Some(next) => next.trim_start(),
                 None if rest.is_empty() => rest,
-                None => return Err(format!("{KEY} has {begin:?}, which is no rule from {rest:?} on: {FORM}")),
+                None => return Err(format!("{KEY} has the invalid rule {begin:?}, with an error at {rest:?}: {FORM}")),
             };
             rules.extend(rule);
         }
@@ -95,15 +95,15 @@ impl Rule {
         let compile = |pattern: &str| {
             Regex::new(pattern).map_err(|error| {
                 format!(
-                    "{KEY} has the pattern {pattern}, which cannot be read ({error}): look-around and back references of \
-                     Java's patterns are not understood; write it without them"
+                    "{KEY} has the invalid pattern {pattern} ({error}): Java's look-around and backreferences are not \
+                     supported; rewrite it without them"
                 )
             })
         };
         let part = compile(pattern)?;
         let whole = compile(&format!(r"\A(?:{pattern})\z"))?;
         let replacement = pieces(replacement, &part)
-            .ok_or_else(|| wrong("which names a group, and its pattern has no parentheses around what is to stay"))?;
+            .ok_or_else(|| wrong("which refers to a capture group that its pattern does not define"))?;
         Ok((Some(Rule::Rewrite { whole, part, replacement, case }), rest))
     }
 

@@ -62,7 +62,7 @@ impl Decisions {
             None => debug!(target: LOGGER, "{decision}"),
             Some(0) => info!(target: LOGGER, "{decision}; {}", decision.cure(rules)),
             Some(left_out) => {
-                info!(target: LOGGER, "{decision}; {}; {left_out} like it were left out", decision.cure(rules));
+                info!(target: LOGGER, "{decision}; {}; {left_out} similar messages suppressed", decision.cure(rules));
             }
         }
     }
@@ -102,7 +102,7 @@ pub(crate) struct Verdict {
 impl Verdict {
     /// Where there is no authorizer.
     pub(super) fn open() -> Verdict {
-        let reason = "there is no authorizer, and everybody may do everything".to_owned();
+        let reason = "no authorizer is configured, so all operations are allowed".to_owned();
         Verdict { is_allowed: true, reason, rule: None, cure: None }
     }
 }
@@ -151,12 +151,12 @@ impl<'a> Decision<'a> {
 
     pub(super) fn verdict(&self, rules: &Rules) -> Verdict {
         let reason = match &self.rule {
-            Rule::SuperUser => "a super user may do everything".to_owned(),
-            Rule::MatchingAcl(acl) => format!("a rule says so: {}", sentence(acl)),
+            Rule::SuperUser => "the principal is a super user".to_owned(),
+            Rule::MatchingAcl(acl) => format!("an ACL matches: {}", sentence(acl)),
             Rule::Default if self.is_allowed => {
-                "no rule is about it, and allow.everyone.if.no.acl.found lets everybody".to_owned()
+                "the resource has no ACLs, and allow.everyone.if.no.acl.found is true".to_owned()
             }
-            Rule::Default => "no rule allows it".to_owned(),
+            Rule::Default => "no ACL allows it".to_owned(),
         };
         let rule = if let Rule::MatchingAcl(acl) = self.rule { Some(acl.clone()) } else { None };
         Verdict { is_allowed: self.is_allowed, reason, rule, cure: (!self.is_allowed).then(|| self.cure(rules)) }
@@ -168,7 +168,7 @@ impl<'a> Decision<'a> {
         if let Rule::MatchingAcl(acl) = self.rule {
             let (who, host) = (ShellOption("--deny-principal", &acl.principal), ShellOption("--deny-host", &acl.host));
             let what = Flags { operation: acl.operation, kind: acl.kind, name: &acl.name, pattern: acl.pattern };
-            return format!("`kafka-acls --remove {who} {host} {what}` would end that");
+            return format!("`kafka-acls --remove {who} {host} {what}` would remove the deny ACL");
         }
         let Resource { kind, name } = self.resource;
         // Where any of them would do, one is enough.
@@ -182,7 +182,8 @@ impl<'a> Decision<'a> {
                 && common_name(&acl.principal) == common_name(principal)
         };
         if let Some(acl) = rules.image.acls().find(meant) {
-            cure += &format!("; there is such an ACL for {}, which is another principal", ShellWord(&acl.principal));
+            cure +=
+                &format!("; a matching ACL exists for {}, which is a different principal", ShellWord(&acl.principal));
         }
         cure
     }
@@ -318,7 +319,7 @@ mod tests {
         let expected = "based on rule MatchingAcl(acl=StandardAcl(resourceType=TOPIC, resourceName=t, patternType=PREFIXED, \
                         principal=User:*, host=*, operation=ALL, permissionType=DENY)); `kafka-acls --remove \
                         --deny-principal 'User:*' --deny-host '*' --operation All --topic t --resource-pattern-type \
-                        prefixed` would end that";
+                        prefixed` would remove the deny ACL";
         assert!(denied.ends_with(expected), "{denied}");
     }
 
@@ -326,7 +327,7 @@ mod tests {
     fn a_rule_for_almost_the_same_principal_is_named() {
         let acls = || vec![acl("t", "User:bob", Permission::Allow), acl("t", "User:Alice", Permission::Allow)];
         let line = told(acls(), "CN=alice,O=b", Resource::topic("t1"));
-        assert!(line.ends_with("; there is such an ACL for User:Alice, which is another principal"), "{line}");
+        assert!(line.ends_with("; a matching ACL exists for User:Alice, which is a different principal"), "{line}");
         for (user, topic) in [("CN=carol", "t"), ("CN=alice", "other")] {
             let line = told(acls(), user, Resource::topic(topic));
             assert!(line.ends_with("would allow it"), "{line}");
@@ -346,10 +347,10 @@ mod tests {
         };
         assert_eq!(
             told("a", true),
-            ("a rule says so: ALLOW User:a ALL on Topic t (PREFIXED) from host *".to_owned(), None)
+            ("an ACL matches: ALLOW User:a ALL on Topic t (PREFIXED) from host *".to_owned(), None)
         );
         let (reason, cure) = told("b", false);
-        assert_eq!(reason, "no rule allows it");
+        assert_eq!(reason, "no ACL allows it");
         assert!(cure.unwrap().starts_with("`kafka-acls --add --allow-principal User:b --operation Read --topic t1`"));
     }
 

@@ -47,7 +47,7 @@ impl AuthorizerConfig {
         if !is_on {
             if source.get(everyone).is_some() && !everyone_if_no_acl_found {
                 return Err(format!(
-                    "{} keeps nobody out by itself; set {AUTHORIZER}, too, or remove it",
+                    "{} does not restrict access without an authorizer; also set {AUTHORIZER}, or remove it",
                     source.place(everyone)
                 ));
             }
@@ -67,17 +67,17 @@ fn parse_super_users(text: &str) -> Result<BTreeSet<String>, String> {
     let mut users = BTreeSet::new();
     for user in text.split(';').map(str::trim).filter(|user| !user.is_empty()) {
         if user.contains(",User:") || user.contains(", User:") {
-            return Err(format!("{user} is one user to Kafka; put semicolons between several"));
+            return Err(format!("{user} would be read as one user; separate users with semicolons"));
         }
         if user.contains(['\n', '\r']) || user.contains(" User:") {
-            return Err(format!("{user:?} is one user to Kafka; put semicolons between several"));
+            return Err(format!("{user:?} would be read as one user; separate users with semicolons"));
         }
         if user.starts_with('#') {
-            return Err(format!("{user} is not written as User:NAME; the list cannot have comments"));
+            return Err(format!("{user} is not in the form User:NAME; the list cannot contain comments"));
         }
         match user.split_once(':') {
             Some((kind, name)) if !kind.is_empty() && !name.is_empty() => users.insert(user.to_owned()),
-            _ => return Err(format!("{user} is not written as User:NAME")),
+            _ => return Err(format!("{user} is not in the form User:NAME")),
         };
     }
     Ok(users)

@@ -16,53 +16,57 @@ pub(crate) static ACCESS_KEYS: &[Key] = &[
         "allow.everyone.if.no.acl.found",
         Boolean,
         "false",
-        "Whether everybody may do what no ACL speaks of. The first ACL of a topic then locks out everybody else.",
+        "Whether all users may access a resource that has no ACLs. Once a resource has an ACL, only the principals \
+         that its ACLs allow may access it.",
     ),
     Key::broker(
         "authorizer.class.name",
         String,
         "",
-        "Whether ACLs are asked: org.apache.kafka.metadata.authorizer.StandardAuthorizer, or nothing for no. With \
-         `ottla.users` they are, unless this is set to nothing.",
+        "Set to `org.apache.kafka.metadata.authorizer.StandardAuthorizer` to enable ACLs. Setting `ottla.users` \
+         enables them automatically, unless this setting is explicitly empty.",
     )
     .check(Check::Text(authorizer, "")),
     Key::broker(
         "delegation.token.expiry.check.interval.ms",
         Long,
         "3600000",
-        "How often tokens are looked for that have run out, in milliseconds.",
+        "The interval between scans for expired delegation tokens, in milliseconds.",
     )
     .at_least(1),
     Key::broker(
         "delegation.token.expiry.time.ms",
         Long,
         "86400000",
-        "How long a token is good for until it is renewed, in milliseconds.",
+        "How long a delegation token is valid before it must be renewed, in milliseconds.",
     )
     .at_least(1),
     Key::broker(
         "delegation.token.max.lifetime.ms",
         Long,
         "604800000",
-        "How long a token can be renewed, in milliseconds.",
+        "The maximum lifetime of a delegation token, after which it cannot be renewed, in milliseconds.",
     )
     .at_least(1),
     Key::unset(
         "delegation.token.secret.key",
         Password,
-        "What delegation tokens are made with; without it there are none. The same on every node.",
+        "The secret used to generate and verify delegation tokens. It must be the same on every node. If it is not \
+         set, delegation tokens are disabled.",
     ),
     Key::broker(
         "security.inter.broker.protocol",
         String,
         "PLAINTEXT",
-        "Brokers reach each other on the listener that is called so, when `inter.broker.listener.name` names none.",
+        "If `inter.broker.listener.name` is not set, brokers communicate over the listener named after this security \
+         protocol.",
     )
     .check(Check::OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"])),
     Key::unset(
         "super.users",
         String,
-        "Who may do everything, whatever the ACLs say: `User:alice`, several separated by semicolons.",
+        "A semicolon-separated list of principals, such as `User:alice`, that may perform any operation regardless of \
+         ACLs.",
     ),
 ];
 
@@ -70,5 +74,8 @@ fn authorizer(class: &str) -> Result<(), std::string::String> {
     if class.is_empty() || AUTHORIZERS.contains(&class) {
         return Ok(());
     }
-    Err(format!("Java classes cannot be loaded; {} is known, and asks the same ACLs as Kafka's", AUTHORIZERS[0]))
+    Err(format!(
+        "Java classes cannot be loaded; use {}, which is built in and enforces ACLs as Kafka does",
+        AUTHORIZERS[0]
+    ))
 }

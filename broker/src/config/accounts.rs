@@ -59,8 +59,8 @@ impl ConfigSource {
         for (name, password) in users.iter().map(|(name, password)| (name, password.reveal())) {
             if password.trim() != password || password.contains(" #") {
                 warnings.push(format!(
-                    "the password of user {name} has white space at an end, or a # after a space; both are part of the \
-                     password: remove them if that is not intended"
+                    "the password of user {name} has leading or trailing whitespace, or a # after a space; both are \
+                     part of the password: remove them if that is not intended"
                 ));
             }
         }
@@ -96,8 +96,8 @@ fn add<'a>(
         // No word of a malformed entry is logged: it may be the rest of a password.
         let (name, password) = entry.split_once(':').ok_or_else(|| {
             format!(
-                "{place} is not written as name:password; a password with a comma stands in the file of \
-                 ottla.users.file, a user a line"
+                "{place} is not in the form name:password; if a password contains a comma, use ottla.users.file, with \
+                 one user per line"
             )
         })?;
         let name = name.trim();
@@ -108,10 +108,10 @@ fn add<'a>(
             return Err(format!("{place} {problem}"));
         }
         if name == "*" || name == "ANONYMOUS" {
-            return Err(format!("{name} is everybody, and no name for a user"));
+            return Err(format!("{name} is reserved and cannot be a user name"));
         }
         if users.insert(name.to_owned(), Secret::new(password)).is_some() {
-            return Err(format!("{name} is there twice"));
+            return Err(format!("{name} is listed twice"));
         }
     }
     Ok(())
@@ -121,11 +121,11 @@ fn add<'a>(
 fn not_an_account(name: &str, password: &str) -> Option<&'static str> {
     let is_sentence = name.contains(' ') && password.starts_with(' ');
     if COMMENT_MARKS.iter().any(|mark| name.starts_with(mark)) || is_sentence {
-        Some("looks like a comment; remove it, or put it on a line of its own that begins with #")
+        Some("looks like a comment; remove it, or put it on a separate line that starts with #")
     } else if name.starts_with(['"', '\'', '“', '‘', '{', '[']) || name.starts_with("- ") {
-        Some("begins with a quote, a bracket or a list mark; write just name:password")
+        Some("starts with a quote, a bracket or a list marker; write only name:password")
     } else if visible(name) != name.replace(' ', "") || name.contains(char::is_control) || password.contains('\0') {
-        Some("has an invisible character; type it again, and save it as UTF-8")
+        Some("contains an invisible character; retype it, and save it as UTF-8")
     } else {
         None
     }
@@ -160,11 +160,11 @@ mod tests {
     #[test]
     fn mistakes_are_told_without_passwords() {
         for (text, words) in [
-            ("alice:hunter2,hunter3", "entry 2 is not written as name:password"),
+            ("alice:hunter2,hunter3", "entry 2 is not in the form name:password"),
             ("alice:", "lacks a name or a password"),
             (":hunter2", "lacks a name or a password"),
-            ("alice:hunter2,alice:hunter3", "alice is there twice"),
-            ("ANONYMOUS:hunter2", "no name for a user"),
+            ("alice:hunter2,alice:hunter3", "alice is listed twice"),
+            ("ANONYMOUS:hunter2", "cannot be a user name"),
         ] {
             let error = users(&[format!("ottla.users={text}")]).unwrap_err();
             assert!(error.contains(words) && !error.contains("hunter"), "{text}: {error}");

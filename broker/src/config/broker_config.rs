@@ -259,8 +259,8 @@ impl BrokerConfig {
         if !selector.is_empty() && !self.selects_by_rack {
             let place = self.layers.source().place(SELECTOR_KEY);
             doubts.push(format!(
-                "{place} has no effect: Java plug-ins cannot be loaded, and consumers read from the leader; there is \
-                 {RACK_AWARE_SELECTOR}"
+                "{place} has no effect: Java plug-ins cannot be loaded, so consumers fetch from the leader; to fetch \
+                 from followers, use {RACK_AWARE_SELECTOR}"
             ));
         }
         let of_brokers = self.inter_broker_listener.as_deref();
@@ -276,8 +276,8 @@ impl BrokerConfig {
                 && (host == "localhost" || host.starts_with("127."))
             {
                 doubts.push(format!(
-                    "advertised.listeners tells every client to connect to {host}:{port}, which is wrong for those on \
-                     other machines; leave it out, and each is told the address on which it came"
+                    "advertised.listeners advertises {host}:{port}, which clients on other machines cannot reach; \
+                     remove it to advertise to each client the address that it connected to"
                 ));
             }
         }
@@ -290,7 +290,8 @@ impl BrokerConfig {
             let expected = self.layers.source().expected_brokers();
             if let Some(nodes) = expected.filter(|nodes| usize::try_from(replicas).unwrap_or(0) > *nodes) {
                 doubts.push(format!(
-                    "{key}={replicas} needs as many brokers; while there are fewer, new topics get {nodes}"
+                    "{key}={replicas} exceeds the number of brokers; until more brokers join, new topics get a \
+                     replication factor of {nodes}"
                 ));
             }
         }
@@ -390,10 +391,10 @@ fn contradictions(group: &GroupConfig) -> Vec<&'static str> {
             group.min_session_timeout_ms > group.max_session_timeout_ms,
             "group.min.session.timeout.ms is larger than group.max.session.timeout.ms",
         ),
-        (group.consumer_assignors.is_empty(), "group.consumer.assignors names no assignor; say uniform,range"),
+        (group.consumer_assignors.is_empty(), "group.consumer.assignors is empty; set it to uniform,range"),
         (
             group.consumer_heartbeat_interval_ms >= group.consumer_session_timeout_ms,
-            "group.consumer.heartbeat.interval.ms is not less than group.consumer.session.timeout.ms",
+            "group.consumer.heartbeat.interval.ms must be less than group.consumer.session.timeout.ms",
         ),
     ];
     checks.into_iter().filter_map(|(is_wrong, problem)| is_wrong.then_some(problem)).collect()
@@ -467,7 +468,7 @@ mod tests {
             let map = "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,HOST:PLAINTEXT,CONTROLLER:PLAINTEXT";
             let fixed = ["node.id=1", "controller.listener.names=CONTROLLER", listeners, map];
             let config = build(&[&fixed[..], &[nodes.as_str(), advertised.as_str()]].concat(), &[]).unwrap();
-            config.doubts().into_iter().filter(|doubt| doubt.contains("nothing can be replicated")).count()
+            config.doubts().into_iter().filter(|doubt| doubt.contains("replication cannot work")).count()
         };
         let (spread, near) = ("1@kafka-1:9093,2@kafka-2:9093", "1@localhost:9093,2@localhost:9094");
         assert_eq!(doubts(spread, "PLAINTEXT://localhost:9092,HOST://localhost:19092"), 1);

@@ -38,9 +38,10 @@ const FOR_EVER: i64 = -1;
 /// Kafka's sentence.
 pub(super) fn parse(key: &ConfigKey, text: &str) -> Result<Value, String> {
     match key.parse_supported(text)? {
-        Value::Integer(number) if number < 1 && DOORS.contains(&key.name) => {
-            Err(format!("Invalid {} {number}; nobody could connect any more to set it right", key.name))
-        }
+        Value::Integer(number) if number < 1 && DOORS.contains(&key.name) => Err(format!(
+            "Invalid {} {number}; it would block all connections, including those needed to revert it",
+            key.name
+        )),
         value => Ok(value),
     }
 }

@@ -22,8 +22,8 @@ impl BrokerConfig {
         let (in_java, in_go) =
             (user.replace('\\', "\\\\").replace('"', "\\\""), go.replace("USER", &format!("{user:?}")));
         Some(format!(
-            "clients log in as {user}; from other machines they connect to this one's name instead of localhost, and need a copy \
-             of {authority}. What to give them:\n\
+            "clients authenticate as {user}; clients on other machines must use this host's name instead of localhost, and \
+             need a copy of {authority}. Client settings:\n\
              Java, Kafka's tools (--command-config FILE):\n\
              \x20 bootstrap.servers={address}\n\
              \x20 security.protocol=SASL_SSL\n\
@@ -41,7 +41,7 @@ impl BrokerConfig {
              \x20 ssl.ca.location={authority}\n\
              Go (franz-go), where roots is an x509.CertPool with that file:\n\
              \x20 kgo.SeedBrokers(\"{address}\"), kgo.DialTLSConfig(&tls.Config{{RootCAs: roots}}), kgo.SASL({in_go})\n\
-             Dapr, in the metadata of pubsub.kafka, with the text of that file for CA:\n\
+             Dapr, in the metadata of pubsub.kafka, where CA is the content of that file:\n\
              \x20 - {{ name: brokers, value: \"{address}\" }}\n\
              \x20 - {{ name: authType, value: password }}\n\
              \x20 - {{ name: saslMechanism, value: {dapr} }}\n\

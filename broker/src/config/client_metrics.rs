@@ -17,18 +17,18 @@ const INTERVALS_MS: std::ops::RangeInclusive<i64> = 100..=3_600_000;
 const VALUE_BYTES_MAX: usize = 16 << 10;
 
 static KEYS: [ConfigKey; 3] = [
-    ConfigKey::broker(INTERVAL_MS, Kind::Int, "300000", "How often clients push, milliseconds."),
+    ConfigKey::broker(INTERVAL_MS, Kind::Int, "300000", "The interval at which clients push metrics, in milliseconds."),
     ConfigKey::broker(
         MATCH,
         Kind::List,
         "",
-        "Which clients are meant, as selector=expression; all of them when empty.",
+        "The clients that the subscription applies to, as selector=expression. An empty list matches all clients.",
     ),
     ConfigKey::broker(
         METRICS,
         Kind::List,
         "",
-        "Beginnings of the names of metrics that clients push; * is all of them.",
+        "The name prefixes of the metrics that clients push. * selects all metrics.",
     ),
 ];
 

@@ -14,34 +14,35 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
         "auto.leader.rebalance.enable",
         Boolean,
         "true",
-        "Whether leaders move back by themselves to the brokers that are to lead first, as after a restart.",
+        "Whether leadership moves back to the preferred replicas automatically, for example after a restart.",
     ),
     Key::broker(
         "broker.heartbeat.interval.ms",
         Int,
         "200",
-        "How often each of several brokers says that it lives, in milliseconds.",
+        "The interval between a broker's heartbeats to the controller, in milliseconds.",
     ),
     Key::broker(
         "broker.session.timeout.ms",
         Int,
         "2000",
-        "Silence after which one of several brokers is taken for dead and others lead its partitions, in milliseconds. One \
-         whose process ended is found out at once. The same on every node.",
+        "How long the controller waits for a heartbeat before it fences a broker and fails over its partitions, in \
+         milliseconds. A broker whose process has exited is detected immediately. Use the same value on every node.",
     ),
     Key::broker(
         "controller.listener.names",
         List,
         "",
-        "Names of those of `listeners` on which nodes of a cluster reach each other's controllers. A node without \
-         a list of controllers does not open them.",
+        "The names of the `listeners` that nodes use to reach the controllers. A node without a list of controllers \
+         does not open these listeners.",
     ),
     Key::broker(
         "controller.quorum.bootstrap.servers",
         List,
         "",
-        "The controllers of the cluster, as `host:port` of each one's controller listener; the same list on every controller. \
-         Without a port it is 9093. Without a list this node is standalone. `--cluster` sets it.",
+        "The controllers of the cluster, as the `host:port` of each controller listener. The default port is 9093. \
+         Use the same list on every controller. Without a list, the node runs standalone. `--cluster` sets this \
+         value.",
     ),
     Key::broker(
         "controller.quorum.election.backoff.max.ms",
@@ -62,16 +63,17 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
         "controller.quorum.fetch.timeout.ms",
         Int,
         "900",
-        "How long a voter waits for a silent controller before it starts an election, in milliseconds; at least 450 is used. \
-         A controller that waits for a slow flush is not silent. Use the same value on every node.",
+        "How long a voter waits for an unresponsive controller before it starts an election, in milliseconds; at \
+         least 450 is used. A controller that is waiting for a slow flush does not count as unresponsive. Use the \
+         same value on every node.",
     )
     .at_least(0),
     Key::broker(
         "controller.quorum.request.timeout.ms",
         Int,
         "2000",
-        "How long connecting to another node of the quorum, or a simple request to it, may take, in milliseconds; at least \
-         200 is used.",
+        "The timeout for connecting to another node of the quorum and for simple requests to it, in milliseconds; at \
+         least 200 is used.",
     )
     .at_least(0),
     Key::broker(
@@ -85,40 +87,45 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
         "controller.quorum.voters",
         List,
         "",
-        "The same with the number of each node, `id@host:port`.",
+        "The controllers of the cluster with their node IDs, as `id@host:port`. An alternative to \
+         `controller.quorum.bootstrap.servers`.",
     ),
     Key::unset(
         "follower.replication.throttled.rate",
         Long,
-        "Bytes per second that this broker copies of replicas which `follower.replication.throttled.replicas` of their topics \
-         names, until they are in sync. `kafka-reassign-partitions --throttle` sets it, and `--verify` takes it back.",
+        "The maximum rate, in bytes per second, at which this broker fetches out-of-sync replicas listed in a topic's \
+         `follower.replication.throttled.replicas`. `kafka-reassign-partitions --throttle` sets it, and `--verify` \
+         removes it.",
     )
     .at_least(0)
     .cluster_wide(),
     Key::unset(
         "inter.broker.listener.name",
         String,
-        "The listener on which brokers reach each other. The default is the one called PLAINTEXT, or else the first.",
+        "The listener used for communication between brokers. The default is the listener named PLAINTEXT, or \
+         otherwise the first listener.",
     ),
     Key::broker(
         "leader.imbalance.check.interval.seconds",
         Long,
         "300",
-        "How often the controller looks for leaders that can move back, in seconds.",
+        "The interval at which the controller checks whether leadership can move back to preferred replicas, in \
+         seconds.",
     )
     .at_least(1),
     Key::broker(
         "leader.imbalance.per.broker.percentage",
         Int,
         "0",
-        "Leaders stay away from a broker as long as no more than this share of the partitions that it is to lead first is \
-         led by others.",
+        "The leader imbalance allowed per broker. Leadership moves back to a broker only when other brokers lead more \
+         than this percentage of the partitions for which it is the preferred leader.",
     )
     .check(Check::Between(0, 100)),
     Key::unset(
         "leader.replication.throttled.rate",
         Long,
-        "The same of what others copy from this broker, by `leader.replication.throttled.replicas`.",
+        "The maximum rate, in bytes per second, at which this broker serves out-of-sync followers of the replicas \
+         listed in a topic's `leader.replication.throttled.replicas`.",
     )
     .at_least(0)
     .cluster_wide(),
@@ -126,43 +133,48 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
         "process.roles",
         List,
         "",
-        "What the node is: `broker` hosts partitions and joins the listed controllers, `controller` votes in the metadata \
-         quorum and hosts no partitions. The default is both.",
+        "The roles of this node. A `broker` hosts partitions and joins the listed controllers. A `controller` votes \
+         in the metadata quorum and hosts no partitions. The default is both roles.",
     )
     .check(Check::Text(role, "broker, controller")),
     Key::broker(
         "replica.fetch.backoff.ms",
         Int,
         "50",
-        "How long a replica waits after a leader refused it or could not be reached, in milliseconds.",
+        "How long a follower waits before it retries after a fetch error or an unreachable leader, in milliseconds.",
     )
     .at_least(0),
-    Key::broker("replica.fetch.max.bytes", Int, "1048576", "Bytes of one partition that a replica asks for at a time.")
+    Key::broker("replica.fetch.max.bytes", Int, "1048576", "The maximum bytes that a follower fetches per partition in one request.")
         .at_least(0),
-    Key::broker("replica.fetch.min.bytes", Int, "1", "Bytes for which a leader keeps replicas waiting."),
+    Key::broker("replica.fetch.min.bytes", Int, "1", "The minimum bytes that a leader accumulates before it responds to a follower's fetch, waiting up to \
+         `replica.fetch.wait.max.ms`."),
     Key::broker(
         "replica.fetch.response.max.bytes",
         Int,
         "10485760",
-        "Bytes of all partitions that a replica asks for at a time.",
+        "The maximum bytes that a follower fetches across all partitions in one request.",
     )
     .at_least(0),
-    Key::broker("replica.fetch.wait.max.ms", Int, "500", "How long a leader keeps replicas waiting, in milliseconds."),
+    Key::broker("replica.fetch.wait.max.ms", Int, "500", "The maximum time that a follower's fetch waits at the leader for data, in milliseconds."),
     Key::broker(
         "replica.lag.time.max.ms",
         Long,
         "10000",
-        "How long a replica may be behind its leader before acks=all no longer waits for it, in milliseconds.",
+        "How long a follower may lag behind its leader before it is removed from the ISR, in milliseconds.",
     ),
     Key::unset(
         "replica.selector.class",
         String,
-        "With `org.apache.kafka.common.replica.RackAwareReplicaSelector` a consumer that says its `client.rack` reads from a \
-         replica in that rack (`broker.rack`). The same on every node.",
+        "Set to `org.apache.kafka.common.replica.RackAwareReplicaSelector` to let a consumer fetch from a replica \
+         whose `broker.rack` matches its `client.rack`. Use the same value on every node.",
     ),
 ];
 
 fn role(role: &str) -> Result<(), std::string::String> {
     // A comma at the end is no role.
-    if ["", "broker", "controller"].contains(&role) { Ok(()) } else { Err("There is no such role".into()) }
+    if ["", "broker", "controller"].contains(&role) {
+        Ok(())
+    } else {
+        Err("Unknown role; use broker, controller or both".into())
+    }
 }

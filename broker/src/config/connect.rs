@@ -57,7 +57,7 @@ pub(super) fn check_urls(text: &str) -> Result<(), String> {
 /// The same.
 pub(super) fn check_login(text: &str) -> Result<(), String> {
     let has_name = text.split_once(':').is_some_and(|(name, _)| !name.is_empty());
-    if has_name { Ok(()) } else { Err("write it as name:password".to_owned()) }
+    if has_name { Ok(()) } else { Err("use the form name:password".to_owned()) }
 }
 
 #[cfg(test)]

@@ -80,7 +80,7 @@ enum Host<'a> {
 
 /// An entry, which ends in `:` and a number; an IPv6 address may stand in brackets.
 fn parse(entry: &str) -> Result<(Host<'_>, usize), String> {
-    let malformed = || format!("{entry} is not a host and a number of connections, such as 10.0.0.7:100");
+    let malformed = || format!("{entry} is not in the form host:count, such as 10.0.0.7:100");
     let (address, count) = entry.rsplit_once(':').ok_or_else(malformed)?;
     let count = count.trim().parse().map_err(|_| malformed())?;
     let address = address.trim();
@@ -92,7 +92,7 @@ fn parse(entry: &str) -> Result<(Host<'_>, usize), String> {
     match bare.parse::<IpAddr>() {
         Ok(ip) => Ok((Host::Addresses(vec![ip]), count)),
         Err(_) if is_name(address) => Ok((Host::Name(address), count)),
-        Err(_) => Err(format!("{address} is neither an address nor the name of a host")),
+        Err(_) => Err(format!("{address} is not a valid IP address or host name")),
     }
 }
 

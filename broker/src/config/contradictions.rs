@@ -27,11 +27,12 @@ impl BrokerConfig {
             ));
         }
         if self.max_connections_per_ip.is_closed() {
-            let cure = "max.connections.per.ip can be 0 only if max.connections.per.ip.overrides lets somebody in";
+            let cure = "max.connections.per.ip can be 0 only if max.connections.per.ip.overrides allows at least one \
+                 host to connect";
             found.push(cure.to_owned());
         }
         let unknown = self.max_connections_per_ip.unknown_names();
-        let name_of_nobody = |name| format!("max.connections.per.ip.overrides: there is no address for {name}");
+        let name_of_nobody = |name| format!("max.connections.per.ip.overrides: cannot resolve host {name}");
         found.extend(unknown.iter().map(name_of_nobody));
         found
     }

@@ -56,7 +56,10 @@ const CLUSTER_ID: &[&str] = &["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLU
 
 /// Shell commands of the wurstmeister image, whose output was to be the setting named here.
 const COMMANDS: &[(&str, &str)] = &[
-    ("HOSTNAME_COMMAND", "KAFKA_ADVERTISED_HOST_NAME, or leave it out: clients are told the address they came by"),
+    (
+        "HOSTNAME_COMMAND",
+        "KAFKA_ADVERTISED_HOST_NAME, or omit it to advertise to each client the address that it connected to",
+    ),
     ("PORT_COMMAND", "KAFKA_ADVERTISED_PORT"),
     ("BROKER_ID_COMMAND", "KAFKA_NODE_ID"),
     ("RACK_COMMAND", "KAFKA_BROKER_RACK"),
@@ -106,7 +109,10 @@ pub(crate) fn settings(variables: &[(String, String)]) -> Environment {
     let Environment { mut found, mut warnings, mut problems } = environment;
     for (variable, value) in &variables {
         if let Some((_, instead)) = COMMANDS.iter().find(|(command, _)| command == variable) {
-            problems.push(format!("environment variable {variable} is refused: commands are not run; set {instead}"));
+            problems.push(format!(
+                "environment variable {variable} is not supported: the broker does not run commands; set \
+                 {instead}"
+            ));
         }
         if *variable == OPTIONS
             && let Some(path) = login_file(value)
@@ -115,9 +121,8 @@ pub(crate) fn settings(variables: &[(String, String)]) -> Environment {
         }
         let Some(key) = key_of(variable, value) else { continue };
         if unquoted[variable].is_some() {
-            let cause = "docker --env-file keeps what a shell takes off";
-            warnings
-                .push(format!("environment variable {variable}: the quotes around its value are left out: {cause}"));
+            let cause = "unlike a shell, docker --env-file does not strip quotes";
+            warnings.push(format!("environment variable {variable}: removed the quotes around its value; {cause}"));
         }
         let (key, value) = match value_in_file(&key) {
             None if key.ends_with(JAAS) => (key, Ok(without_escapes(value))),
@@ -389,7 +394,9 @@ mod tests {
         let (settings, problems) = found(&[("HOSTNAME_COMMAND", "hostname -i"), ("BROKER_ID_COMMAND", "echo 1")]);
         assert_eq!(settings, map(&[]));
         assert_eq!(problems.len(), 2);
-        assert!(problems[0].contains("BROKER_ID_COMMAND is refused") && problems[0].ends_with("set KAFKA_NODE_ID"));
+        assert!(
+            problems[0].contains("BROKER_ID_COMMAND is not supported") && problems[0].ends_with("set KAFKA_NODE_ID")
+        );
         assert!(problems[1].contains("KAFKA_ADVERTISED_HOST_NAME"), "{}", problems[1]);
     }
 

@@ -36,11 +36,11 @@ pub(crate) fn parse(text: &str, separators: Option<&str>) -> (Vec<FirstTopic>, V
 
 fn parse_entry(entry: &str) -> Result<FirstTopic, String> {
     let malformed =
-        |what: &str| format!("{entry}: {what}; write name:partitions:replicas or name:partitions:replicas:policy");
+        |what: &str| format!("{entry}: {what}; use name:partitions:replicas or name:partitions:replicas:policy");
     let fields: Vec<_> = entry.split(':').map(str::trim).collect();
     let (name, partitions, replicas, policy) = match fields[..] {
         // What other images take for a switch.
-        ["true" | "false"] => return Err(malformed("is no topic")),
+        ["true" | "false"] => return Err(malformed("invalid topic specification")),
         [name] => {
             check_topic_name(name).map_err(|refusal| malformed(&refusal.message))?;
             return Ok(FirstTopic { name: name.into(), partitions: -1, replication_factor: -1, cleanup_policy: None });
@@ -49,15 +49,16 @@ fn parse_entry(entry: &str) -> Result<FirstTopic, String> {
         [name, partitions, replicas, policy] => {
             (name, partitions, replicas, Some(policy).filter(|text| !text.is_empty()))
         }
-        _ => return Err(malformed("is no topic")),
+        _ => return Err(malformed("invalid topic specification")),
     };
     check_topic_name(name).map_err(|refusal| malformed(&refusal.message))?;
     let partitions = partitions.parse().ok().filter(|count| *count > 0);
     let replication_factor = replicas.parse().ok().filter(|count| *count > 0);
     Ok(FirstTopic {
         name: name.into(),
-        partitions: partitions.ok_or_else(|| malformed("the number of partitions is not one"))?,
-        replication_factor: replication_factor.ok_or_else(|| malformed("the number of replicas is not one"))?,
+        partitions: partitions.ok_or_else(|| malformed("the partition count must be a positive integer"))?,
+        replication_factor: replication_factor
+            .ok_or_else(|| malformed("the replication factor must be a positive integer"))?,
         cleanup_policy: policy.map(str::to_owned),
     })
 }

@@ -17,8 +17,8 @@ use super::unenforced::{SHARE, STREAMS};
 
 const SESSION_TIMEOUT_MS: &str = "consumer.session.timeout.ms";
 const HEARTBEAT_INTERVAL_MS: &str = "consumer.heartbeat.interval.ms";
-const SESSION_DOC: &str = "Silence after which a member of the consumer protocol is taken for dead.";
-const HEARTBEAT_DOC: &str = "How often a member of the consumer protocol is to be heard of.";
+const SESSION_DOC: &str = "The session timeout for members that use the consumer protocol, in milliseconds.";
+const HEARTBEAT_DOC: &str = "The heartbeat interval for members that use the consumer protocol, in milliseconds.";
 const IDLE_DOC: &str = "No effect; accepted because tools set it.";
 
 const fn idle(name: &'static str, kind: Kind, default: &'static str, reason: &'static str) -> Key {
@@ -54,7 +54,7 @@ const OF_GROUPS_ALONE: [&str; 3] =
 
 fn offset_reset(text: &str) -> Result<(), String> {
     let is_known = matches!(text, "earliest" | "latest") || text.starts_with("by_duration:P");
-    is_known.then_some(()).ok_or_else(|| "say earliest, latest or by_duration:PnDTnHnMn.nS".to_owned())
+    is_known.then_some(()).ok_or_else(|| "use earliest, latest or by_duration:PnDTnHnMn.nS".to_owned())
 }
 
 fn key(name: &str) -> Option<&'static Key> {
@@ -106,7 +106,7 @@ pub(crate) fn validate_group_configs(broker: &BrokerConfig, configs: &BTreeMap<S
     let session_ms = own.session_timeout_ms.unwrap_or(broker.group.consumer_session_timeout_ms);
     if heartbeat_ms >= session_ms {
         let message =
-            format!("{HEARTBEAT_INTERVAL_MS}={heartbeat_ms} is not less than {SESSION_TIMEOUT_MS}={session_ms}");
+            format!("{HEARTBEAT_INTERVAL_MS}={heartbeat_ms} must be less than {SESSION_TIMEOUT_MS}={session_ms}");
         return Err(invalid(message));
     }
     Ok(())
@@ -178,8 +178,8 @@ mod tests {
         for (name, value, sentence) in [
             ("nope", "1", "Unknown group config name: nope"),
             ("consumer.session.timeout.ms", "abc", "Not a number of type INT"),
-            ("consumer.session.timeout.ms", "5000", "is not less than"),
-            ("consumer.heartbeat.interval.ms", "45000", "is not less than"),
+            ("consumer.session.timeout.ms", "5000", "must be less than"),
+            ("consumer.heartbeat.interval.ms", "45000", "must be less than"),
             ("share.isolation.level", "foo", "String must be one of: read_committed, read_uncommitted"),
             ("share.auto.offset.reset", "foo", "earliest"),
             ("share.renew.acknowledge.enable", "maybe", "Expected value to be either true or false"),

@@ -30,7 +30,7 @@ pub(super) const HEALTH: HttpService = HttpService {
     listener: "HTTP",
     usual_port: 8080,
     offers: "health and metrics",
-    lacks: "no health and no metrics",
+    lacks: "health checks and metrics are disabled",
 };
 /// The port is that of all schema registries.
 pub(super) const SCHEMAS: HttpService = HttpService {
@@ -38,7 +38,7 @@ pub(super) const SCHEMAS: HttpService = HttpService {
     listener: "REGISTRY",
     usual_port: 8081,
     offers: "the Schema Registry",
-    lacks: "no Schema Registry",
+    lacks: "the Schema Registry is disabled",
 };
 /// What those settings are called that say who has to log in, weakest first.
 pub(super) const LOGINS: &[&str] = &["none", "pages", "all"];
@@ -149,7 +149,7 @@ impl HttpAddress {
         let (scheme, address) = text.split_once("://").unwrap_or(("http", text));
         let has_tls = scheme.eq_ignore_ascii_case("https");
         if !has_tls && !scheme.eq_ignore_ascii_case("http") {
-            return Err(format!("{text} begins with neither http:// nor https://"));
+            return Err(format!("{text} has an unsupported scheme; use http:// or https://"));
         }
         let address = address.strip_suffix('/').unwrap_or(address);
         let found = match address.parse() {
@@ -158,7 +158,7 @@ impl HttpAddress {
         };
         match found {
             Ok((host, port)) => Ok(Some(HttpAddress { host, port, has_tls })),
-            Err(why) => Err(format!("{text} is not written as host:port{why}; write none for no HTTP at all")),
+            Err(why) => Err(format!("{text} is not in the form host:port{why}; use none to disable the listener")),
         }
     }
 }

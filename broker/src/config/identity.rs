@@ -119,9 +119,7 @@ fn unlisted_id(membership: &Membership, known: Known<'_>, machine: &Machine<'_>)
     let is_free = |id: &i32| membership.nodes.iter().all(|node| node.node_id != Some(*id));
     let by_name = || ordinal(machine.name).map(|n| n + 1).filter(is_free);
     known.node_id.or(known.stored_id).or_else(by_name).ok_or_else(|| {
-        format!(
-            "node.id is not set, and this node is not one of {membership}: set node.id, another number on each node"
-        )
+        format!("node.id is not set, and this node is not one of {membership}: set a unique node.id on each node")
     })
 }
 
@@ -191,8 +189,8 @@ fn find(
     match node_id {
         Some(node_id) => Ok((node_id, entry)),
         None => Err(format!(
-            "node.id is not set, and it does not follow which of {membership} is this machine, {}: set node.id, another number \
-                 on each node",
+            "node.id is not set, and it is unclear which of {membership} is this machine ({}): set a unique node.id \
+             on each node",
             machine.name
         )),
     }
@@ -289,7 +287,7 @@ mod tests {
         // A pod that came when the list was written already.
         assert_eq!(found("k-0.k,k-1.k,k-2.k", nothing, "k-3"), told(4, ""));
         let error = found("a,b,c", nothing, "x").unwrap_err();
-        assert!(error.contains("a:9093, b:9093, c:9093 is this machine, x: set node.id"), "{error}");
+        assert!(error.contains("a:9093, b:9093, c:9093 is this machine (x): set a unique node.id"), "{error}");
     }
 
     #[test]

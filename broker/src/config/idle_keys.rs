@@ -8,11 +8,11 @@ use super::key::{ConfigKey as Key, Kind};
 use super::topic_keys::IDLE;
 use super::unenforced::{CLEANER, FETCHERS, METRICS, SHARE, STREAMS, THREADS, TIERED};
 
-pub(super) const AT_ONCE: &str = "an assignment is computed as soon as there is a reason";
-const BUFFERS: &str = "buffers are as large as what is written";
-const ONE_DIRECTORY: &str = "there is one data directory";
-const CONNECTION_RATE: &str = "the rate of all connections together is not limited; give addresses the quota \
-                               connection_creation_rate";
+pub(super) const AT_ONCE: &str = "assignments are computed as soon as they are needed";
+const BUFFERS: &str = "buffers are sized to fit each write";
+const ONE_DIRECTORY: &str = "only one data directory is supported";
+const CONNECTION_RATE: &str = "the broker-wide connection rate is not limited; set the connection_creation_rate quota for IP addresses \
+     instead";
 
 const fn idle(name: &'static str, kind: Kind, default: &'static str, reason: &'static str) -> Key {
     Key::broker(name, kind, default, IDLE).cluster_wide().idle(reason)

@@ -135,7 +135,8 @@ impl Image<'_> {
             if !is_there(&path) {
                 // Its name may be the password itself.
                 self.problems.push(format!(
-                    "{name} ({origin}) names no file in {} that has the password; the password itself belongs into {key}",
+                    "{name} ({origin}) must name a password file in {}, but no such file exists; to set the password \
+                     directly, use {key}",
                     secrets.display()
                 ));
             } else if let Some(password) = self.read(name, &path) {
@@ -277,7 +278,10 @@ mod tests {
         // Others write the password under both.
         assert_eq!(read("SSL://a:1", "hunter2", Some("hunter2")), counts("/store", "hunter2"));
         let (_, problems) = read("SSL://a:1", "hunter2", None);
-        assert!(problems.contains("belongs into ssl.keystore.password") && !problems.contains("hunter2"), "{problems}");
+        assert!(
+            problems.contains("directly, use ssl.keystore.password") && !problems.contains("hunter2"),
+            "{problems}"
+        );
     }
 
     #[test]

@@ -38,7 +38,7 @@ fn guards_access(key: &str) -> bool {
 pub(super) fn read_value(key: &str, path: &str) -> Result<String, String> {
     let text = declared::decode(&declared::read_file(Path::new(path), VALUE_FILE_MAX_BYTES)?)?;
     if declared::is_blank(&text) && !is_store_password(key) {
-        return Err(format!("the file is empty; write the value of {key} into it, or unset the variable"));
+        return Err(format!("the file is empty; write the value of {key} to it, or unset the variable"));
     }
     Ok(declared::without_blank_end(&text).to_owned())
 }
@@ -74,7 +74,9 @@ pub(super) fn resolve(given: &mut BTreeMap<String, Setting>, environment: &[(Str
         let problem = match providers.resolve(&setting.value) {
             Ok(None) => return true,
             Ok(Some(resolved)) => match resolved.blank_reference.filter(|_| guards_access(key)) {
-                Some(reference) => format!("has {reference}, which is empty; provide a value, or remove the setting"),
+                Some(reference) => {
+                    format!("refers to {reference}, which is empty; provide a value, or remove the setting")
+                }
                 None => {
                     let provided = Setting::new(&resolved.value, setting.origin.clone());
                     if !setting.placeholders().any(|name| provided.placeholders().any(|left| left == name)) {
@@ -191,7 +193,7 @@ config.providers.strimzidir.class=org.apache.kafka.common.config.provider.Direct
             ("authorizer.class.name=${strimzienv:EMPTY}", "which is empty"),
             ("broker.rack=${strimzienv:UNSET}", "line 7) has ${strimzienv:UNSET}, which cannot be resolved"),
             ("broker.rack=${file:DIR/value:a}", "does not list file"),
-            ("ottla.cluster.secret=${strimzienv:A}${FORGOTTEN}", "that nothing fills in"),
+            ("ottla.cluster.secret=${strimzienv:A}${FORGOTTEN}", "contains an unresolved"),
             ("config.providers.strimzidir.class=io.strimzi.kafka.KubernetesSecretConfigProvider", "Java plug-in"),
         ] {
             let error = load(&format!("{PROVIDERS}{setting}"), &[("EMPTY", ""), ("A", "a")], b"\n").unwrap_err();

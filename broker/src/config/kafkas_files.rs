@@ -54,7 +54,7 @@ fn load(file: &str, environment: &[(&str, &str)]) -> Outcome {
             None => config.listeners.iter().map(|listener| told(listener)).collect(),
         },
         roles: config.roles(),
-        unknown: with("is not known"),
+        unknown: with("is unknown"),
     }
 }
 
@@ -330,9 +330,9 @@ fn three_nodes_are_a_cluster() {
         assert_eq!((config.default_replication_factor, config.transactions_topic.min_isr), (3, 2));
     }
     for (key, value, words) in [
-        ("inter.broker.listener.name", "CONTROLLER", "there are PLAINTEXT_HOST, PLAINTEXT"),
+        ("inter.broker.listener.name", "CONTROLLER", "listeners are PLAINTEXT_HOST, PLAINTEXT"),
         ("broker.heartbeat.interval.ms", "1500", "at most half of broker.session.timeout.ms"),
-        ("listeners", "CONTROLLER://:9093", "there is no listener for clients"),
+        ("listeners", "CONTROLLER://:9093", "no client listener is configured"),
         (
             "listener.security.protocol.map",
             "CONTROLLER:SSL,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT",

@@ -130,14 +130,15 @@ pub(crate) fn doubt_of_memory(granted: u64, configured: Option<u64>) -> Option<D
     if granted < LEAST_CGROUP_BYTES {
         let least_mib = LEAST_CGROUP_BYTES >> 20;
         return Some(Doubt::TooLittle(format!(
-            "this container may use {granted} bytes of memory, and a broker needs {LEAST_CGROUP_BYTES}; raise its memory \
-             limit to {least_mib}MiB or more, such as --memory={least_mib}m or resources.limits.memory: {least_mib}Mi"
+            "this container is limited to {granted} bytes of memory, but a broker needs {LEAST_CGROUP_BYTES}; raise \
+             its memory limit to {least_mib}MiB or more, such as --memory={least_mib}m or resources.limits.memory: \
+             {least_mib}Mi"
         )));
     }
     let configured = configured.filter(|configured| *configured > granted)?;
     Some(Doubt::TooMuch(format!(
-        "{configured} bytes are more than the {granted} that this container may use, and it is killed when it uses them; \
-         leave the key out, and budgets follow the container's limit"
+        "{configured} bytes exceeds the container's limit of {granted}, so the broker risks being OOM-killed; remove \
+         the setting to use the container's limit"
     )))
 }
 

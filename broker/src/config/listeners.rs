@@ -13,7 +13,7 @@ use super::listener_security::ListenerSecurity;
 
 /// What holds when nobody says where to listen: what the table of keys says, and the same in IPv6.
 pub(super) const DEFAULT: &str = "PLAINTEXT://localhost:9092";
-pub(super) const NO_CLIENTS: &str = "there is no listener for clients; add one such as PLAINTEXT://:9092";
+pub(super) const NO_CLIENTS: &str = "no client listener is configured; add one such as PLAINTEXT://:9092";
 
 /// One entry of `listeners`.
 #[derive(Clone, Debug, PartialEq)]
@@ -76,7 +76,7 @@ fn first_address(host: &str, port: u16) -> io::Result<SocketAddr> {
     let addresses: Vec<_> = (host, port).to_socket_addrs()?.collect();
     // IPv4 first, as Java does.
     let address = addresses.iter().find(|address| address.is_ipv4()).or(addresses.first());
-    address.copied().ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("{host} has no address")))
+    address.copied().ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("cannot resolve host {host}")))
 }
 
 /// Reads `listeners`, leaving out those in `unopened`. What clients have to do there is not read yet but for the protocol.
@@ -96,7 +96,7 @@ pub(crate) fn parse_listeners(
         }
         let protocol = protocol_of(&name, protocols)?;
         if listeners.iter().any(|other| other.name == name) {
-            return Err(format!("listener name {name} is used twice; each needs a name of its own"));
+            return Err(format!("listener name {name} is used twice; give each listener a unique name"));
         }
         let mut listener = Listener::new(&name, &host, port);
         if protocol != SecurityProtocol::Plaintext {
@@ -104,7 +104,7 @@ pub(crate) fn parse_listeners(
         }
         for other in listeners.iter_mut().filter(|other| port != 0 && other.port == port) {
             if other.is_ipv6() == listener.is_ipv6() {
-                return Err(format!("port {port} is used by two listeners; each needs a port of its own"));
+                return Err(format!("port {port} is used by two listeners; give each listener a different port"));
             }
             (other.shares_port, listener.shares_port) = (true, true);
         }
@@ -129,13 +129,13 @@ pub(crate) fn advertise(text: &str, listeners: &mut [Listener], unopened: &[Stri
             if is_among(unopened, &name) {
                 continue;
             }
-            return Err(format!("{name} is not the name of a listener; there are {}", known.join(", ")));
+            return Err(format!("{name} is not the name of a listener; the listeners are {}", known.join(", ")));
         };
         if !names.insert(name.clone()) {
             return Err(format!("listener name {name} is advertised twice"));
         }
         if host.parse().is_ok_and(|address: IpAddr| address.is_unspecified()) {
-            return Err(format!("{entry} is no address a client can connect to; use one that routes here"));
+            return Err(format!("{entry} is not an address that clients can connect to; use a routable address"));
         }
         // Images write `PLAINTEXT://:9092` where the host is to be found out; each client knows a good one.
         if host.is_empty() && (port == 0 || port == listener.port) {
@@ -160,7 +160,7 @@ pub(super) fn is_among(names: &[String], name: &str) -> bool {
 pub(crate) fn parse_protocols(text: &str) -> Result<BTreeMap<String, String>, String> {
     let pair = |entry: String| match entry.split_once(':') {
         Some((name, protocol)) => Ok((name.trim().to_uppercase(), protocol.trim().to_uppercase())),
-        None => Err(format!("{entry} is not written as NAME:PROTOCOL")),
+        None => Err(format!("{entry} is not in the form NAME:PROTOCOL")),
     };
     entries(text).map(pair).collect()
 }
@@ -198,7 +198,7 @@ pub(super) fn endpoints(text: &str) -> Vec<Listener> {
 }
 
 fn parse_entry(entry: &str) -> Result<(String, String, u16), String> {
-    let malformed = |why: &str| format!("{entry} is not written as NAME://host:port{why}");
+    let malformed = |why: &str| format!("{entry} is not in the form NAME://host:port{why}");
     let (name, address) = entry.split_once("://").filter(|(name, _)| is_name(name)).ok_or_else(|| malformed(""))?;
     let (host, port) = split_address(address).map_err(malformed)?;
     Ok((name.to_uppercase(), host, port))
@@ -237,14 +237,19 @@ fn protocol_of(name: &str, protocols: &BTreeMap<String, String>) -> Result<Secur
         Some(protocol) => [Plaintext, Ssl, SaslPlaintext, SaslSsl]
             .into_iter()
             .find(|known| known.name() == protocol)
-            .ok_or_else(|| format!("listener {name} asks for {protocol}, which is no security protocol")),
+            .ok_or_else(|| {
+                format!(
+                    "listener {name} has the unknown security protocol {protocol}; use PLAINTEXT, SSL, SASL_PLAINTEXT \
+                 or SASL_SSL"
+                )
+            }),
         None => {
             let known = [Plaintext, Ssl, SaslPlaintext, SaslSsl].into_iter().find(|known| known.name() == name);
             let protocol = known.unwrap_or(Plaintext).name();
             let others: Vec<&str> = protocols.keys().map(String::as_str).collect();
             Err(format!(
-                "listener {name} has no security protocol; add {name}:{protocol} to listener.security.protocol.map, or call the \
-                 listener as that does: {}",
+                "listener {name} has no security protocol; add {name}:{protocol} to listener.security.protocol.map, \
+                 or use a name from that map: {}",
                 others.join(", ")
             ))
         }
@@ -289,8 +294,8 @@ mod tests {
     #[test]
     fn listeners_that_make_no_sense() {
         for (text, word) in [
-            ("", "no listener"),
-            ("CONTROLLER://:9093", "no listener"),
+            ("", "no client listener"),
+            ("CONTROLLER://:9093", "no client listener"),
             (":9092", "NAME://host:port"),
             ("PLAINTEXT://:port", "NAME://host:port"),
             ("PLAINTEXT://:70000", "NAME://host:port"),
@@ -304,7 +309,7 @@ mod tests {
             ("PLAINTEXT://[::1:9092", "needs brackets and a port"),
             ("PLAINTEXT://:1,plaintext://:2", "used twice"),
             ("PLAINTEXT://:1,INNER://:1", "two listeners"),
-            ("ODD://:9093", "asks for TLS, which is no security protocol"),
+            ("ODD://:9093", "unknown security protocol TLS"),
             ("OUTER://:9093", "add OUTER:PLAINTEXT to listener.security.protocol.map"),
         ] {
             let error = parse(text).unwrap_err();
@@ -331,9 +336,9 @@ mod tests {
             Ok(vec![None, Some(("fe80::7".into(), 9092))])
         );
         for (text, word) in [
-            ("OUTER://x:1", "there are PLAINTEXT, INNER"),
-            ("PLAINTEXT://0.0.0.0:1", "no address"),
-            ("PLAINTEXT://[::]:1", "no address"),
+            ("OUTER://x:1", "listeners are PLAINTEXT, INNER"),
+            ("PLAINTEXT://0.0.0.0:1", "not an address"),
+            ("PLAINTEXT://[::]:1", "not an address"),
             ("PLAINTEXT://fe80::1", "needs brackets"),
             ("PLAINTEXT://:9", "needs a host"),
             ("PLAINTEXT://x:0", "needs a host"),

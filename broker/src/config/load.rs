@@ -158,7 +158,7 @@ impl ConfigSource {
         let config = BrokerConfig::build(Layers::fixed(self)).map_err(|problems| problems.join("; "))?;
         let listeners = config.listeners.iter().filter(|listener| port.is_none_or(|port| listener.port == port));
         let in_clear = listeners.clone().find(|listener| listener.security.tls.is_none());
-        let listener = in_clear.or(listeners.clone().next()).ok_or("there is no listener")?;
+        let listener = in_clear.or(listeners.clone().next()).ok_or("no matching listener is configured")?;
         let addresses = listener.addresses().map_err(|error| format!("{listener}: {error}"))?;
         Ok((addresses, config.security_of_check(listener)))
     }
@@ -206,7 +206,7 @@ impl Reader {
                 Some((key, value)) if !key.trim().is_empty() => {
                     given.insert(key.trim().into(), Setting::new(value, Origin::CommandLine));
                 }
-                _ => self.problems.push(format!("--set {assignment}: write it as key=value")),
+                _ => self.problems.push(format!("--set {assignment}: use the form key=value")),
             }
         }
         let has_users = ["ottla.users", "ottla.users.file"].iter().any(|key| given.contains_key(*key));
@@ -241,7 +241,8 @@ impl Reader {
                 if !is_utf8 {
                     let (key, origin) = (visible(&key), &setting.origin);
                     self.warnings.push(format!(
-                        "{key} ({origin}) has letters that are no UTF-8; they are read as Windows-1252: save the file as UTF-8"
+                        "{key} ({origin}) contains invalid UTF-8, which is read as Windows-1252; save the file as \
+                         UTF-8"
                     ));
                 }
                 settings.insert(visible(&key), setting);
@@ -276,8 +277,10 @@ impl Reader {
     fn warn_of_empty_credentials(&mut self) {
         for key in ["ottla.users", "ottla.users.file", "ottla.cluster.secret"] {
             if self.config.get(key).is_some_and(|setting| setting.value.is_empty()) {
-                self.warnings
-                    .push(format!("{} is empty and protects nothing; set it or remove it", self.config.place(key)));
+                self.warnings.push(format!(
+                    "{} is empty and provides no protection; set it or remove it",
+                    self.config.place(key)
+                ));
             }
         }
     }
@@ -358,17 +361,17 @@ impl Reader {
             Some(Verdict::Refused(cure) | Verdict::RefusedUnless(_, cure)) => {
                 let is_of_logins = one_listener::listener_key(name).unwrap_or(name).starts_with("sasl.");
                 let (heard, what) = match is_of_logins {
-                    true => (&mut self.strangers, "does nothing"),
-                    false => (&mut self.problems, "is refused"),
+                    true => (&mut self.strangers, "is not applied"),
+                    false => (&mut self.problems, "is not supported"),
                 };
                 heard.push(format!("{name} ({origin}) {what}: {cure}{}", unenforced::typing_error(name)));
             }
             // A variable may be meant for something else, such as the tools or a test; the other places are ours alone.
             None if name.starts_with("ottla.") && !matches!(origin, Origin::Environment(_)) => {
-                self.problems.push(format!("{name} ({origin}) does not exist{}", suggestion(name)));
+                self.problems.push(format!("{name} ({origin}) is not a known setting{}", suggestion(name)));
             }
             None => {
-                self.warnings.push(format!("{name} ({origin}) is not known and ignored{}", suggestion(name)));
+                self.warnings.push(format!("{name} ({origin}) is unknown and ignored{}", suggestion(name)));
                 self.config.unread.insert(name.to_owned());
             }
         }
@@ -383,7 +386,7 @@ impl Reader {
                 .filter_map(|synonym| self.config.get(synonym.broker_key).map(|setting| (synonym.broker_key, setting)));
             let Some((winner, _)) = set.next() else { continue };
             for (name, setting) in set {
-                self.warnings.push(format!("{name} ({}) has no effect: {winner} is set too", setting.origin));
+                self.warnings.push(format!("{name} ({}) has no effect: {winner} takes precedence", setting.origin));
             }
         }
     }
@@ -392,8 +395,8 @@ impl Reader {
 /// What to tell whoever left a place free in a secret.
 fn unfilled(name: &str, setting: &Setting) -> String {
     format!(
-        "{name} ({}) has a ${{...}} that nothing fills in: write what it stands for, set config.providers, or name a file that has the whole value, \
-         as in KAFKA_SSL_KEYSTORE_PASSWORD_FILE=/run/secrets/store",
+        "{name} ({}) contains an unresolved ${{...}} placeholder: replace it with the value, set config.providers, or \
+         read the whole value from a file, as in KAFKA_SSL_KEYSTORE_PASSWORD_FILE=/run/secrets/store",
         setting.origin
     )
 }
@@ -453,15 +456,14 @@ mod tests {
         assert_eq!(
             lines,
             [
-                "--set oops: write it as key=value",
+                "--set oops: use the form key=value",
                 "FILE line 2: Invalid value big for configuration message.max.bytes: Not a number of type INT",
                 "--set: Invalid value 0 for configuration num.partitions: Value must be at least 1",
                 "environment variable OTTLA_LOG_LEVEL: Invalid value loud for configuration ottla.log.level: String must \
                  be one of: error, warn, info, debug, trace",
-                "ottla.memory.limits (--set) does not exist; did you mean ottla.memory.limit?",
-                "security.providers (FILE line 3) is refused: Java plug-ins cannot be loaded; remove it",
-                "ssl.client.auths (environment variable KAFKA_SSL_CLIENT_AUTHS) is refused: a broker has no such setting of \
-                 security, and one that does nothing protects nobody; correct its name or remove it; did you mean \
+                "ottla.memory.limits (--set) is not a known setting; did you mean ottla.memory.limit?",
+                "security.providers (FILE line 3) is not supported: Java plug-ins cannot be loaded; remove it",
+                "ssl.client.auths (environment variable KAFKA_SSL_CLIENT_AUTHS) is not supported: the broker has no such security setting, so it would provide no protection; correct its name or remove it; did you mean \
                  ssl.client.auth?",
             ]
         );

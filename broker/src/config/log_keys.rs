@@ -10,23 +10,23 @@ pub(super) const RETENTION_RANGE: &str = "log.retention.ms must be unlimited (-1
 
 /// Defaults of topics, and the upkeep of logs.
 pub(crate) static LOG_KEYS: &[Key] = &[
-    Key::broker("compression.gzip.level", Int, "-1", "Default of the topic key of the same name.")
+    Key::broker("compression.gzip.level", Int, "-1", "The default gzip compression level for topics.")
         .check(Check::BetweenOr(1, 9, -1))
         .cluster_wide(),
-    Key::broker("compression.lz4.level", Int, "9", "Default of the topic key of the same name.")
+    Key::broker("compression.lz4.level", Int, "9", "The default LZ4 compression level for topics.")
         .check(Check::Between(1, 17))
         .cluster_wide(),
-    Key::broker("compression.type", String, "producer", "Default of the topic key of the same name.")
+    Key::broker("compression.type", String, "producer", "The default compression type for topics.")
         .check(Check::OneOf(CODECS))
         .cluster_wide(),
-    Key::broker("compression.zstd.level", Int, "3", "Default of the topic key of the same name.")
+    Key::broker("compression.zstd.level", Int, "3", "The default Zstandard compression level for topics.")
         .check(Check::Between(-131_072, 22))
         .cluster_wide(),
     Key::broker(
         "log.cleaner.backoff.ms",
         Long,
         "15000",
-        "Milliseconds between two searches for logs to compact, when the last one found none.",
+        "How long the log cleaner sleeps when no log needs compaction, in milliseconds.",
     )
     .at_least(0)
     .cluster_wide(),
@@ -34,110 +34,188 @@ pub(crate) static LOG_KEYS: &[Key] = &[
         "log.cleaner.dedupe.buffer.size",
         Long,
         "134217728",
-        "Bytes of memory for the keys of a log while it is compacted. A pass covers as much of a log as they can hold, \
-         24 bytes a key. The default is 134217728, or a sixteenth of the memory limit if that is less.",
+        "The memory for deduplicating keys during compaction, in bytes. Each key takes 24 bytes, and one pass covers \
+         as much of a log as fits. The default is 134217728, or a sixteenth of the memory limit if that is less.",
     )
     .at_least(1 << 20)
     .cluster_wide()
     .sized_by_memory(),
-    Key::broker("log.cleaner.delete.retention.ms", Long, "86400000", "Default of `delete.retention.ms`.")
-        .at_least(0)
-        .cluster_wide(),
-    Key::broker("log.cleaner.enable", Boolean, "true", "Whether topics with `cleanup.policy=compact` are compacted."),
+    Key::broker(
+        "log.cleaner.delete.retention.ms",
+        Long,
+        "86400000",
+        "The default for the topic setting `delete.retention.ms`.",
+    )
+    .at_least(0)
+    .cluster_wide(),
+    Key::broker(
+        "log.cleaner.enable",
+        Boolean,
+        "true",
+        "Whether the log cleaner compacts topics with `cleanup.policy=compact`.",
+    ),
     Key::broker(
         "log.cleaner.io.max.bytes.per.second",
         Double,
         "1.7976931348623157E308",
-        "Bytes that compaction reads and writes in a second at most.",
+        "The maximum combined read and write rate of the log cleaner, in bytes per second.",
     )
     .cluster_wide(),
-    Key::broker("log.cleaner.max.compaction.lag.ms", Long, FOREVER, "Default of `max.compaction.lag.ms`.")
-        .at_least(1)
-        .cluster_wide(),
-    Key::broker("log.cleaner.min.cleanable.ratio", Double, "0.5", "Default of `min.cleanable.dirty.ratio`.")
-        .check(Check::Ratio)
-        .cluster_wide(),
-    Key::broker("log.cleaner.min.compaction.lag.ms", Long, "0", "Default of `min.compaction.lag.ms`.")
-        .at_least(0)
-        .cluster_wide(),
-    Key::broker("log.cleanup.policy", List, "delete", "Default of `cleanup.policy`.")
+    Key::broker(
+        "log.cleaner.max.compaction.lag.ms",
+        Long,
+        FOREVER,
+        "The default for the topic setting `max.compaction.lag.ms`.",
+    )
+    .at_least(1)
+    .cluster_wide(),
+    Key::broker(
+        "log.cleaner.min.cleanable.ratio",
+        Double,
+        "0.5",
+        "The default for the topic setting `min.cleanable.dirty.ratio`.",
+    )
+    .check(Check::Ratio)
+    .cluster_wide(),
+    Key::broker(
+        "log.cleaner.min.compaction.lag.ms",
+        Long,
+        "0",
+        "The default for the topic setting `min.compaction.lag.ms`.",
+    )
+    .at_least(0)
+    .cluster_wide(),
+    Key::broker("log.cleanup.policy", List, "delete", "The default for the topic setting `cleanup.policy`.")
         .check(Check::EachOneOf(CLEANUP_POLICIES))
         .cluster_wide(),
-    Key::broker("log.flush.interval.messages", Long, FOREVER, "Default of `flush.messages`.")
+    Key::broker("log.flush.interval.messages", Long, FOREVER, "The default for the topic setting `flush.messages`.")
         .at_least(1)
         .cluster_wide(),
-    Key::unset("log.flush.interval.ms", Long, "Default of `flush.ms`.").at_least(0).cluster_wide(),
+    Key::unset("log.flush.interval.ms", Long, "The default for the topic setting `flush.ms`.")
+        .at_least(0)
+        .cluster_wide(),
     Key::broker(
         "log.flush.scheduler.interval.ms",
         Long,
         FOREVER,
-        "Default of `flush.ms` when `log.flush.interval.ms` \
-        is not set.",
+        "The default for the topic setting `flush.ms`, used if `log.flush.interval.ms` is not set.",
     )
     .at_least(0),
-    Key::broker("log.index.interval.bytes", Int, "4096", "Default of `index.interval.bytes`.")
+    Key::broker("log.index.interval.bytes", Int, "4096", "The default for the topic setting `index.interval.bytes`.")
         .at_least(0)
         .cluster_wide(),
-    Key::broker("log.index.size.max.bytes", Int, "10485760", "Default of `segment.index.bytes`.")
-        .at_least(4)
+    Key::broker(
+        "log.index.size.max.bytes",
+        Int,
+        "10485760",
+        "The default for the topic setting `segment.index.bytes`.",
+    )
+    .at_least(4)
+    .cluster_wide(),
+    Key::broker(
+        "log.message.timestamp.after.max.ms",
+        Long,
+        "3600000",
+        "The default for the topic setting `message.timestamp.after.max.ms`.",
+    )
+    .at_least(0)
+    .cluster_wide(),
+    Key::broker(
+        "log.message.timestamp.before.max.ms",
+        Long,
+        FOREVER,
+        "The default for the topic setting `message.timestamp.before.max.ms`.",
+    )
+    .at_least(0)
+    .cluster_wide(),
+    Key::broker(
+        "log.message.timestamp.type",
+        String,
+        "CreateTime",
+        "The default for the topic setting `message.timestamp.type`.",
+    )
+    .check(Check::OneOf(TIMESTAMP_TYPES))
+    .cluster_wide(),
+    Key::broker("log.preallocate", Boolean, "false", "The default for the topic setting `preallocate`.").cluster_wide(),
+    Key::broker("log.retention.bytes", Long, "-1", "The default for the topic setting `retention.bytes`.")
         .cluster_wide(),
-    Key::broker("log.message.timestamp.after.max.ms", Long, "3600000", "Default of `message.timestamp.after.max.ms`.")
-        .at_least(0)
-        .cluster_wide(),
-    Key::broker("log.message.timestamp.before.max.ms", Long, FOREVER, "Default of `message.timestamp.before.max.ms`.")
-        .at_least(0)
-        .cluster_wide(),
-    Key::broker("log.message.timestamp.type", String, "CreateTime", "Default of `message.timestamp.type`.")
-        .check(Check::OneOf(TIMESTAMP_TYPES))
-        .cluster_wide(),
-    Key::broker("log.preallocate", Boolean, "false", "Default of `preallocate`.").cluster_wide(),
-    Key::broker("log.retention.bytes", Long, "-1", "Default of `retention.bytes`.").cluster_wide(),
     Key::broker(
         "log.retention.check.interval.ms",
         Long,
         "300000",
-        "Milliseconds between two searches for segments to \
-        delete.",
+        "The interval between checks for segments that are eligible for deletion, in milliseconds.",
     )
     .at_least(1),
-    Key::broker("log.retention.hours", Int, "168", "Default of `retention.ms`, in hours; weaker than the two below."),
-    Key::unset("log.retention.minutes", Int, "Default of `retention.ms`, in minutes; weaker than `log.retention.ms`."),
-    Key::unset("log.retention.ms", Long, "Default of `retention.ms`; negative is for ever.")
-        .check(Check::Number(check_retention, "not 0"))
-        .cluster_wide(),
-    Key::broker("log.roll.hours", Int, "168", "Default of `segment.ms`, in hours; weaker than `log.roll.ms`.")
-        .at_least(1),
+    Key::broker(
+        "log.retention.hours",
+        Int,
+        "168",
+        "The default for the topic setting `retention.ms`, in hours. `log.retention.minutes` and \
+         `log.retention.ms` take precedence.",
+    ),
+    Key::unset(
+        "log.retention.minutes",
+        Int,
+        "The default for the topic setting `retention.ms`, in minutes. `log.retention.ms` takes precedence.",
+    ),
+    Key::unset(
+        "log.retention.ms",
+        Long,
+        "The default for the topic setting `retention.ms`. A negative value means no time limit.",
+    )
+    .check(Check::Number(check_retention, "not 0"))
+    .cluster_wide(),
+    Key::broker(
+        "log.roll.hours",
+        Int,
+        "168",
+        "The default for the topic setting `segment.ms`, in hours. `log.roll.ms` takes precedence.",
+    )
+    .at_least(1),
     Key::broker(
         "log.roll.jitter.hours",
         Int,
         "0",
-        "Default of `segment.jitter.ms`, in hours; weaker than \
-        `log.roll.jitter.ms`.",
+        "The default for the topic setting `segment.jitter.ms`, in hours. `log.roll.jitter.ms` takes precedence.",
     )
     .at_least(0),
-    Key::unset("log.roll.jitter.ms", Long, "Default of `segment.jitter.ms`.").at_least(0).cluster_wide(),
-    Key::unset("log.roll.ms", Long, "Default of `segment.ms`.").at_least(1).cluster_wide(),
-    Key::broker("log.segment.bytes", Int, "1073741824", "Default of `segment.bytes`.")
-        .at_least(MIN_SEGMENT_BYTES)
-        .cluster_wide(),
-    Key::broker("log.segment.delete.delay.ms", Long, "60000", "Default of `file.delete.delay.ms`.")
+    Key::unset("log.roll.jitter.ms", Long, "The default for the topic setting `segment.jitter.ms`.")
         .at_least(0)
         .cluster_wide(),
-    Key::broker("message.max.bytes", Int, "1048588", "Default of `max.message.bytes`.").at_least(0).cluster_wide(),
-    Key::broker("min.insync.replicas", Int, "1", "Default of the topic key of the same name.")
+    Key::unset("log.roll.ms", Long, "The default for the topic setting `segment.ms`.").at_least(1).cluster_wide(),
+    Key::broker("log.segment.bytes", Int, "1073741824", "The default for the topic setting `segment.bytes`.")
+        .at_least(MIN_SEGMENT_BYTES)
+        .cluster_wide(),
+    Key::broker(
+        "log.segment.delete.delay.ms",
+        Long,
+        "60000",
+        "The default for the topic setting `file.delete.delay.ms`.",
+    )
+    .at_least(0)
+    .cluster_wide(),
+    Key::broker("message.max.bytes", Int, "1048588", "The default for the topic setting `max.message.bytes`.")
+        .at_least(0)
+        .cluster_wide(),
+    Key::broker("min.insync.replicas", Int, "1", "The default for the topic setting `min.insync.replicas`.")
         .at_least(1)
         .cluster_wide(),
     Key::broker(
         "producer.id.expiration.ms",
         Int,
         "86400000",
-        "Milliseconds after its last record in a partition when \
-        an idempotent producer is forgotten there.",
+        "How long a partition retains an idempotent producer's state after that producer's last write, in \
+         milliseconds.",
     )
     .at_least(1)
     .cluster_wide(),
-    Key::broker("unclean.leader.election.enable", Boolean, "false", "Default of the topic key of the same name.")
-        .cluster_wide(),
+    Key::broker(
+        "unclean.leader.election.enable",
+        Boolean,
+        "false",
+        "The default for the topic setting `unclean.leader.election.enable`.",
+    )
+    .cluster_wide(),
 ];
 
 /// Nobody wants a broker that deletes all it gets.

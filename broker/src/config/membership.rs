@@ -119,8 +119,8 @@ impl Membership {
         }
         let ((host, port), own) = (told, self.own_host());
         Some(format!(
-            "advertised.listeners sends the other nodes of the cluster to {host}:{port}, where each finds itself, so nothing \
-             can be replicated: give them an address of this machine, and clients on it a listener of their own, as in \
+            "advertised.listeners advertises the loopback address {host}:{port} to the other nodes, so replication \
+             cannot work: advertise a routable address, and add a separate listener for local clients, as in \
              listeners=PLAINTEXT://:9092,HOST://:19092 and \
              advertised.listeners=PLAINTEXT://{own}:9092,HOST://localhost:19092"
         ))
@@ -195,8 +195,8 @@ impl ConfigSource {
         }
         let Some((key, entries)) = self.listed() else {
             return Err(format!(
-                "{} gives this node one role, and the configuration names no controller: set {VOTERS} or {SERVERS}, or remove \
-                 {ROLES} to run a single node",
+                "{} gives this node a single role, but no controllers are configured: set {VOTERS} or {SERVERS}, or \
+                 remove {ROLES} to run a single node",
                 self.place(ROLES)
             ));
         };
@@ -207,10 +207,10 @@ impl ConfigSource {
             let node = parse_node(entry, key == VOTERS).map_err(wrong)?;
             for other in &nodes {
                 if node.node_id.is_some() && other.node_id == node.node_id {
-                    return Err(wrong(format!("{entry} has the number of another node; each needs its own")));
+                    return Err(wrong(format!("{entry} has the same ID as another node; give each node a unique ID")));
                 }
                 if (&other.host, other.port) == (&node.host, node.port) {
-                    return Err(wrong(format!("{} is there twice", address(&node))));
+                    return Err(wrong(format!("{} is listed twice", address(&node))));
                 }
             }
             nodes.push(node);
@@ -268,12 +268,12 @@ impl ConfigSource {
 pub(super) fn parse_node(entry: &str, has_id: bool) -> Result<MemberAddress, String> {
     let malformed = |why: &str| {
         let form = if has_id { "id@host:port" } else { "host:port" };
-        format!("{entry} is not written as {form}{why}")
+        format!("{entry} is not in the form {form}{why}")
     };
     let (node_id, place) = match entry.split_once('@').filter(|_| has_id) {
         Some((id, place)) => {
             let id = id.trim().parse::<i32>().ok().filter(|id| *id >= 0);
-            (Some(id.ok_or_else(|| malformed("; the id is a number from 0 on"))?), place)
+            (Some(id.ok_or_else(|| malformed("; the ID must be a non-negative integer"))?), place)
         }
         None if has_id => return Err(malformed("")),
         None => (None, entry),
@@ -284,7 +284,7 @@ pub(super) fn parse_node(entry: &str, has_id: bool) -> Result<MemberAddress, Str
     let (host, port) = split_address(&with_port).map_err(malformed)?;
     let is_nowhere = host.is_empty() || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
     if is_nowhere || port == 0 {
-        return Err(malformed("; the others have to find it there"));
+        return Err(malformed("; use a host and port that the other nodes can reach"));
     }
     Ok(MemberAddress { node_id, host, port })
 }
@@ -360,13 +360,13 @@ mod tests {
     #[test]
     fn lists_that_make_no_cluster_are_refused_with_their_place() {
         for (set, words) in [
-            ("controller.quorum.voters=1@a:1,1@b:1", "1@b:1 has the number of another node"),
-            ("controller.quorum.voters=1@a:1,b:1", "b:1 is not written as id@host:port"),
-            ("controller.quorum.voters=1@a:1,-2@b:1", "a number from 0 on"),
-            ("controller.quorum.voters=1@a:1,2@0.0.0.0:1", "have to find it there"),
-            ("controller.quorum.bootstrap.servers=a:1,a:1", "a:1 is there twice"),
-            ("controller.quorum.bootstrap.servers=1@a:1,2@b:1", "1@a:1 is not written as host:port"),
-            ("controller.quorum.bootstrap.servers=a:1,b:0", "b:0 is not written"),
+            ("controller.quorum.voters=1@a:1,1@b:1", "1@b:1 has the same ID as another node"),
+            ("controller.quorum.voters=1@a:1,b:1", "b:1 is not in the form id@host:port"),
+            ("controller.quorum.voters=1@a:1,-2@b:1", "a non-negative integer"),
+            ("controller.quorum.voters=1@a:1,2@0.0.0.0:1", "the other nodes can reach"),
+            ("controller.quorum.bootstrap.servers=a:1,a:1", "a:1 is listed twice"),
+            ("controller.quorum.bootstrap.servers=1@a:1,2@b:1", "1@a:1 is not in the form host:port"),
+            ("controller.quorum.bootstrap.servers=a:1,b:0", "b:0 is not in the form"),
         ] {
             let error = nodes(set).unwrap_err();
             assert!(error.starts_with("controller.quorum.") && error.contains("(--set): "), "{error}");
@@ -377,6 +377,6 @@ mod tests {
     #[test]
     fn roles_are_kafkas() {
         let error = load(&["process.roles=broker,brain"]).unwrap_err();
-        assert!(error.contains("process.roles: There is no such role"), "{error}");
+        assert!(error.contains("process.roles: Unknown role"), "{error}");
     }
 }

@@ -98,9 +98,9 @@ impl BrokerConfig {
         let mapped = protocols.get(&name).filter(|protocol| [Ssl.name(), SaslSsl.name()].contains(&protocol.as_str()));
         if let Some(protocol) = mapped.filter(|_| used.security.tls.is_none() && !membership.has_listeners()) {
             conflicts.push(format!(
-                "listener.security.protocol.map says {name}:{protocol}, but listeners has no {name}, so nodes would connect \
-                 without TLS: add {name}://:9093 to listeners on all nodes and restart them together, or remove that entry from \
-                 the map"
+                "listener.security.protocol.map contains {name}:{protocol}, but listeners has no {name}, so nodes \
+                 would connect without TLS: add {name}://:9093 to listeners on all nodes and restart them together, \
+                 or remove that entry from the map"
             ));
         } else if !listeners.iter().any(|listener| listener.name == name && listener.security.tls.is_some()) {
             conflicts.extend(self.unused_tls_setting(&name));
@@ -114,8 +114,8 @@ impl BrokerConfig {
         let is_set = |key: &&str| own.own(None, key).is_some_and(|value| value.trim() != "none");
         let key = STORES.into_iter().chain(TRUST).chain(TLS_RULES).find(is_set)?;
         Some(format!(
-            "{} has no effect, because nodes do not connect to listener {name} with TLS: remove it, or have {name} in listeners \
-             and map it to SSL or SASL_SSL in listener.security.protocol.map",
+            "{} has no effect, because nodes do not connect to listener {name} with TLS: remove it, or add {name} to \
+             listeners and map it to SSL or SASL_SSL in listener.security.protocol.map",
             own.to_write(None, key)
         ))
     }

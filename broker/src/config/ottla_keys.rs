@@ -10,45 +10,49 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
     Key::unset(
         "ottla.cluster.id",
         String,
-        "The id of the cluster, when the data directory is new; also taken from `CLUSTER_ID`. Without it one is \
-         invented and kept. It must match what the data directory says.",
+        "The cluster ID for a new data directory, also read from `CLUSTER_ID`. If it is not set, an ID is generated \
+         and stored. For an existing data directory, it must match the stored ID.",
     )
     .check(Check::Text(check_cluster_id, "1 to 64 of A-Z a-z 0-9 _ - + / =")),
     Key::unset(
         "ottla.cluster.secret",
         Password,
-        "The shared secret with which the nodes of a cluster authenticate each other. It can be added by a rolling restart. \
-         Best in the environment, as `OTTLA_CLUSTER_SECRET`, or in a file that `OTTLA_CLUSTER_SECRET_FILE` names.",
+        "The shared secret with which the nodes of a cluster authenticate each other. It can be added by a rolling \
+         restart. Prefer the environment variable `OTTLA_CLUSTER_SECRET`, or a file named by \
+         `OTTLA_CLUSTER_SECRET_FILE`.",
     ),
     Key::unset(
         "ottla.connect.login",
         Password,
-        "`name:password` for the clusters in `ottla.connect.urls`, where they ask for one (HTTP Basic).",
+        "The HTTP Basic credentials, as `name:password`, for clusters in `ottla.connect.urls` that require \
+         authentication.",
     )
     .check(Check::Text(connect::check_login, "name:password")),
     Key::broker(
         "ottla.connect.urls",
         String,
         "",
-        "Clusters of Kafka Connect whose connectors the console shows, restarts and pauses: `http://connect:8083`, several with \
-         commas between them. https believes the authority in `ssl.truststore.location`, or those of the system.",
+        "A comma-separated list of Kafka Connect REST URLs, such as `http://connect:8083`. The console can show, \
+         restart and pause their connectors. HTTPS connections trust the CAs in `ssl.truststore.location`, or \
+         otherwise the system's CAs.",
     )
-    .check(Check::Text(connect::check_urls, "URLs of http or https, with commas between them")),
+    .check(Check::Text(connect::check_urls, "comma-separated http or https URLs")),
     Key::broker(
         "ottla.disk.stall.timeout.ms",
         Long,
         "5000",
-        "How long a write or flush may take before the disk counts as stalled, in milliseconds; large flushes get one more \
-         second per 16 MiB. The broker is then not ready, and in a cluster gives up leadership until the disk responds.",
+        "How long a write or flush may take before the disk is considered stalled, in milliseconds. Large flushes get \
+         one extra second per 16 MiB. While its disk is stalled, the broker reports not ready and, in a cluster, \
+         gives up leadership.",
     )
     .at_least(100),
     Key::broker(
         "ottla.durability",
         String,
         "fsync",
-        "What acks=all waits for on a topic with one replica: `fsync` answers when the records are on the disk, `kafka` \
-         when they are in the page cache, as Kafka does, which a power cut may take. Committed offsets and metadata are \
-         always on the disk before they are answered.",
+        "When `acks=all` writes to a topic with one replica are acknowledged. `fsync`: after the records are flushed \
+         to disk. `kafka`: once they are in the page cache, as in Kafka, so a power failure can lose them. Offset \
+         commits and metadata changes are always flushed before they are acknowledged.",
     )
     .check(Check::OneOf(DURABILITIES))
     .cluster_wide(),
@@ -56,56 +60,58 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
         "ottla.http.hosts",
         List,
         "",
-        "Host names by which browsers may reach the console and the Schema Registry, such as that of a proxy; `*.example.org` \
-         and `*` are patterns. Addresses, localhost and the names in `advertised.listeners` always work. The check prevents DNS \
-         rebinding.",
+        "The host names that browsers may use to reach the console and the Schema Registry, such as a proxy's name. \
+         `*.example.org` and `*` are wildcards. IP addresses, localhost and the names in `advertised.listeners` are \
+         always allowed. This check prevents DNS rebinding.",
     ),
     Key::unset(
         "ottla.http.listener",
         String,
-        "Where `/livez`, `/readyz`, `/metrics`, `/version` and the console are served: `host:port`, an empty host is every address, \
-         port 0 a free one; `none` is nowhere. `https://host:port` has the certificate of the first listener with TLS, or \
-         what `listener.name.http.ssl.*` says, or one that is made. The default is port 8080 on the host of the first of \
-         `listeners`, and nothing when that port is taken.",
+        "The `host:port` that serves `/livez`, `/readyz`, `/metrics`, `/version` and the console. An empty host binds \
+         all interfaces, port 0 selects a free port, and `none` disables the listener. `https://host:port` enables \
+         TLS with the certificate of the first TLS listener, one configured by `listener.name.http.ssl.*`, or a \
+         generated one. The default is port 8080 on the host of the first of `listeners`; if that port is in use, the \
+         broker starts without this listener.",
     )
     .check(Check::Text(http_listener::check, "host:port, https://host:port, or none")),
     Key::unset(
         "ottla.http.login",
         String,
-        "For what clients of `ottla.http.listener` need a name and a password, or a certificate: `none`; `pages`, all but \
-         health and metrics; `all`, metrics too. The default is `pages` if any of `listeners` asks its clients who they are, \
-         else `none`.",
+        "Which HTTP endpoints require authentication by password or certificate: `none`; `pages` (everything except \
+         health checks and metrics); or `all` (metrics too). The default is `pages` if any of `listeners` \
+         authenticates its clients, otherwise `none`.",
     )
     .check(Check::OneOf(http_listener::LOGINS)),
     Key::broker(
         "ottla.log.format",
         String,
         "text",
-        "How log lines look on standard error: `text`, or `json` with one object a line.",
+        "The format of the log on standard error: `text`, or `json` for one object per line.",
     )
     .check(Check::OneOf(&["text", "json"])),
     Key::broker(
         "ottla.log.level",
         String,
         "info",
-        "How much is logged at first. Loggers change while running, with `kafka-configs --entity-type broker-loggers`.",
+        "The initial log level. To change levels at runtime, use `kafka-configs --entity-type broker-loggers`.",
     )
         .check(Check::OneOf(&["error", "warn", "info", "debug", "trace"])),
     Key::unset(
         "ottla.log.reserve.bytes",
         Long,
-        "Free bytes of the volume below which producers are refused with a retriable error, so that deleting, \
-         retention, commits and metadata go on. The default is 64 MiB, or a sixteenth of a volume that is smaller than \
-         1 GiB.",
+        "The free disk space to reserve, in bytes. Below it, produce requests fail with a retriable error so that \
+         deletion, retention, offset commits and metadata changes can continue. The default is 64 MiB, or a sixteenth \
+         of the volume if the volume is smaller than 1 GiB.",
     )
     .at_least(0),
     Key::unset(
         "ottla.log.retention.total.bytes",
         String,
-        "The size of all partitions of this broker together above which segments are deleted, wherever the oldest is: in \
-         bytes, with KiB, MiB or GiB, or as a part of the volume, such as `80%`. Active segments, internal topics and \
-         topics without `delete` in `cleanup.policy` count and stay. Unset is no limit. Producers are refused \
-         by `ottla.log.reserve.bytes` whatever this says, so leave room for that and for what else is on the volume.",
+        "The maximum total size of all partitions on this broker: bytes, a size with KiB, MiB or GiB, or a percentage \
+         of the volume such as `80%`. Above it, the oldest segments across all partitions are deleted. Active \
+         segments, internal topics and topics without `delete` in `cleanup.policy` count towards the total but are \
+         not deleted. By default there is no limit. `ottla.log.reserve.bytes` applies regardless, so leave space for \
+         that reserve and for other files on the volume.",
     )
     .check(Check::Text(check_volume_share, "bytes, or 1% to 100%"))
     .cluster_wide(),
@@ -113,7 +119,8 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
         "ottla.log.scrub.bytes.per.second",
         Long,
         "8388608",
-        "How fast the scrubber reads segments to find corrupt records, in bytes per second. 0 turns its passes off.",
+        "The rate at which the scrubber reads segments to detect corrupt records, in bytes per second. 0 disables its \
+         passes.",
     )
     .at_least(0),
     Key::broker(
@@ -127,7 +134,8 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
     Key::unset(
         "ottla.mapped.window.bytes",
         Long,
-        "Bytes of segments mapped for reading at the same time. The default is an eighth of the memory limit.",
+        "The maximum bytes of segments that are memory-mapped for reading at one time. The default is an eighth of \
+         the memory limit.",
     )
     .at_least(1 << 20)
     .sized_by_memory(),
@@ -135,8 +143,8 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
         "ottla.metrics.clients.bytes",
         Long,
         "8388608",
-        "Memory for what clients measure of themselves and `/metrics` tells of, bytes. When it is used up, the series of \
-         the clients leave that were silent for longest. The default is a thirty-second part of the memory limit.",
+        "The memory for client telemetry exported on `/metrics`, in bytes. When it is full, the series of the least \
+         recently active clients are evicted. The default is 1/32 of the memory limit.",
     )
     .at_least(0)
     .sized_by_memory(),
@@ -144,7 +152,8 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
         "ottla.metrics.groups.max",
         Int,
         "1000",
-        "Consumer groups that `/metrics` tells of one by one, the first by name; the others are only counted.",
+        "The maximum number of consumer groups that `/metrics` reports individually, in name order. The remaining \
+         groups are only counted.",
     )
     .at_least(0)
     .cluster_wide(),
@@ -152,17 +161,18 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
         "ottla.metrics.partitions.max",
         Int,
         "4000",
-        "Partitions of this broker above which `/metrics` tells of topics and no longer of each partition, and topics \
-         above which it tells of neither; also the most partitions of groups that it tells of.",
+        "Limits the cardinality of `/metrics`. If the broker has more partitions than this, it exports per-topic \
+         instead of per-partition series; if it also has more topics than this, it exports neither. The value also \
+         limits the per-partition series of consumer groups.",
     )
     .at_least(0)
     .cluster_wide(),
     Key::unset(
         "ottla.memory.limit",
         String,
-        "Memory that the broker's budgets are cut from, in bytes or with KiB, MiB, GiB. The default is the cgroup's \
-         limit. Where there is none, buffers are sized for 256MiB and state may grow with the machine's memory. See \
-         docs/limits.md.",
+        "The memory from which the broker's budgets are derived, in bytes or with KiB, MiB or GiB. The default is the \
+         cgroup limit. Without a cgroup limit, buffers are sized for 256MiB and state may grow with the machine's \
+         memory. See docs/limits.md.",
     )
     .check(Check::Text(check_size, "at least 16MiB"))
     .sized_by_memory(),
@@ -170,50 +180,53 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
         "ottla.oauthbearer.unsecured",
         Boolean,
         "false",
-        "Takes tokens of OAUTHBEARER that nobody signed, so that anybody can be anybody: for trying things out, where \
-         `sasl.oauthbearer.jwks.endpoint.url` is not set.",
+        "Whether to accept unsigned OAUTHBEARER tokens, which lets any client impersonate any user. For development \
+         only; it cannot be combined with `sasl.oauthbearer.jwks.endpoint.url`.",
     ),
     Key::broker(
         "ottla.ready.lines",
         Boolean,
         "false",
-        "Whether standard output says what Kafka's log says when it serves, such as `[KafkaServer id=1] started`: \
-         Testcontainers and start scripts wait for it. The image's start scripts and `kafka-server-start` set it.",
+        "Whether to print Kafka's startup lines, such as `[KafkaServer id=1] started`, to standard output. \
+         Testcontainers and startup scripts wait for them. The image's startup scripts and `kafka-server-start` \
+         enable this setting.",
     ),
     Key::unset(
         "ottla.registry.listener",
         String,
-        "Where the Schema Registry is served, as Confluent's is: written like `ottla.http.listener`, whose `ottla.http.login` \
-         holds here too. `none` is nowhere. The default is port 8081 on the host of the first of `listeners`, and nothing when \
-         that port is taken.",
+        "The address of the Confluent-compatible Schema Registry, in the same format as `ottla.http.listener`; `none` \
+         disables it. `ottla.http.login` also applies to it. The default is port 8081 on the host of the first of \
+         `listeners`; if that port is in use, the broker starts without this listener.",
     )
     .check(Check::Text(http_listener::check, "host:port, https://host:port, or none")),
     Key::unset(
         "ottla.tail.cache.bytes",
         Long,
-        "Bytes of recent batches kept for consumers at the end of a log. The default is a sixteenth of the memory \
-         limit.",
+        "The size of the cache of recent batches for consumers at the end of a log, in bytes. The default is a \
+         sixteenth of the memory limit.",
     )
     .at_least(0)
     .sized_by_memory(),
     Key::unset(
         "ottla.topics.file",
         String,
-        "Topics to make as a file declares them, before clients are served: YAML of Strimzi's KafkaTopic or a list of \
-         our own, as `ottla topic apply` takes it, or a directory of such files, of 1 MiB together. What cannot be done \
-         is told in the log with its line, and stops nothing else.",
+        "A file or directory of topic definitions to apply at startup, before clients are served. It accepts the same \
+         YAML as `ottla topic apply` (Strimzi KafkaTopic resources or Ottla's topic list), up to 1 MiB in total. A \
+         definition that cannot be applied is logged with its line number and does not affect the others.",
     ),
     Key::unset(
         "ottla.users",
         Password,
-        "Who may log in, `name:password`, several separated by commas. It makes a broker safe in one line: clients are served \
-         by SASL_SSL, with SCRAM or PLAIN, certificates are made where no store is configured, ACLs are asked, and these users \
-         may do everything. What is set otherwise holds. Best in the environment, as `OTTLA_USERS`.",
+        "A comma-separated list of users, as `name:password`. Setting it secures the broker: clients connect over \
+         SASL_SSL with SCRAM or PLAIN, certificates are generated if no key store is configured, ACLs are enabled, \
+         and these users are super users. Explicit settings override these defaults. Prefer the environment variable \
+         `OTTLA_USERS`.",
     ),
     Key::unset(
         "ottla.users.file",
         String,
-        "A file with more of them, `name:password`, a user a line: passwords may have commas there.",
+        "A file of users in addition to `ottla.users`, with one `name:password` per line. Passwords in this file may \
+         contain commas.",
     ),
 ];
 
@@ -226,6 +239,6 @@ fn check_cluster_id(text: &str) -> Result<(), std::string::String> {
     if (1..=64).contains(&text.len()) && text.bytes().all(legal) {
         Ok(())
     } else {
-        Err("A cluster id has 1 to 64 letters, digits and characters of _-+/=".into())
+        Err("A cluster ID must be 1 to 64 characters: letters, digits and _-+/=".into())
     }
 }

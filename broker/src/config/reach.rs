@@ -143,7 +143,7 @@ impl Reader<'_> {
                 Some(_) => Ok(Some(name.to_owned())),
                 None if name == DEFAULT => Ok(None),
                 None => Err(format!(
-                    "{}: no listener is called {name}; name the one on which brokers reach each other with {KEY}",
+                    "{}: no listener is named {name}; set {KEY} to the inter-broker listener",
                     source.place(PROTOCOL)
                 )),
             };
@@ -152,13 +152,13 @@ impl Reader<'_> {
             let names: Vec<&str> = listeners.iter().map(|listener| &*listener.name).collect();
             let names = names.join(", ");
             return Err(format!(
-                "{}: {name} is not the name of a listener for clients; there are {names}",
+                "{}: {name} is not the name of a client listener; the client listeners are {names}",
                 source.place(KEY)
             ));
         };
         match protocol.filter(|protocol| *protocol != listener.security.protocol.name()) {
             Some(protocol) => Err(format!(
-                "{} is {protocol}, and listener {name}, which {KEY} names, is {}; remove the former",
+                "{} is {protocol}, but listener {name}, selected by {KEY}, uses {}; remove the first setting",
                 source.place(PROTOCOL),
                 listener.security.protocol.name()
             )),

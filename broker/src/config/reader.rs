@@ -164,7 +164,10 @@ impl Reader<'_> {
                     return Ok(PathBuf::from(dir));
                 }
                 let (place, dirs) = (self.0.source().place(key), dirs.len());
-                Err(format!("{place} names {dirs} directories; one is supported, on a volume that is large enough"))
+                Err(format!(
+                    "{place} lists {dirs} directories, but only one is supported; use a single directory on a \
+                     large enough volume"
+                ))
             }
             other => unreachable!("{key} is a list in the table, not {other:?}"),
         }

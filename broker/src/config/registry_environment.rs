@@ -54,7 +54,8 @@ const RULES: &[(&str, Rule)] = &[
         "CSRF_PREVENTION_ENABLE",
         RefusedUnless(
             OFF,
-            "there are no CSRF tokens; cross-site writes are always refused by their Origin, so remove it",
+            "CSRF tokens are not used, because cross-site writes are always rejected based on the Origin header; \
+             remove it",
         ),
     ),
     ("RESPONSE_HTTP_HEADERS_CONFIG", RefusedUnless(&[], "response headers cannot be configured; add them in a proxy")),
@@ -65,7 +66,7 @@ const RULES: &[(&str, Rule)] = &[
     ),
     (
         "SERVER_CONNECTION_LIMIT CONNECTOR_CONNECTION_LIMIT",
-        RefusedUnless(&["0"], "the connection limit follows from ottla.memory.limit; remove it"),
+        RefusedUnless(&["0"], "the connection limit is derived from ottla.memory.limit; remove it"),
     ),
     ("SIZE_LIMIT_FILTER_ENABLED", RefusedUnless(OFF, "request bodies are always limited to 2 MiB; remove it")),
     (
@@ -106,7 +107,10 @@ const RULES: &[(&str, Rule)] = &[
         "LEADER_ELIGIBILITY MASTER_ELIGIBILITY",
         RefusedUnless(ON, "the leader of _schemas always accepts writes; set the mode READONLY with PUT /mode instead"),
     ),
-    ("KAFKASTORE_TOPIC", RefusedUnless(&["_schemas"], "schemas are in _schemas: copy the topic there")),
+    (
+        "KAFKASTORE_TOPIC",
+        RefusedUnless(&["_schemas"], "schemas are always stored in _schemas; copy your topic to _schemas"),
+    ),
     ("SCHEMA_VALIDATE_FIELDS", RefusedUnless(OFF, "set validateFields with PUT /config instead")),
     ("SCHEMA_REJECT_EMPTY_SUBJECT REFERENCE_VERSIONS_STRICT", RefusedUnless(OFF, "this check is not implemented")),
     // Settings that protect nothing here.
@@ -145,16 +149,16 @@ const RULES: &[(&str, Rule)] = &[
         "LOG4J* TOOLS_LOG4J* REQUEST_LOGGER_NAME",
         NoEffect("the registry writes to the broker's log; set ottla.log.level"),
     ),
-    ("OPTS *_OPTS JMX_*", NoEffect("there is no JVM")),
+    ("OPTS *_OPTS JMX_*", NoEffect("the broker does not run on a JVM")),
     (
         "METRIC_* METRICS_* PERCENTILE_* DISABLE_RESPONSE_SIZE_* CONFLUENT_TELEMETRY_*",
-        NoEffect("there are no metric reporters; scrape the broker's /metrics"),
+        NoEffect("metric reporters are not supported; scrape the broker's /metrics"),
     ),
     ("CONFLUENT_LICENSE*", NoEffect("no licence is needed")),
     (
         "THREAD_POOL_* REQUEST_QUEUE_* REQUEST_TIMEOUT_* IDLE_TIMEOUT_MS SHUTDOWN_GRACEFUL_MS MAX_REQUEST_HEADER_SIZE \
          MAX_RESPONSE_HEADER_SIZE JETTY_* RETURN_429_*",
-        NoEffect("it tunes Jetty; this server has fixed timeouts, and limits that follow from ottla.memory.limit"),
+        NoEffect("it tunes Jetty; this server has fixed timeouts, and limits derived from ottla.memory.limit"),
     ),
     ("COMPRESSION_ENABLE", NoEffect("responses are not compressed")),
     ("HTTP2_ENABLED WEBSOCKET_*", NoEffect("only HTTP/1.1 is served")),
@@ -186,7 +190,9 @@ pub(super) fn read(variable: &str, value: &str, environment: &mut Environment) {
     let is_feature = |class: &str| FEATURE_EXTENSIONS.iter().any(|known| class.trim().ends_with(known));
     let client_auth = format!("{TLS_PREFIX}client.auth");
     let rule = match name {
-        "LISTENERS" if value.contains(',') => RefusedUnless(&[], "there is one listener of the registry: name one"),
+        "LISTENERS" if value.contains(',') => {
+            RefusedUnless(&[], "the registry supports only one listener; specify a single URL")
+        }
         "AUTHENTICATION_METHOD" if is("BASIC") => return set("ottla.http.login", "pages"),
         "SSL_CLIENT_AUTH" if is("true") => return set(&client_auth, "required"),
         "SSL_CLIENT_AUTH" if is("false") => return,
@@ -212,7 +218,7 @@ pub(super) fn read(variable: &str, value: &str, environment: &mut Environment) {
         RefusedUnless(accepted, _) if is("") || accepted.iter().any(|accepted| is(accepted)) => {}
         // The value may be a secret.
         RefusedUnless(_, why) => {
-            environment.problems.push(format!("environment variable {variable} is refused: {why}"))
+            environment.problems.push(format!("environment variable {variable} is not supported: {why}"))
         }
     }
 }

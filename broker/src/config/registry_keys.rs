@@ -35,22 +35,29 @@ pub(crate) static REGISTRY_KEYS: &[Key] = &[
         "ottla.registry.hosts",
         Kind::List,
         "",
-        "Like `ottla.http.hosts` and in addition to it, for the Schema Registry only.",
+        "Host names that are allowed for the Schema Registry only, in addition to `ottla.http.hosts` and in the same \
+         format.",
     ),
     Key::broker(
         "ottla.registry.mode.mutability",
         Kind::Boolean,
         "true",
-        "Whether clients may change the mode of the Schema Registry or of a subject. Set it alike on all brokers.",
+        "Whether clients may change the mode of the Schema Registry or of a subject. Use the same value on every \
+         broker.",
     ),
     Key::broker(
-    "schema.compatibility.level",
-    Kind::String,
-    "backward",
-    "Which change a schema may take in the Schema Registry where nobody said anything else: `none`, `backward` (new schemas read \
-     old records), `forward` (old ones read new records), `full`, each also with `_transitive` for all versions.",
-)
-.check(Check::Text(check_level, "none, backward, forward or full, each also with _transitive"))];
+        "schema.compatibility.level",
+        Kind::String,
+        "backward",
+        "The default compatibility level of the Schema Registry: `none`, `backward` (the new schema can read old \
+     records), `forward` (the old schema can read new records) or `full` (both). Append `_transitive` to any of the \
+     last three to check against all earlier versions.",
+    )
+    .check(Check::Text(
+        check_level,
+        "none, backward, forward, full, backward_transitive, forward_transitive, full_transitive",
+    )),
+];
 
 /// Which cross-origin requests an HTTP listener allows. The default allows none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -90,5 +97,5 @@ impl BrokerConfig {
 }
 
 fn check_level(text: &str) -> Result<(), String> {
-    text.parse::<registry::Level>().map(|_| ()).map_err(|_| format!("{text} is no level of compatibility"))
+    text.parse::<registry::Level>().map(|_| ()).map_err(|_| format!("{text} is not a valid compatibility level"))
 }

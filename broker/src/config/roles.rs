@@ -101,9 +101,10 @@ impl ConfigSource {
         let is_voter = voters.contains(&node_id);
         if is_voter && voters.len() > 1 && self.listed_count() < 2 {
             // As leader, it would remove the other voters.
+            let voters = voters.iter().map(i32::to_string).collect::<Vec<_>>().join(", ");
             return Err(format!(
-                "the data directory belongs to a cluster with the voters {voters:?}, and the configuration does not list \
-                 them: set {SERVERS} or {VOTERS} as it was"
+                "the data directory belongs to a cluster with the voters {voters}, but the configuration does not \
+                 list them: restore {SERVERS} or {VOTERS}"
             ));
         }
         if self.roles() != Roles::Broker {
@@ -135,8 +136,8 @@ impl ConfigSource {
             None => "a cluster".to_owned(),
         };
         format!(
-            "this node keeps serving standalone and is not part of {cluster}: its data directory has served standalone \
-             before, with topics of its own. To join, copy out the topics you need, then start it with an empty data \
+            "this node keeps serving standalone and is not part of {cluster}: its data directory was used standalone \
+             before and has its own topics. To join, copy out the topics you need, then start it with an empty data \
              directory (log.dirs); do the same on every node that logs this warning"
         )
     }
@@ -216,12 +217,12 @@ mod tests {
             (broker, three, &[1, 2, 3], Mode::Member(Roles::Combined), "is a voter"),
         ] {
             let (found, warning) = reconcile(&format!("{roles} {list}"), voters).unwrap();
-            assert_eq!(found, mode, "{roles} {list} {voters:?}");
+            assert_eq!(found, mode, "{roles} {list} {voters}");
             assert!(warning.contains(words) && warning.is_empty() == words.is_empty(), "{warning}");
         }
         for (roles, list, voters, words) in [
-            (broker, "", &[][..], "names no controller"),
-            (controller, "", &[], "names no controller"),
+            (broker, "", &[][..], "no controllers are configured"),
+            (controller, "", &[], "no controllers are configured"),
             (broker, three, &[], "lists node 2 as a controller"),
             (controller, "Q.voters=2@a:1", &[1, 2, 3], "does not list them"),
         ] {

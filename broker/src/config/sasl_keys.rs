@@ -5,8 +5,8 @@ use super::key::Kind::{Boolean, Class, Double, Int, List, Long, Password, Short,
 use super::key::{Check, ConfigKey as Key, Kind};
 use super::topic_keys::IDLE;
 
-const KERBEROS: &str = "Kerberos is not built";
-const NO_REFRESH: &str = "brokers renew the tokens that they log in with when four fifths of their life are over";
+const KERBEROS: &str = "Kerberos is not supported";
+const NO_REFRESH: &str = "brokers refresh their tokens after 80% of the token lifetime";
 
 const fn idle(name: &'static str, kind: Kind, default: &'static str, reason: &'static str) -> Key {
     Key::broker(name, kind, default, IDLE).per_broker().idle(reason)
@@ -18,27 +18,27 @@ pub(crate) static SASL_KEYS: &[Key] = &[
         "connection.failed.authentication.delay.ms",
         Int,
         "100",
-        "How long a client waits for the answer that its login failed, in milliseconds.",
+        "The delay before the broker responds to a failed authentication, in milliseconds.",
     ),
     Key::broker(
         "connections.max.reauth.ms",
         Long,
         "0",
-        "Milliseconds after which a client has to log in again on its connection; 0 is never. It may be set for one listener, \
-         and for one mechanism there.",
+        "The session lifetime after which a client must re-authenticate, in milliseconds. 0 disables \
+         re-authentication. It can be set per listener, and per mechanism of a listener.",
     ),
     Key::broker(
         "sasl.enabled.mechanisms",
         List,
         "GSSAPI",
-        "By which mechanisms clients may log in: SCRAM-SHA-512, SCRAM-SHA-256, PLAIN, OAUTHBEARER. Kafka's default, GSSAPI, \
-         is not built, so a listener with SASL needs this key, or `ottla.users`.",
+        "The SASL mechanisms that clients may use: SCRAM-SHA-512, SCRAM-SHA-256, PLAIN and OAUTHBEARER. Kafka's \
+         default, GSSAPI, is not supported, so a SASL listener requires this setting or `ottla.users`.",
     ),
     Key::unset(
         "sasl.jaas.config",
         Password,
-        "Accounts for PLAIN, and as whom this broker logs in to others. It counts only for one mechanism of one listener, \
-         under a name like `listener.name.external.plain.sasl.jaas.config`.",
+        "The JAAS login configuration, which holds the PLAIN users and this broker's inter-broker credentials. It \
+         applies only with a listener and mechanism prefix, as in `listener.name.external.plain.sasl.jaas.config`.",
     ),
     idle("sasl.kerberos.kinit.cmd", String, "/usr/bin/kinit", KERBEROS),
     idle("sasl.kerberos.min.time.before.relogin", Long, "60000", KERBEROS),
@@ -54,100 +54,120 @@ pub(crate) static SASL_KEYS: &[Key] = &[
         "sasl.mechanism.controller.protocol",
         String,
         "GSSAPI",
-        "By which mechanism nodes prove to each other's controllers that they belong to the cluster, when the controllers' \
-         listener has SASL: the username and the password of its JAAS entry are what all nodes know.",
+        "The SASL mechanism that nodes use to authenticate to controllers when the controller listener uses SASL. All \
+         nodes share the username and password in its JAAS entry.",
     ),
     Key::broker(
         "sasl.mechanism.inter.broker.protocol",
         String,
         "GSSAPI",
-        "By which mechanism brokers log in to each other. Without it they do so with what follows from \
+        "The SASL mechanism for inter-broker authentication. If it is not set, brokers use credentials derived from \
          `ottla.cluster.secret`.",
     ),
     Key::broker(
         "sasl.oauthbearer.allow.unverified.audience",
         Boolean,
         "false",
-        "Takes tokens made for anybody, where `sasl.oauthbearer.expected.audience` is not set.",
+        "Whether to accept tokens for any audience when `sasl.oauthbearer.expected.audience` is not set.",
     ),
     Key::broker(
         "sasl.oauthbearer.allow.unverified.issuer",
         Boolean,
         "false",
-        "Takes tokens of anybody who has the keys, where `sasl.oauthbearer.expected.issuer` is not set.",
+        "Whether to accept validly signed tokens from any issuer when `sasl.oauthbearer.expected.issuer` is not set.",
     ),
     Key::unset(
         "sasl.oauthbearer.client.credentials.client.id",
         String,
-        "As whom this broker asks for a token, when brokers log in to each other by OAUTHBEARER.",
+        "The OAuth client ID with which this broker requests tokens for inter-broker OAUTHBEARER authentication.",
     ),
-    Key::unset("sasl.oauthbearer.client.credentials.client.secret", Password, "The secret that belongs to it."),
+    Key::unset(
+        "sasl.oauthbearer.client.credentials.client.secret",
+        Password,
+        "The OAuth client secret for `sasl.oauthbearer.client.credentials.client.id`.",
+    ),
     Key::broker(
         "sasl.oauthbearer.clock.skew.seconds",
         Int,
         "30",
-        "By how many seconds the clock of whoever made a token may differ.",
+        "The allowed clock skew between the token issuer and the broker, in seconds.",
     ),
     Key::unset(
         "sasl.oauthbearer.expected.audience",
         List,
-        "For whom tokens have to be made; one of several is enough.",
+        "The accepted token audiences. A token's `aud` claim must contain at least one of them.",
     ),
-    Key::unset("sasl.oauthbearer.expected.issuer", String, "Who has to have made a token."),
+    Key::unset("sasl.oauthbearer.expected.issuer", String, "The issuer that a token's `iss` claim must match."),
     Key::broker(
         "sasl.oauthbearer.jwks.endpoint.refresh.ms",
         Long,
         "3600000",
-        "How often the keys are fetched with which tokens are signed, in milliseconds.",
+        "The interval between refreshes of the JSON Web Key Set (JWKS), in milliseconds.",
     ),
     Key::broker(
         "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
         Long,
         "10000",
-        "The longest wait before they are asked for again, in milliseconds.",
+        "The maximum backoff between attempts to fetch the JWKS, in milliseconds.",
     ),
     Key::broker(
         "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms",
         Long,
         "100",
-        "The first wait before they are asked for again, in milliseconds.",
+        "The initial backoff between attempts to fetch the JWKS, in milliseconds.",
     ),
     Key::unset(
         "sasl.oauthbearer.jwks.endpoint.url",
         String,
-        "Where the keys are with which tokens are signed: https, http or file. OAUTHBEARER needs it.",
+        "The https, http or file URL of the JWKS used to verify token signatures. OAUTHBEARER requires it.",
     ),
     Key::unset(
         "sasl.oauthbearer.jwt.validator.class",
         Class,
-        "Kafka's own are known; tokens are always checked against the keys.",
+        "Only Kafka's built-in validator classes are accepted. Tokens are always verified against the JWKS.",
     )
     .check(Check::Text(jwt_validator, "")),
-    Key::unset("sasl.oauthbearer.scope", String, "For which scope this broker asks, when it asks for a token."),
-    Key::broker("sasl.oauthbearer.scope.claim.name", String, "scope", "The claim that has the scopes of a token."),
-    Key::broker("sasl.oauthbearer.sub.claim.name", String, "sub", "The claim that says who the client is."),
+    Key::unset("sasl.oauthbearer.scope", String, "The scope that this broker requests with its tokens."),
+    Key::broker(
+        "sasl.oauthbearer.scope.claim.name",
+        String,
+        "scope",
+        "The name of the claim that contains a token's scopes.",
+    ),
+    Key::broker(
+        "sasl.oauthbearer.sub.claim.name",
+        String,
+        "sub",
+        "The name of the claim that contains the client's principal name.",
+    ),
     Key::unset(
         "sasl.oauthbearer.token.endpoint.url",
         String,
-        "Where this broker gets tokens, when brokers log in to each other by OAUTHBEARER.",
+        "The token endpoint that this broker uses for inter-broker OAUTHBEARER authentication.",
     ),
     Key::unset(
         "sasl.server.callback.handler.class",
         Class,
-        "Kafka's own are known and change nothing; others are refused. It counts only for one mechanism of one listener.",
+        "Kafka's built-in handler classes are accepted and have no effect; other classes are rejected. It applies \
+         only with a listener and mechanism prefix.",
     )
     .check(Check::Text(callback_handler, "")),
     Key::broker(
         "sasl.server.max.receive.size",
         Int,
         "524288",
-        "The longest request of a client that has not logged in, in bytes.",
+        "The maximum size of a request from an unauthenticated client, in bytes.",
     ),
 ];
 
 fn jwt_validator(class: &str) -> Result<(), std::string::String> {
     const KNOWN: &[&str] = &["", "DefaultJwtValidator", "BrokerJwtValidator"];
-    known_class(class, KNOWN, "Java classes cannot be loaded; remove it, and tokens are checked as Kafka does")
+    known_class(
+        class,
+        KNOWN,
+        "Java classes cannot be loaded; remove it to use the built-in validator, which checks tokens as Kafka \
+         does",
+    )
 }
 
 fn callback_handler(class: &str) -> Result<(), std::string::String> {
@@ -159,8 +179,8 @@ fn callback_handler(class: &str) -> Result<(), std::string::String> {
         "PlainServerCallbackHandler",
         "ScramServerCallbackHandler",
     ];
-    let cure = "Java classes cannot be loaded; give PLAIN its users by sasl.jaas.config or ottla.users, and OAUTHBEARER the \
-                keys by sasl.oauthbearer.jwks.endpoint.url";
+    let cure = "Java classes cannot be loaded; define PLAIN users in sasl.jaas.config or ottla.users, and set \
+         sasl.oauthbearer.jwks.endpoint.url for OAUTHBEARER";
     known_class(class, KNOWN, cure)
 }
 

@@ -140,8 +140,8 @@ impl Secured<'_> {
         if mechanisms.contains(&Mechanism::Plain) && plain_users.is_empty() && !accounts.are_some() {
             let key = own.to_write(Some(Mechanism::Plain), JAAS);
             return Err(format!(
-                "PLAIN has no users; write {key}=org.apache.kafka.common.security.plain.PlainLoginModule required \
-                 user_alice=\"PASSWORD\"; or name them in ottla.users"
+                "PLAIN has no users; set {key}=org.apache.kafka.common.security.plain.PlainLoginModule required \
+                 user_alice=\"PASSWORD\"; or list users in ottla.users"
             ));
         }
         let bearer = Mechanism::OAuthBearer;
@@ -175,8 +175,8 @@ impl Secured<'_> {
                 return Ok(USUAL.into());
             }
             return Err(format!(
-                "{MECHANISMS} does not say how clients log in, and Kafka's default, GSSAPI, is not built; say \
-                 {MECHANISMS}=SCRAM-SHA-512,PLAIN, or name who may log in in ottla.users"
+                "{MECHANISMS} is not set, and Kafka's default, GSSAPI, is not supported; set \
+                 {MECHANISMS}=SCRAM-SHA-512,PLAIN, or list users in ottla.users"
             ));
         };
         let mut mechanisms = Vec::new();
@@ -229,7 +229,7 @@ impl Secured<'_> {
         let (mechanism, (user, password)) = login;
         if !sasl.mechanisms.contains(&mechanism) {
             return Err(format!(
-                "{key}={mechanism} is none of {MECHANISMS} of listener {}; add it there",
+                "{key}={mechanism} is not in {MECHANISMS} of listener {}; add it there",
                 listener.name
             ));
         }
@@ -237,8 +237,8 @@ impl Secured<'_> {
         let known = listed.or_else(|| self.layers.source().accounts.users.get(&user));
         if known.is_some_and(|known| *known != password) {
             return Err(format!(
-                "brokers log in to each other on listener {} as {user}, who has another password there: write the same, or give \
-                 them a user of their own",
+                "brokers authenticate on listener {} as {user}, but that user has a different password there: use the \
+                 same password, or give the brokers a separate user",
                 listener.name
             ));
         }
@@ -300,14 +300,14 @@ impl Secured<'_> {
                 return Ok(None);
             }
             return Err(format!(
-                "nodes do not know how to log in to each other on listener {}: set ottla.cluster.secret to the same on all, \
-                 or {key} to SCRAM-SHA-512 or PLAIN",
+                "nodes have no credentials to authenticate to each other on listener {}: set ottla.cluster.secret to \
+                 the same value on every node, or set {key} to SCRAM-SHA-512 or PLAIN",
                 listener.name
             ));
         };
         let mechanism: Mechanism = name.parse().map_err(|problem| format!("{key}: {problem}"))?;
         if mechanism == Mechanism::OAuthBearer {
-            return Err(format!("{key}: controllers log in to each other by SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN"));
+            return Err(format!("{key}: controllers support only SCRAM-SHA-512, SCRAM-SHA-256 and PLAIN"));
         }
         let module = self.jaas(&own, mechanism)?;
         let said = module.as_ref().and_then(|module| {
@@ -317,8 +317,8 @@ impl Secured<'_> {
             Some(account) => Ok(Some((mechanism, account))),
             None if has_secret => Ok(None),
             None => Err(format!(
-                "{} does not say as whom nodes log in to each other: give it username=\"NAME\" password=\"PASSWORD\", or set \
-                 ottla.cluster.secret to the same on all",
+                "{} has no credentials for nodes to authenticate to each other: add username=\"NAME\" \
+                 password=\"PASSWORD\", or set ottla.cluster.secret to the same value on every node",
                 own.to_write(Some(mechanism), JAAS)
             )),
         }

@@ -75,7 +75,7 @@ fn each_listener_has_its_own_settings_or_those_of_all() {
     assert_eq!(sasl.plain_users["bob"], Secret::new("bob-secret"));
     let sessions = [Mechanism::Plain, Mechanism::ScramSha256].map(|mechanism| sasl.session_max_ms(mechanism));
     assert_eq!(sessions, [None, Some(1000)]);
-    assert!(loaded.told("listener PARTNER is SASL_PLAINTEXT"), "{:?}", loaded.warnings);
+    assert!(loaded.told("listener PARTNER uses SASL_PLAINTEXT"), "{:?}", loaded.warnings);
 }
 
 #[test]
@@ -83,15 +83,15 @@ fn half_a_set_up_is_refused_with_what_is_missing() {
     let sasl = "listeners=SASL_PLAINTEXT://:9092\n";
     for (file, words) in [
         ("listeners=SSL://:9092".to_owned(), "ssl.keystore.location"),
-        (sasl.to_owned(), "say sasl.enabled.mechanisms=SCRAM-SHA-512,PLAIN"),
-        (format!("{sasl}sasl.enabled.mechanisms=GSSAPI"), "GSSAPI (Kerberos) is not built"),
+        (sasl.to_owned(), "set sasl.enabled.mechanisms=SCRAM-SHA-512,PLAIN"),
+        (format!("{sasl}sasl.enabled.mechanisms=GSSAPI"), "GSSAPI (Kerberos) is not supported"),
         (
             format!("{sasl}sasl.enabled.mechanisms=PLAIN\nsasl.jaas.config={PLAIN} user_a=\"a-secret\";"),
-            "write listener.name.sasl_plaintext.plain.sasl.jaas.config=",
+            "set listener.name.sasl_plaintext.plain.sasl.jaas.config=",
         ),
         (
             format!("{sasl}sasl.enabled.mechanisms=SCRAM-SHA-256\nsasl.jaas.config={SCRAM} username=\"a\";"),
-            "write it as listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config",
+            "set listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config",
         ),
         (
             format!(
@@ -100,29 +100,29 @@ fn half_a_set_up_is_refused_with_what_is_missing() {
             ),
             "listener.name.sasl_plaintext.plain.sasl.jaas.config: ",
         ),
-        ("ssl.keystore.location=/k".to_owned(), "protects nothing: no listener is SSL"),
-        ("sasl.enabled.mechanisms=PLAIN".to_owned(), "protects nothing: no listener is SASL_SSL"),
+        ("ssl.keystore.location=/k".to_owned(), "provides no protection: no listener uses SSL"),
+        ("sasl.enabled.mechanisms=PLAIN".to_owned(), "provides no protection: no listener uses SASL_SSL"),
         ("ssl.client.auths=required".to_owned(), "did you mean ssl.client.auth?"),
         ("authorizer.class.name=com.example.Mine".to_owned(), "StandardAuthorizer"),
         (
             "authorizer.class.name=kafka.security.authorizer.AclAuthorizer\nsuper.users=User:a,User:b".to_owned(),
-            "put semicolons between",
+            "separate users with semicolons",
         ),
         ("allow.everyone.if.no.acl.found=false".to_owned(), "set authorizer.class.name="),
-        ("ottla.users=a:a-secret\nlisteners=PLAINTEXT://:9092".to_owned(), "no listener has SASL"),
-        ("delegation.token.master.key=a-secret".to_owned(), "write delegation.token.secret.key"),
-        (format!("{sasl}sasl.enabled.mechanisms=PLAIN # with passwords"), "has a # behind a space"),
+        ("ottla.users=a:a-secret\nlisteners=PLAINTEXT://:9092".to_owned(), "no listener uses SASL"),
+        ("delegation.token.master.key=a-secret".to_owned(), "use delegation.token.secret.key"),
+        (format!("{sasl}sasl.enabled.mechanisms=PLAIN # with passwords"), "has a # after a space"),
         (
             format!(
                 "{sasl}sasl.enabled.mechanisms=PLAIN\n\
                  listener.name.sasl_plaintext.plain.sasl.jaas.config={PLAIN} user_a=\"${{file:/run/secrets/kafka:a}}\";"
             ),
-            "that nothing fills in",
+            "contains an unresolved",
         ),
         ("config.providers=file".to_owned(), "write values in place of their ${...}"),
         (
             "listeners=SASL_SSL://:9092\nlistener.security.protocol.map=CONTROLLER:PLAINTEXT".to_owned(),
-            "add SASL_SSL:SASL_SSL to listener.security.protocol.map, or call the listener as that does: CONTROLLER",
+            "add SASL_SSL:SASL_SSL to listener.security.protocol.map, or use a name from that map: CONTROLLER",
         ),
         (
             format!(
@@ -132,7 +132,7 @@ fn half_a_set_up_is_refused_with_what_is_missing() {
             ),
             "ottla.oauthbearer.unsecured=true",
         ),
-        ("sasl.mechanism=PLAIN".to_owned(), "line 1) does nothing: a broker has no such setting"),
+        ("sasl.mechanism=PLAIN".to_owned(), "line 1) is not applied: the broker has no such security setting"),
     ] {
         let error = load(&file, &[]).map(|loaded| loaded.listeners()).unwrap_err();
         assert!(error.contains(words) && !error.contains("a-secret"), "{file}\n{error}");
@@ -140,7 +140,7 @@ fn half_a_set_up_is_refused_with_what_is_missing() {
     // Whoever has no file is told the variable.
     let variables = [("KAFKA_LISTENERS", "SASL_PLAINTEXT://:9092"), ("KAFKA_SASL_ENABLED_MECHANISMS", "PLAIN")];
     let error = load("", &variables).map(|loaded| loaded.listeners()).unwrap_err();
-    assert!(error.contains("write KAFKA_LISTENER_NAME_SASL__PLAINTEXT_PLAIN_SASL_JAAS_CONFIG="), "{error}");
+    assert!(error.contains("set KAFKA_LISTENER_NAME_SASL__PLAINTEXT_PLAIN_SASL_JAAS_CONFIG="), "{error}");
 }
 
 /// Kafka starts with them, and so does this broker.
@@ -162,7 +162,7 @@ fn what_is_too_much_is_told() {
     for words in [
         "sasl.mechanism (",
         "sasl.jaas.config (",
-        "no listener is called so; there are OUTER, CONTROLLER",
+        "no listener has that name; the listeners are OUTER, CONTROLLER",
         "ssl.keystore.location",
     ] {
         assert!(loaded.told(words), "{words}: {:?}", loaded.warnings);
@@ -172,7 +172,7 @@ fn what_is_too_much_is_told() {
          sasl.enabled.mechanisms=PLAIN\nlistener.name.sasl_ssl.plain.sasl.jaas.config={PLAIN} user_a=\"a-secret\";\n"
     );
     let loaded = load(&file, &[]).unwrap();
-    assert!(loaded.told("write listener.name.sasl_ssl.ssl.client.auth"), "{:?}", loaded.warnings);
+    assert!(loaded.told("set listener.name.sasl_ssl.ssl.client.auth"), "{:?}", loaded.warnings);
 }
 
 #[test]
@@ -263,9 +263,9 @@ fn nodes_log_in_to_each_other() {
 
     for (more, words) in [
         (String::new(), "set ottla.cluster.secret"),
-        (mechanisms.replace("PLAIN", "SCRAM-SHA-512"), "sasl.jaas.config does not say as whom"),
-        (mechanisms.to_owned(), "listener.name.inner.plain.sasl.jaas.config does not say as whom"),
-        ("security.inter.broker.protocol=SSL\n".to_owned(), "remove the former"),
+        (mechanisms.replace("PLAIN", "SCRAM-SHA-512"), "sasl.jaas.config has no credentials"),
+        (mechanisms.to_owned(), "listener.name.inner.plain.sasl.jaas.config has no credentials"),
+        ("security.inter.broker.protocol=SSL\n".to_owned(), "remove the first setting"),
     ] {
         let file = format!("{CLUSTER}{}{}{more}", jaas("inner", ""), jaas("controller", ""));
         let error = load(&file, &[]).map(|loaded| loaded.listeners()).unwrap_err();
@@ -274,7 +274,10 @@ fn nodes_log_in_to_each_other() {
     let two = format!("{login} user_admin=\"b-secret\"");
     let file = format!("{CLUSTER}{mechanisms}{}{}", jaas("inner", &two), jaas("controller", login));
     let error = load(&file, &[]).map(|loaded| loaded.listeners()).unwrap_err();
-    assert!(error.contains("as admin, who has another password there") && !error.contains("-secret"), "{error}");
+    assert!(
+        error.contains("as admin, but that user has a different password there") && !error.contains("-secret"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -290,7 +293,7 @@ fn who_asks_acls_hears_that_controllers_ask_nobody() {
 fn a_cluster_with_users_is_encrypted_throughout() {
     let file = "controller.quorum.bootstrap.servers=a,b,c\nottla.users=alice:a-secret\nottla.cluster.secret=x-secret\n";
     let error = load(file, &[]).map(|loaded| loaded.listeners()).unwrap_err();
-    assert!(error.contains("certificates of one authority"), "{error}");
+    assert!(error.contains("certificates signed by the same CA"), "{error}");
     let loaded = load(&format!("{file}ssl.keystore.location=/k\nssl.truststore.location=/t\n"), &[]).unwrap();
     assert_eq!(loaded.listeners(), ["SASL_SSL://:9092"]);
     assert_eq!(loaded.config.inter_broker.get("security.protocol").as_deref(), Some("SASL_SSL"));
@@ -376,5 +379,5 @@ fn variables_of_bitnami_say_little() {
     assert_eq!(loaded.config.users["user1"], Secret::new("a-secret"), "a broker that is alone is nobody's client");
     let with_certificates = [&variables[..], &[("KAFKA_TLS_SASL_SSL_CLIENT_AUTH", "required")]].concat();
     let error = load("", &with_certificates).map(|loaded| loaded.listeners()).unwrap_err();
-    assert!(error.contains("ssl.client.auth=required needs ssl.truststore.location"), "{error}");
+    assert!(error.contains("ssl.client.auth=required requires ssl.truststore.location"), "{error}");
 }

@@ -21,7 +21,7 @@ pub(crate) fn parse_size(text: &str) -> Option<u64> {
 /// Says what is wrong with a memory limit.
 pub(crate) fn check_size(text: &str) -> Result<(), String> {
     match parse_size(text) {
-        None => Err("Not a size: write bytes, or a number with KiB, MiB or GiB".into()),
+        None => Err("Not a size: use bytes, or a number with KiB, MiB or GiB".into()),
         Some(bytes) if bytes < LEAST_MEMORY_BYTES => Err("Value must be at least 16MiB".into()),
         Some(_) => Ok(()),
     }
@@ -61,7 +61,7 @@ impl VolumeShare {
 
 /// Says what is wrong with a share of a volume.
 pub(crate) fn check_volume_share(text: &str) -> Result<(), String> {
-    let shape = "Not a size: write bytes, a number with KiB, MiB or GiB, or a part of the volume from 1% to 100%";
+    let shape = "Not a size: use bytes, a number with KiB, MiB or GiB, or a percentage of the volume from 1% to 100%";
     VolumeShare::parse(text).map(|_| ()).ok_or_else(|| shape.into())
 }
 

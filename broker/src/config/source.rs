@@ -36,8 +36,8 @@ impl fmt::Display for Origin {
             Origin::CommandLine => f.write_str("--set"),
             Origin::Environment(variable) => write!(f, "environment variable {variable}"),
             Origin::File(path, line) => write!(f, "{} line {line}", path.display()),
-            Origin::Nodes => f.write_str("as the list of nodes says"),
-            Origin::Image(path) => write!(f, "since {} is there", path.display()),
+            Origin::Nodes => f.write_str("derived from the node list"),
+            Origin::Image(path) => write!(f, "because {} exists", path.display()),
         }
     }
 }
@@ -84,20 +84,20 @@ impl Setting {
         let is_for_shell =
             |rest: &str| rest.split('}').next().is_some_and(|name| !name.contains(':') || name.contains(":-"));
         let what = if value.contains(TYPOGRAPHIC_QUOTES) {
-            "typographic quotes, which are taken as part of its value"
+            "typographic quotes, which are treated as part of its value"
         } else if is_quoted('"') || is_quoted('\'') {
-            "quotes around its value, which are taken as part of it"
+            "quotes around its value, which are treated as part of it"
         } else if value.contains(INVISIBLE) || key.contains(INVISIBLE) {
-            "a no-break space or another character that cannot be told from none"
+            "a no-break space or another invisible character"
         } else if value.contains(" #") {
-            "a # behind a space, which begins no comment here but is part of its value"
+            "a # after a space, which is part of its value and does not start a comment"
         } else if key.starts_with("log.dir") && (value.starts_with("~/") || value.split("${").skip(1).any(is_for_shell))
         {
-            "a ~ or ${...}, which nobody replaces: a directory is called so"
+            "a ~ or ${...}, which is not expanded and becomes part of the directory name"
         } else {
             return None;
         };
-        Some(format!("{} ({origin}) has {what}; type it anew if that is not meant", visible(key)))
+        Some(format!("{} ({origin}) has {what}; correct it if that is not intended", visible(key)))
     }
 }
 
@@ -158,7 +158,7 @@ mod tests {
         for (key, value, words) in [
             ("log.dirs", "“/data”", "log.dirs (f line 3) has typographic quotes"),
             ("log.dirs", "\"/data\"", "log.dirs (f line 3) has quotes around"),
-            ("log.dirs", "/data # here", "log.dirs (f line 3) has a # behind a space"),
+            ("log.dirs", "/data # here", "log.dirs (f line 3) has a # after a space"),
             ("log.dirs", "~/data", "log.dirs (f line 3) has a ~ or ${...}"),
             ("log.dirs", "${HOME}/data", "log.dirs (f line 3) has a ~ or ${...}"),
             ("log.dirs", "/a\u{a0}b", "log.dirs (f line 3) has a no-break space"),

@@ -4,7 +4,7 @@ use super::key::Kind::{Boolean, Class, List, Password, String};
 use super::key::{Check, ConfigKey as Key};
 use super::topic_keys::IDLE;
 
-const JVM: &str = "it chooses among parts of a JVM";
+const JVM: &str = "it selects a JVM component";
 /// The one that others are written instead of.
 const ENGINE: &str = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory";
 
@@ -14,82 +14,108 @@ pub(crate) static SSL_KEYS: &[Key] = &[
         "ssl.allow.dn.changes",
         Boolean,
         "false",
-        "Whether a store that is read again may have a certificate with another subject.",
+        "Whether a reloaded key store may contain a certificate with a different distinguished name.",
     ),
     Key::broker(
         "ssl.allow.san.changes",
         Boolean,
         "false",
-        "Whether such a certificate may lack names that the old one has.",
+        "Whether a reloaded certificate may omit subject alternative names of the previous certificate.",
     ),
     Key::unset(
         "ssl.certificate.location",
         String,
-        "A PEM file with the certificate and those that signed it, instead of a store: with `ssl.key.location`, as \
-         cert-manager writes them and librdkafka calls them.",
+        "A PEM file with the certificate chain. Use it with `ssl.key.location` instead of a key store, for example \
+         with files from cert-manager. The setting names match librdkafka's.",
     )
     .per_broker(),
     Key::broker(
         "ssl.cipher.suites",
         List,
         "",
-        "Cipher suites that may be used, by the names of Java or of OpenSSL. The default is all there are: ECDHE with AES-GCM \
-         or ChaCha20.",
+        "The allowed cipher suites, by their Java or OpenSSL names. The default is all supported suites: ECDHE with \
+         AES-GCM or ChaCha20.",
     )
     .per_broker(),
     Key::broker(
         "ssl.client.auth",
         String,
         "none",
-        "Whether clients have to show a certificate: none, requested, required. On a listener with SASL it counts only under \
-         the name of the listener, as in Kafka.",
+        "Whether clients must present a certificate: `none`, `requested` or `required`. As in Kafka, it applies to a \
+         SASL listener only when set with the listener prefix.",
     )
     .check(Check::OneOf(&["required", "requested", "none"]))
     .per_broker(),
-    Key::broker("ssl.enabled.protocols", List, "TLSv1.2,TLSv1.3", "Versions of TLS that may be used. There are no others.")
-        .per_broker(),
+    Key::broker(
+        "ssl.enabled.protocols",
+        List,
+        "TLSv1.2,TLSv1.3",
+        "The allowed TLS versions. Only TLSv1.2 and TLSv1.3 are supported.",
+    )
+    .per_broker(),
     Key::broker(
         "ssl.endpoint.identification.algorithm",
         String,
         "https",
-        "Whether the certificate of another broker must have its name: https, or nothing for no.",
+        "Set to `https` to verify the host name in another broker's certificate, or to an empty value to disable \
+         verification.",
     )
     .per_broker(),
-    Key::unset("ssl.engine.factory.class", Class, "A Java class, which cannot be loaded: it is refused.")
-        .check(Check::Text(no_engine, ""))
+    Key::unset(
+        "ssl.engine.factory.class",
+        Class,
+        "Custom SSL engine factories are rejected, because Java classes cannot be loaded.",
+    )
+    .check(Check::Text(no_engine, ""))
+    .per_broker(),
+    Key::unset("ssl.key.location", String, "The PEM file with the private key for `ssl.certificate.location`.")
         .per_broker(),
-    Key::unset("ssl.key.location", String, "The PEM file with the key that belongs to it.").per_broker(),
-    Key::unset("ssl.key.password", Password, "The password of the key, when it is another than the store's."),
+    Key::unset(
+        "ssl.key.password",
+        Password,
+        "The password of the private key, if it differs from the key store password.",
+    ),
     Key::broker("ssl.keymanager.algorithm", String, "SunX509", IDLE).per_broker().idle(JVM),
     Key::unset(
         "ssl.keystore.certificate.chain",
         Password,
-        "The certificate and those that signed it, as PEM, for a store that is no file.",
+        "The certificate chain in PEM format, as an alternative to a key store file.",
     )
     .per_broker(),
-    Key::unset("ssl.keystore.key", Password, "The key that belongs to it, as PEM."),
+    Key::unset("ssl.keystore.key", Password, "The private key for `ssl.keystore.certificate.chain`, in PEM format."),
     Key::unset(
         "ssl.keystore.location",
         String,
-        "The file with the listener's key and certificate: JKS, PKCS12 or PEM, whatever its name says. When its content \
-         changes it is read again, and connections from then on see the new certificate.",
+        "The key store file with the listener's private key and certificate: JKS, PKCS12 or PEM, regardless of the \
+         file extension. The broker reloads the file when it changes, and new connections use the new certificate.",
     )
     .per_broker(),
-    Key::unset("ssl.keystore.password", Password, "Its password. PEM has none."),
-    Key::broker("ssl.keystore.type", String, "JKS", "JKS, PKCS12 or PEM. What a file is shows in its first bytes.")
-        .per_broker(),
+    Key::unset(
+        "ssl.keystore.password",
+        Password,
+        "The password of the key store file. PEM files have no store password.",
+    ),
+    Key::broker(
+        "ssl.keystore.type",
+        String,
+        "JKS",
+        "The key store format: JKS, PKCS12 or PEM. The actual format is detected from the file's content.",
+    )
+    .per_broker(),
     Key::broker(
         "ssl.principal.mapping.rules",
         String,
         "DEFAULT",
-        "Who a client is that shows a certificate: `DEFAULT`, its whole subject, or `RULE:pattern/replacement/` with `L` or \
-         `U` for lower or upper case; several separated by commas, of which the first that fits counts.",
+        "A comma-separated list of rules that map a client certificate's distinguished name to a principal. `DEFAULT` \
+         uses the whole name. `RULE:pattern/replacement/` rewrites it, with an optional `L` or `U` suffix for lower \
+         or upper case. The first matching rule applies.",
     ),
     Key::broker(
         "ssl.protocol",
         String,
         "TLSv1.3",
-        "Java's name for its own parts. Which versions of TLS are used is up to `ssl.enabled.protocols`, as in Kafka.",
+        "The name of Java's SSL context, accepted for compatibility. As in Kafka, `ssl.enabled.protocols` determines \
+         the TLS versions.",
     )
     .per_broker(),
     Key::unset("ssl.provider", String, IDLE).per_broker().idle(JVM),
@@ -98,18 +124,28 @@ pub(crate) static SSL_KEYS: &[Key] = &[
     Key::unset(
         "ssl.truststore.certificates",
         Password,
-        "Certificates of those who sign for clients and other brokers, as PEM, for a store that is no file.",
+        "The trusted CA certificates for clients and other brokers in PEM format, as an alternative to a trust store \
+         file.",
     )
     .per_broker(),
     Key::unset(
         "ssl.truststore.location",
         String,
-        "The file with the certificates of those who sign for clients and other brokers.",
+        "The trust store file with the CA certificates for clients and other brokers.",
     )
     .per_broker(),
-    Key::unset("ssl.truststore.password", Password, "Its password. Without one the file is read unchecked."),
-    Key::broker("ssl.truststore.type", String, "JKS", "JKS, PKCS12 or PEM. What a file is shows in its first bytes.")
-        .per_broker(),
+    Key::unset(
+        "ssl.truststore.password",
+        Password,
+        "The password of the trust store file. Without it, the file's integrity is not checked.",
+    ),
+    Key::broker(
+        "ssl.truststore.type",
+        String,
+        "JKS",
+        "The trust store format: JKS, PKCS12 or PEM. The actual format is detected from the file's content.",
+    )
+    .per_broker(),
 ];
 
 fn no_engine(class: &str) -> Result<(), std::string::String> {

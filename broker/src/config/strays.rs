@@ -37,7 +37,8 @@ impl BrokerConfig {
         ] {
             for key in keys.iter().filter(|key| is_set(key) && !has(&protocols) && !is_for_http(key)) {
                 refused.push(format!(
-                    "{} protects nothing: no listener is {name}; write listeners=SASL_SSL://:9092 or the like, or remove it",
+                    "{} provides no protection: no listener uses {name}; configure one, such as \
+                     listeners=SASL_SSL://:9092, or remove the setting",
                     source.place(key)
                 ));
             }
@@ -47,8 +48,8 @@ impl BrokerConfig {
             if is_set(CLIENT_AUTH) && listener.security.tls.is_some() && own.own(None, CLIENT_AUTH).is_none() {
                 let (place, name) = (source.place(CLIENT_AUTH), own.to_write(None, CLIENT_AUTH));
                 told.push(format!(
-                    "{place} does not count for listener {}, where clients log in by SASL: write {name} if they have to show \
-                     a certificate, too, and remove it if not",
+                    "{place} does not apply to listener {}, which uses SASL: set {name} if clients must also present \
+                     a certificate, otherwise remove it",
                     listener.name
                 ));
             }
@@ -60,10 +61,9 @@ impl BrokerConfig {
         let is_for_nobody = self.listeners.iter().all(|listener| listener.security.sasl.is_none());
         let are_asked = source.accounts.are_owners || !has(&[SaslPlaintext, SaslSsl]);
         if source.accounts.are_some() && is_for_nobody && are_asked {
-            let cure = "leave out listeners, or write SASL_SSL://:9092";
-            refused.push(format!(
-                "there are users with passwords, and no listener has SASL, where they could log in; {cure}"
-            ));
+            let cure = "remove listeners, or set it to SASL_SSL://:9092";
+            refused
+                .push(format!("users are configured, but no listener uses SASL, so they cannot authenticate; {cure}"));
         }
         refused.extend(self.client_auth_without_https());
         if self.roles() == Roles::Controller {
@@ -82,10 +82,13 @@ impl BrokerConfig {
         let (own, place) = (OneListener::new(&self.layers, &listener.name), self.layers.source().place(JAAS));
         let has_own = |mechanism: &Mechanism| matches!(secured.jaas(&own, *mechanism), Ok(Some(_)));
         let Some(missing) = mechanisms.iter().find(|mechanism| !has_own(mechanism)) else {
-            return (format!("{place} counts for no listener; {} has its own", listener.name), false);
+            return (
+                format!("{place} applies to no listener; {} has its own JAAS configuration", listener.name),
+                false,
+            );
         };
         let name = own.to_write(Some(*missing), JAAS);
-        let text = format!("{place} counts for no listener: write it as {name}, and so for each mechanism");
+        let text = format!("{place} applies to no listener: set {name} instead, and likewise for each mechanism");
         (text, !mechanisms.iter().any(has_own))
     }
 
@@ -105,7 +108,7 @@ impl BrokerConfig {
         let told = |(name, setting): (&String, &Setting)| {
             let why = match self.cleartext_http_listener_of(name) {
                 Some(http) => format!("{} is not an https:// address", http.service.key),
-                None => format!("no listener is called so; there are {names}"),
+                None => format!("no listener has that name; the listeners are {names}"),
             };
             format!("{name} ({}) has no effect: {why}", setting.origin)
         };
@@ -157,8 +160,8 @@ impl BrokerConfig {
         let in_clear = self.listeners.iter().filter(|listener| listener.security.protocol == SaslPlaintext);
         for listener in in_clear.filter(|listener| is_seen(&listener.host)) {
             doubts.push(format!(
-                "listener {} is SASL_PLAINTEXT: whoever sees the network sees what is said there, and the passwords of PLAIN; \
-                 SASL_SSL hides both",
+                "listener {} uses SASL_PLAINTEXT, so its traffic, including PLAIN passwords, is not encrypted; use \
+                 SASL_SSL to encrypt it",
                 listener.name
             ));
         }
@@ -171,7 +174,8 @@ impl BrokerConfig {
         let is_left_out = self.authorizer.as_ref().is_some_and(|rules| !rules.super_users.contains(anonymous));
         for listener in self.listeners.iter().filter(|one| is_left_out && one.security.protocol == Plaintext) {
             doubts.push(format!(
-                "clients of listener {} do not log in, so they are {anonymous} and may do only what ACLs allow it",
+                "clients of listener {} do not authenticate, so they are {anonymous} and may do only what ACLs allow \
+                 that principal",
                 listener.name
             ));
         }
@@ -184,14 +188,14 @@ impl BrokerConfig {
             && self.roles() != Roles::Controller
         {
             doubts.push(format!(
-                "brokers are {broker} to each other, which is not in super.users: they cannot follow each other unless an ACL \
-                 allows it ClusterAction on the cluster"
+                "the inter-broker principal {broker} is not in super.users, so replication will fail; add it, or \
+                 grant it ClusterAction on the cluster"
             ));
         }
         doubts.extend(self.node_security_warnings());
         if self.authorizer.is_none() && source.get("super.users").is_some_and(|setting| !setting.value.is_empty()) {
             doubts.push(format!(
-                "{} changes nothing while everybody may do everything; ACLs are asked with {AUTHORIZER}",
+                "{} has no effect because ACLs are disabled; to enable them, set {AUTHORIZER}",
                 source.place("super.users")
             ));
         }

@@ -22,11 +22,11 @@ pub(crate) const TOPIC_NAME_STRATEGY: &str = "io.confluent.kafka.serializers.sub
 pub(crate) const RECORD_NAME_STRATEGY: &str = "io.confluent.kafka.serializers.subject.RecordNameStrategy";
 pub(crate) const TOPIC_RECORD_NAME_STRATEGY: &str = "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy";
 const STRATEGIES: &[&str] = &[TOPIC_NAME_STRATEGY, RECORD_NAME_STRATEGY, TOPIC_RECORD_NAME_STRATEGY];
-const STRATEGY: &str = "Under which subject such a schema has to be: that of the topic, any that is named after a record, or any \
-                        that is named after the topic and a record.";
+const STRATEGY: &str = "The subject naming strategy for schema validation. The schema must be registered under the topic's subject, \
+     under any subject named after a record, or under any subject named after the topic and a record.";
 
 /// What is told of a key that is taken, and of which nothing is made.
-pub(super) const IDLE: &str = "Taken and kept, and changes nothing.";
+pub(super) const IDLE: &str = "Accepted and stored, but has no effect.";
 
 const fn same(broker_key: &'static str) -> Synonym {
     Synonym { broker_key, factor: 1 }
@@ -40,7 +40,7 @@ const RETENTION_MS: &[Synonym] = &[
 const SEGMENT_MS: &[Synonym] = &[same("log.roll.ms"), Synonym { broker_key: "log.roll.hours", factor: HOURS_MS }];
 const SEGMENT_JITTER_MS: &[Synonym] =
     &[same("log.roll.jitter.ms"), Synonym { broker_key: "log.roll.jitter.hours", factor: HOURS_MS }];
-const THROTTLED_REPLICAS: Check = Check::Text(throttled_replica, "*, or partition:broker of each");
+const THROTTLED_REPLICAS: Check = Check::Text(throttled_replica, "*, or a list of partition:broker");
 const FLUSH_MS: &[Synonym] = &[same("log.flush.interval.ms"), same("log.flush.scheduler.interval.ms")];
 
 /// Every key of a topic, by name.
@@ -50,9 +50,9 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         List,
         "delete",
         &[same("log.cleanup.policy")],
-        "What happens to old records: `delete` removes segments past retention, `compact` keeps at least the last \
-         record of each key and therefore never deletes by age or size on its own. Both may be set together. An empty \
-         list keeps everything.",
+        "The cleanup policy for old records. `delete` removes segments that exceed the retention limits. `compact` \
+         retains at least the latest record for each key, and does not by itself delete by age or size. Both can be \
+         combined. An empty list retains everything.",
     )
     .check(Check::EachOneOf(CLEANUP_POLICIES)),
     Key::topic(
@@ -60,7 +60,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Int,
         "-1",
         &[same("compression.gzip.level")],
-        "Effort of gzip when `compression.type` is gzip; -1 is the codec's own choice.",
+        "The compression level when `compression.type` is `gzip`. -1 selects the codec's default.",
     )
     .check(Check::BetweenOr(1, 9, -1)),
     Key::topic(
@@ -68,8 +68,8 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Int,
         "9",
         &[same("compression.lz4.level")],
-        "Effort of LZ4 when `compression.type` is lz4: 9 is fast, and every other one takes longer and less room, the \
-         higher the more.",
+        "The compression level when `compression.type` is `lz4`. Level 9 is the fast mode. All other levels are \
+         slower and compress better, increasingly so at higher levels.",
     )
     .check(Check::Between(1, 17)),
     Key::topic(
@@ -77,8 +77,8 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         String,
         "producer",
         &[same("compression.type")],
-        "The codec of stored batches. `producer` keeps what the producer sent, byte for byte; any other value makes \
-         the broker compress again when they differ.",
+        "The compression codec of stored batches. `producer` stores batches exactly as the producer sent them. With \
+         any other value, the broker recompresses batches that use a different codec.",
     )
     .check(Check::OneOf(CODECS)),
     Key::topic(
@@ -86,7 +86,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Int,
         "3",
         &[same("compression.zstd.level")],
-        "Effort of Zstandard when `compression.type` is zstd.",
+        "The compression level when `compression.type` is `zstd`.",
     )
     .check(Check::Between(-131_072, 22)),
     Key::topic(
@@ -94,12 +94,19 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Boolean,
         "false",
         &[],
-        "Whether a record is refused whose key does not begin with the id of a schema that the Schema Registry has for this \
-         topic. Keys that are null pass.",
+        "Whether to reject records whose key does not start with the ID of a schema registered for this topic in the \
+         Schema Registry. Null keys are accepted.",
     ),
     Key::topic("confluent.key.subject.name.strategy", String, TOPIC_NAME_STRATEGY, &[], STRATEGY)
         .check(Check::OneOf(STRATEGIES)),
-    Key::topic("confluent.value.schema.validation", Boolean, "false", &[], "The same for values."),
+    Key::topic(
+        "confluent.value.schema.validation",
+        Boolean,
+        "false",
+        &[],
+        "Whether to reject records whose value does not start with the ID of a schema registered for this topic \
+         in the Schema Registry. Null values are accepted.",
+    ),
     Key::topic("confluent.value.subject.name.strategy", String, TOPIC_NAME_STRATEGY, &[], STRATEGY)
         .check(Check::OneOf(STRATEGIES)),
     Key::topic(
@@ -107,7 +114,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Long,
         "86400000",
         &[same("log.cleaner.delete.retention.ms")],
-        "How long compaction keeps a deletion marker after it first met it, in milliseconds.",
+        "How long a tombstone is retained after compaction first processes it, in milliseconds.",
     )
     .at_least(0),
     Key::topic(
@@ -115,8 +122,8 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Long,
         "60000",
         &[same("log.segment.delete.delay.ms")],
-        "How long files of a deleted segment or topic stay on the disk, in milliseconds. They go at once when the \
-         broker starts, and while less than an eighth of the volume and less than 4 GiB is free.",
+        "The delay before the files of a deleted segment or topic are removed from disk, in milliseconds. They are \
+         removed immediately at startup, and whenever free space is below both an eighth of the volume and 4 GiB.",
     )
     .at_least(0),
     Key::topic(
@@ -124,7 +131,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Long,
         FOREVER,
         &[same("log.flush.interval.messages")],
-        "Records after which the log is forced to disk, whatever the producer's acks.",
+        "The number of records after which the log is flushed to disk, regardless of the producer's `acks`.",
     )
     .at_least(1),
     Key::topic(
@@ -132,7 +139,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Long,
         FOREVER,
         FLUSH_MS,
-        "Milliseconds after which the log is forced to disk, whatever the producer's acks.",
+        "The time after which the log is flushed to disk, regardless of the producer's `acks`, in milliseconds.",
     )
     .at_least(0),
     Key::topic(
@@ -140,8 +147,8 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         List,
         "",
         &[],
-        "Which replicas take no more from their leaders than `follower.replication.throttled.rate` of their brokers allows, \
-         until they are in sync.",
+        "The replicas whose replication is throttled on the follower side, to the broker's \
+         `follower.replication.throttled.rate`, until they are in sync.",
     )
     .check(THROTTLED_REPLICAS),
     Key::topic(
@@ -149,7 +156,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Int,
         "4096",
         &[same("log.index.interval.bytes")],
-        "Bytes of log between two entries of the offset index.",
+        "The bytes of log data between entries in the offset index.",
     )
     .at_least(0),
     Key::topic(
@@ -157,8 +164,8 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         List,
         "",
         &[],
-        "Which leaders give no more to replicas than `leader.replication.throttled.rate` of their brokers allows, until those \
-         are in sync.",
+        "The replicas whose replication is throttled on the leader side, to the broker's \
+         `leader.replication.throttled.rate`, until the followers are in sync.",
     )
     .check(THROTTLED_REPLICAS),
     Key::topic("local.retention.bytes", Long, "-2", &[same("log.local.retention.bytes")], IDLE)
@@ -170,7 +177,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Long,
         FOREVER,
         &[same("log.cleaner.max.compaction.lag.ms")],
-        "After how many milliseconds a record may be compacted at the latest.",
+        "The maximum time that a record remains ineligible for compaction, in milliseconds.",
     )
     .at_least(1),
     Key::topic(
@@ -178,7 +185,8 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Int,
         "1048588",
         &[same("message.max.bytes")],
-        "The largest record batch, compressed, in bytes. A larger one is refused with MESSAGE_TOO_LARGE.",
+        "The maximum size of a record batch after compression, in bytes. Larger batches are rejected with \
+         MESSAGE_TOO_LARGE.",
     )
     .at_least(0),
     Key::topic(
@@ -204,7 +212,8 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         String,
         "CreateTime",
         &[same("log.message.timestamp.type")],
-        "Whose clock stamps a record: the producer's, or the broker's at the moment of the append.",
+        "Whether record timestamps are set by the producer (`CreateTime`) or by the broker when it appends the record \
+         (`LogAppendTime`).",
     )
     .check(Check::OneOf(TIMESTAMP_TYPES)),
     Key::topic(
@@ -212,7 +221,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Double,
         "0.5",
         &[same("log.cleaner.min.cleanable.ratio")],
-        "The share of a log that must be uncompacted before compaction starts.",
+        "The minimum fraction of a log that must be uncompacted before the log is eligible for compaction.",
     )
     .check(Check::Ratio),
     Key::topic(
@@ -220,7 +229,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Long,
         "0",
         &[same("log.cleaner.min.compaction.lag.ms")],
-        "For how many milliseconds a record is safe from compaction.",
+        "The minimum time that a record remains uncompacted, in milliseconds.",
     )
     .at_least(0),
     Key::topic(
@@ -228,8 +237,8 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Int,
         "1",
         &[same("min.insync.replicas")],
-        "In-sync replicas that acks=all needs; never more than the partition has, \
-         so one node meets every number. Among three nodes and more the default is 2.",
+        "The minimum number of in-sync replicas required for `acks=all` writes. It is capped at the partition's \
+         replication factor, so a single node satisfies any value. With three or more nodes, the default is 2.",
     )
     .at_least(1),
     Key::topic(
@@ -237,7 +246,8 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         String,
         "fsync",
         &[same("ottla.durability")],
-        "What acks=all waits for: `fsync` the disk, `kafka` the page cache.",
+        "When `acks=all` writes to a topic with one replica are acknowledged: after a flush to disk (`fsync`), or \
+         once they are in the page cache (`kafka`).",
     )
     .check(Check::OneOf(DURABILITIES)),
     Key::topic(
@@ -245,7 +255,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Boolean,
         "false",
         &[same("log.preallocate")],
-        "Whether a segment's space is reserved when it is created.",
+        "Whether to preallocate disk space for new segments.",
     ),
     Key::topic("remote.log.copy.disable", Boolean, "false", &[], IDLE).idle(TIERED),
     Key::topic("remote.log.delete.on.disable", Boolean, "false", &[], IDLE).idle(TIERED),
@@ -256,14 +266,14 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Long,
         "-1",
         &[same("log.retention.bytes")],
-        "The size of a partition above which its oldest segments are deleted; -1 is no limit.",
+        "The maximum size of a partition before its oldest segments are deleted, in bytes. -1 means no size limit.",
     ),
     Key::topic(
         "retention.ms",
         Long,
         "604800000",
         RETENTION_MS,
-        "The age, in milliseconds, after which segments are deleted; -1 keeps them for ever.",
+        "How long segments are retained before they are deleted, in milliseconds. -1 means no time limit.",
     )
     .at_least(-1),
     Key::topic(
@@ -271,7 +281,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Int,
         "1073741824",
         &[same("log.segment.bytes")],
-        "The size of a segment file above which the next one begins (KIP-1030 gives the least).",
+        "The size at which the log rolls to a new segment, in bytes. The minimum follows KIP-1030.",
     )
     .at_least(MIN_SEGMENT_BYTES),
     Key::topic(
@@ -279,7 +289,8 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Int,
         "10485760",
         &[same("log.index.size.max.bytes")],
-        "The size of an index file at which the next segment begins. Indexes grow as needed up to this.",
+        "The maximum size of a segment's index file, in bytes. Indexes grow on demand, and the log rolls when one is \
+         full.",
     )
     .at_least(4),
     Key::topic(
@@ -287,7 +298,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Long,
         "0",
         SEGMENT_JITTER_MS,
-        "How much earlier than `segment.ms` a segment may roll, chosen at random, so that not all roll at once.",
+        "The maximum random jitter subtracted from `segment.ms`, so that segments do not all roll at the same time.",
     )
     .at_least(0),
     Key::topic(
@@ -295,7 +306,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Long,
         "604800000",
         SEGMENT_MS,
-        "The age of a segment, in milliseconds, at which the next one begins even if it is not full.",
+        "The time after which the log rolls to a new segment even if the active segment is not full, in milliseconds.",
     )
     .at_least(1),
     Key::topic(
@@ -303,8 +314,8 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Boolean,
         "false",
         &[same("unclean.leader.election.enable")],
-        "Whether a replica outside the ISR may become leader when no other is left, losing records. A \
-         partition with one replica has no other.",
+        "Whether a replica outside the ISR may be elected leader as a last resort, which can lose records. It has no \
+         effect on partitions with one replica.",
     ),
 ];
 
@@ -316,6 +327,6 @@ fn throttled_replica(text: &str) -> Result<(), std::string::String> {
     if text.is_empty() || text == "*" || is_replica {
         Ok(())
     } else {
-        Err("Write * or partition:broker, several with commas between".into())
+        Err("Use * or a comma-separated list of partition:broker".into())
     }
 }

@@ -20,33 +20,33 @@ pub(crate) enum Verdict {
 
 use Verdict::{NoEffect, Refused, RefusedUnless};
 
-const NO_SUCH: &str = "a broker has no such setting of security, and one that does nothing protects nobody; correct its name or \
-                       remove it";
+const NO_SUCH: &str =
+    "the broker has no such security setting, so it would provide no protection; correct its name or remove it";
 const REMOVED_ADDRESS: &str = "Kafka 3.0 removed it; set `listeners` and `advertised.listeners` instead";
-pub(super) const METRICS: &str = "there is no JMX and no metrics reporter";
-pub(super) const THREADS: &str = "threads are sized from the CPUs the process may use";
-const ZOOKEEPER: &str = "there is no ZooKeeper";
-pub(super) const CLEANER: &str = "compaction is one thread that streams; it has no such thing";
-const QUORUM: &str = "the metadata quorum has times and sizes of its own";
-const PEERS: &str = "requests between brokers have times and sizes of their own";
-pub(super) const FETCHERS: &str = "there is one fetcher for each other broker";
-const COPY_WINDOWS: &str = "copies that are throttled are counted over 11 windows of a second";
-const KIP_848: &str = "a group may have any interval, and patterns are resolved when topics change";
-pub(super) const SHARE: &str = "share groups are not built";
-pub(super) const STREAMS: &str = "the streams rebalance protocol of KIP-1071 is not built";
+pub(super) const METRICS: &str = "JMX and metrics reporters are not supported";
+pub(super) const THREADS: &str = "thread pools are sized from the available CPUs";
+const ZOOKEEPER: &str = "ZooKeeper is not used";
+pub(super) const CLEANER: &str = "compaction streams on a single thread and does not use this setting";
+const QUORUM: &str = "the metadata quorum uses built-in timeouts and sizes";
+const PEERS: &str = "inter-broker requests use built-in timeouts and sizes";
+pub(super) const FETCHERS: &str = "a broker always uses one fetcher per source broker";
+const COPY_WINDOWS: &str = "replication throttling always uses 11 one-second windows";
+const KIP_848: &str = "per-group intervals have no bounds, and regular expressions are resolved whenever topics change";
+pub(super) const SHARE: &str = "share groups are not supported";
+pub(super) const STREAMS: &str = "the streams rebalance protocol (KIP-1071) is not supported";
 const QUOTA_DEFAULTS: &str =
     "Kafka 3.0 removed it; set a default quota with kafka-configs --entity-type clients --entity-default";
 const PLUGIN: &str = "Java plug-ins cannot be loaded; remove it";
-pub(super) const TIERED: &str = "there is no tiered storage";
-const NO_PASSWORDS: &str = "passwords are not written into the metadata";
-const LOGINS: &str = "it is for Java's clients; brokers need no more than a mechanism and what belongs to it";
-const FILE_NAMES: &str = "Kafka's images know it only without listener.name.NAME; there ssl.keystore.location, \
-                          ssl.truststore.location and their passwords count";
+pub(super) const TIERED: &str = "tiered storage is not supported";
+const NO_PASSWORDS: &str = "passwords are not stored in the cluster metadata";
+const LOGINS: &str = "it applies only to Java clients; brokers need only a mechanism and its credentials";
+const FILE_NAMES: &str = "Kafka's images support it only without the listener.name.NAME prefix; for one listener, set \
+     ssl.keystore.location, ssl.truststore.location and their passwords";
 const PROVIDERS: &str = "config providers are read at startup only; set them in the broker's file or environment";
 const EMPTY: &str = "it is empty";
 /// Why a setting for a single listener does nothing.
-pub(super) const ONE_LISTENER: &str = "all listeners have the same settings; set the key without listener.name.NAME";
-const PURGATORY: &str = "waiting requests are woken one by one; there is no purgatory to purge";
+pub(super) const ONE_LISTENER: &str = "it cannot be set per listener; set it without the listener.name.NAME prefix";
+const PURGATORY: &str = "delayed requests are completed individually, without a purgatory";
 
 /// Exact names, then prefixes that end with a dot or stand for a family. The first that fits decides.
 const KNOWN: &[(&str, Verdict)] = &[
@@ -55,38 +55,38 @@ const KNOWN: &[(&str, Verdict)] = &[
     ("inter.broker.protocol.version", NoEffect("every released protocol version is always served")),
     ("broker.id.generation.enable", NoEffect(ZOOKEEPER)),
     ("reserved.broker.max.id", NoEffect(ZOOKEEPER)),
-    ("initial.broker.registration.timeout.ms", NoEffect("a broker tries to register until it has")),
-    ("initial.controllers", NoEffect("the first nodes are those of controller.quorum.bootstrap.servers")),
-    ("metadata.log.dir", NoEffect("the metadata log lies in the data directory")),
-    ("metadata.*", NoEffect("the metadata log sizes itself")),
+    ("initial.broker.registration.timeout.ms", NoEffect("a broker retries registration until it succeeds")),
+    ("initial.controllers", NoEffect("the initial controllers are those in controller.quorum.bootstrap.servers")),
+    ("metadata.log.dir", NoEffect("the metadata log is stored in the data directory")),
+    ("metadata.*", NoEffect("the metadata log is sized automatically")),
     ("zookeeper.*", NoEffect(ZOOKEEPER)),
     ("quorum.*", NoEffect(QUORUM)),
     ("eligible.leader.replicas.enable", NoEffect("eligible leader replicas are always kept")),
-    ("unclean.leader.election.interval.ms", NoEffect("a leader is elected as soon as one can be")),
-    ("internal.*", NoEffect("it is for Kafka's own tests")),
-    ("server.max.startup.time.ms", NoEffect("a start takes as long as recovery needs")),
-    ("kraft.mode", NoEffect("there is no other mode")),
-    ("enable.kraft", NoEffect("there is no other mode")),
-    ("kraft.bootstrap.scram.users", NoEffect("who may log in by PLAIN may do so by SCRAM, too")),
+    ("unclean.leader.election.interval.ms", NoEffect("a leader is elected as soon as a candidate is available")),
+    ("internal.*", NoEffect("it is internal to Kafka's tests")),
+    ("server.max.startup.time.ms", NoEffect("startup has no time limit")),
+    ("kraft.mode", NoEffect("KRaft is the only mode")),
+    ("enable.kraft", NoEffect("KRaft is the only mode")),
+    ("kraft.bootstrap.scram.users", NoEffect("PLAIN users can also authenticate with SCRAM")),
     ("skip.kraft.storage.init", NoEffect("the data directory needs no formatting")),
-    ("leader.imbalance.*", NoEffect("leaders move back as two other keys of that family say")),
-    ("controlled.shutdown.*", NoEffect("a clean stop is always controlled")),
-    ("replica.high.watermark.checkpoint.interval.ms", NoEffect("checkpoints are written when they are worth it")),
+    (
+        "leader.imbalance.*",
+        NoEffect("only leader.imbalance.check.interval.seconds and leader.imbalance.per.broker.percentage are used"),
+    ),
+    ("controlled.shutdown.*", NoEffect("controlled shutdown is always enabled")),
+    ("replica.high.watermark.checkpoint.interval.ms", NoEffect("checkpoints are scheduled automatically")),
     ("replica.*", NoEffect(PEERS)),
-    ("num.replica.alter.log.dirs.threads", NoEffect("there is one data directory")),
-    ("alter.log.dirs.*", NoEffect("there is one data directory")),
-    ("log.dir.failure.timeout.ms", NoEffect("there is one data directory")),
-    ("cordoned.log.dirs", RefusedUnless(&[""], "there is one data directory; remove it")),
+    ("num.replica.alter.log.dirs.threads", NoEffect("only one data directory is supported")),
+    ("alter.log.dirs.*", NoEffect("only one data directory is supported")),
+    ("log.dir.failure.timeout.ms", NoEffect("only one data directory is supported")),
+    ("cordoned.log.dirs", RefusedUnless(&[""], "only one data directory is supported; remove it")),
     // Security.
     ("ssl.key.credentials", NoEffect(FILE_NAMES)),
     ("ssl.keystore.credentials", NoEffect(FILE_NAMES)),
     ("ssl.keystore.filename", NoEffect(FILE_NAMES)),
     ("ssl.truststore.credentials", NoEffect(FILE_NAMES)),
     ("ssl.truststore.filename", NoEffect(FILE_NAMES)),
-    (
-        "ssl.enabled.mechanisms",
-        NoEffect("TLS has no mechanisms; sasl.enabled.mechanisms says how clients log in, where a listener wants that"),
-    ),
+    ("ssl.enabled.mechanisms", NoEffect("TLS has no mechanisms; for SASL listeners, set sasl.enabled.mechanisms")),
     ("ssl.*", Refused(NO_SUCH)),
     ("tls.*", Refused(NO_SUCH)),
     ("certificate.*", Refused(NO_SUCH)),
@@ -94,9 +94,9 @@ const KNOWN: &[(&str, Verdict)] = &[
     ("sasl.login.*", NoEffect(LOGINS)),
     ("sasl.oauthbearer.*", NoEffect(LOGINS)),
     ("sasl.*", Refused(NO_SUCH)),
-    ("client.listener.name", NoEffect("tools are told how to log in by --command-config")),
-    ("authorizer.*", RefusedUnless(&[""], "rules are asked as authorizer.class.name says; remove it")),
-    ("delegation.token.master.key", Refused("Kafka 4.0 removed it; write delegation.token.secret.key")),
+    ("client.listener.name", NoEffect("the tools read their authentication settings from --command-config")),
+    ("authorizer.*", RefusedUnless(&[""], "only authorizer.class.name configures the authorizer; remove it")),
+    ("delegation.token.master.key", Refused("Kafka 4.0 removed it; use delegation.token.secret.key")),
     ("delegation.token.*", Refused(NO_SUCH)),
     ("password.encoder.*", NoEffect(NO_PASSWORDS)),
     (
@@ -105,7 +105,7 @@ const KNOWN: &[(&str, Verdict)] = &[
     ),
     ("security.providers", Refused(PLUGIN)),
     ("config.providers", RefusedUnless(&[""], PROVIDERS)),
-    ("early.start.listeners", NoEffect("listeners open when the rules are there")),
+    ("early.start.listeners", NoEffect("listeners open once the ACLs are loaded")),
     // Plug-ins and policies.
     ("alter.config.policy.class.name", Refused(PLUGIN)),
     ("create.topic.policy.class.name", Refused(PLUGIN)),
@@ -121,8 +121,8 @@ const KNOWN: &[(&str, Verdict)] = &[
     ("port", NoEffect(REMOVED_ADDRESS)),
     // Sizes that follow from the machine.
     ("group.coordinator.*", NoEffect(THREADS)),
-    ("queued.max.requests", NoEffect("requests in memory are bounded by their bytes: queued.max.request.bytes")),
-    ("socket.receive.buffer.bytes", NoEffect("the kernel sizes the buffers of what arrives")),
+    ("queued.max.requests", NoEffect("queued requests are limited by size; set queued.max.request.bytes")),
+    ("socket.receive.buffer.bytes", NoEffect("the kernel sizes receive buffers automatically")),
     ("socket.listen.backlog.size", NoEffect("the backlog is 1024")),
     ("socket.connection.setup.*", NoEffect(PEERS)),
     ("request.timeout.ms", NoEffect(PEERS)),
@@ -131,9 +131,9 @@ const KNOWN: &[(&str, Verdict)] = &[
     ("delete.records.purgatory.purge.interval.requests", NoEffect(PURGATORY)),
     // Logs.
     ("log.cleaner.*", NoEffect(CLEANER)),
-    ("log.flush.offset.checkpoint.interval.ms", NoEffect("checkpoints are written when they are worth it")),
-    ("log.flush.start.offset.checkpoint.interval.ms", NoEffect("checkpoints are written when they are worth it")),
-    ("log.initial.task.delay.ms", NoEffect("the upkeep of logs begins when it has something to do")),
+    ("log.flush.offset.checkpoint.interval.ms", NoEffect("checkpoints are scheduled automatically")),
+    ("log.flush.start.offset.checkpoint.interval.ms", NoEffect("checkpoints are scheduled automatically")),
+    ("log.initial.task.delay.ms", NoEffect("log maintenance starts on demand")),
     ("log.message.format.version", NoEffect("records are stored in format v2")),
     ("log.message.downconversion.enable", NoEffect("old consumers are always served")),
     (
@@ -142,32 +142,35 @@ const KNOWN: &[(&str, Verdict)] = &[
             "Kafka 4.0 removed it; use log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms",
         ),
     ),
-    ("remote.log.storage.system.enable", RefusedUnless(&["false"], "there is no tiered storage; remove it")),
+    ("remote.log.storage.system.enable", RefusedUnless(&["false"], "tiered storage is not supported; remove it")),
     ("remote.*", NoEffect(TIERED)),
     ("rlmm.*", NoEffect(TIERED)),
     ("rsm.*", NoEffect(TIERED)),
     // Groups and transactions.
     ("offsets.topic.compression.codec", NoEffect("offsets are stored uncompressed")),
-    ("offsets.load.buffer.size", NoEffect("offsets are loaded in pieces of fixed size")),
-    ("offsets.commit.timeout.ms", NoEffect("a commit is answered when it is durable")),
-    ("offsets.commit.required.acks", NoEffect("a commit is answered when it is durable")),
+    ("offsets.load.buffer.size", NoEffect("offsets are loaded in fixed-size chunks")),
+    ("offsets.commit.timeout.ms", NoEffect("a commit is acknowledged once it is durable")),
+    ("offsets.commit.required.acks", NoEffect("a commit is acknowledged once it is durable")),
     ("group.consumer.*", NoEffect(KIP_848)),
     ("group.share.*", NoEffect(SHARE)),
     ("share.*", NoEffect(SHARE)),
     ("group.streams.*", NoEffect(STREAMS)),
-    ("transaction.state.log.load.buffer.size", NoEffect("transactions are loaded in pieces of fixed size")),
+    ("transaction.state.log.load.buffer.size", NoEffect("transactions are loaded in fixed-size chunks")),
     (
         "transaction.two.phase.commit.enable",
-        RefusedUnless(&["false"], "two-phase commit of KIP-939 is not built; remove it"),
+        RefusedUnless(&["false"], "two-phase commit (KIP-939) is not supported; remove it"),
     ),
-    ("producer.id.expiration.check.interval.ms", NoEffect("expired producers are forgotten with retention")),
-    ("max.request.partition.size.limit", NoEffect("DescribeTopicPartitions answers at most 2000 partitions at a time")),
+    ("producer.id.expiration.check.interval.ms", NoEffect("expired producer IDs are removed during retention checks")),
+    (
+        "max.request.partition.size.limit",
+        NoEffect("DescribeTopicPartitions returns at most 2000 partitions per response"),
+    ),
     // Metrics and what belongs to a JVM or an image.
     ("metrics.*", NoEffect(METRICS)),
     ("auto.include.jmx.reporter", NoEffect(METRICS)),
     ("kafka.metrics.*", NoEffect(METRICS)),
-    ("confluent.*", NoEffect("it belongs to Confluent's distribution")),
-    ("log4j.*", NoEffect("there is no log4j; set ottla.log.level")),
+    ("confluent.*", NoEffect("it is specific to Confluent Platform")),
+    ("log4j.*", NoEffect("log4j is not used; set ottla.log.level")),
     ("unstable.*", NoEffect("only released versions are served")),
 ];
 
@@ -257,7 +260,7 @@ pub(crate) fn refused_topic_key(name: &str) -> Option<&'static str> {
         "message.timestamp.difference.max.ms" => {
             Some("Kafka 4.0 removed it; use message.timestamp.before.max.ms and message.timestamp.after.max.ms")
         }
-        "internal.segment.bytes" => Some("it is for Kafka's own tests; use segment.bytes"),
+        "internal.segment.bytes" => Some("it is internal to Kafka's tests; use segment.bytes"),
         _ => None,
     }
 }

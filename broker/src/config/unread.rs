@@ -25,7 +25,7 @@ pub(super) fn reason(name: &str) -> String {
     let key = listener_key(name).unwrap_or(name);
     let nearest = table::nearest(key, table::broker_keys().map(|key| key.name));
     let question = nearest.map(|known| format!("; did you mean {known}?")).unwrap_or_default();
-    format!("nobody reads it{question}")
+    format!("it is not a known setting{question}")
 }
 
 /// How they are shown: that they are set, and where. Each layer comes with its source, the strongest first.

@@ -40,7 +40,10 @@ pub(crate) fn validate_topic_configs(
     if u64::from(config.max_message_bytes) > u64::from(config.segment_bytes) && overrides.contains_key("segment.bytes")
     {
         let (max, segment) = (config.max_message_bytes, config.segment_bytes);
-        tracing::warn!("max.message.bytes={max} is larger than segment.bytes={segment}, so larger batches are refused");
+        tracing::warn!(
+            "max.message.bytes={max} is larger than segment.bytes={segment}, so batches larger than a segment are \
+             rejected"
+        );
     }
     Ok(())
 }
@@ -58,8 +61,8 @@ pub(crate) struct BrokerChange<'a> {
 const OF_LISTENERS_EVERYWHERE: &[&str] = &["max.connections", "max.connection.creation.rate", "num.network.threads"];
 
 /// Why passwords and keys stay where they were given.
-const NO_SECRETS: &str = "secrets are not written into the metadata. Set it at the start; a store that was renewed under the \
-                          same password is read again by itself";
+const NO_SECRETS: &str = "secrets are not stored in the cluster metadata. Set it at startup; a store that is renewed with the same \
+     password is reloaded automatically";
 
 impl BrokerChange<'_> {
     /// Whether they may be kept.
@@ -120,7 +123,7 @@ impl BrokerChange<'_> {
         if name == "advertised.listeners" {
             if self.config.membership.is_some() {
                 // The other brokers tell clients what this one said when it registered.
-                let cure = "set it where the node is started";
+                let cure = "set it in the node's startup configuration";
                 return Err(refused(format!("Cannot update these configs dynamically: {name}; {cure}")));
             }
             self.config.check_advertised(text).map_err(|problem| refused(format!("{name}: {problem}")))?;
@@ -181,7 +184,9 @@ fn no_key(name: &str, text: &str) -> Result<(), Refusal> {
     }
     Err(match unenforced::verdict(name, text) {
         Some(Verdict::NoEffect(_)) => refused(format!("Cannot update these configs dynamically: {name}")),
-        Some(Verdict::Refused(cure) | Verdict::RefusedUnless(_, cure)) => refused(format!("{name} is refused: {cure}")),
+        Some(Verdict::Refused(cure) | Verdict::RefusedUnless(_, cure)) => {
+            refused(format!("{name} is not supported: {cure}"))
+        }
         None => unknown("broker", name, &mut table::broker_keys()),
     })
 }
@@ -280,7 +285,7 @@ mod tests {
         assert_eq!(check(&[("log.retention.ms", "5")]), Ok(()));
         assert_eq!(check(&[("advertised.listeners", "PLAINTEXT://kafka:32768")]), Ok(()));
         let stranger = check(&[("advertised.listeners", "BROKER://kafka:1")]).unwrap_err();
-        assert!(stranger.message.contains("there are PLAINTEXT"), "{}", stranger.message);
+        assert!(stranger.message.contains("listeners are PLAINTEXT"), "{}", stranger.message);
         let everywhere = [("advertised.listeners", "PLAINTEXT://kafka:1")];
         let refusal = change(&broker, &ConfigResource::DefaultBroker, &everywhere).unwrap_err();
         assert!(refusal.message.contains("default cluster level"));
@@ -288,7 +293,7 @@ mod tests {
             ("log.dirs", ErrorCode::INVALID_REQUEST, "Cannot update these configs dynamically"),
             ("queued.max.requests", ErrorCode::INVALID_REQUEST, "Cannot update these configs dynamically"),
             ("listener.name.internal.plain.sasl.jaas.config", ErrorCode::INVALID_REQUEST, "Cannot update"),
-            ("ssl.keystore.password", ErrorCode::INVALID_REQUEST, "secrets are not written into the metadata"),
+            ("ssl.keystore.password", ErrorCode::INVALID_REQUEST, "secrets are not stored in the cluster metadata"),
             ("sasl.oauthbearer.jwks.endpoint.url", ErrorCode::INVALID_REQUEST, "Cannot update"),
             ("ottla.no.such.key", ErrorCode::INVALID_CONFIG, "Unknown broker config name"),
         ] {
@@ -309,7 +314,7 @@ mod tests {
                     for resource in [ConfigResource::Broker(1), ConfigResource::DefaultBroker] {
                         let refusal = change(&broker, &resource, &[(name.as_str(), "a:b")]).unwrap_err();
                         assert_eq!(refusal.error, ErrorCode::INVALID_REQUEST, "{name}");
-                        assert!(refusal.message.contains("secrets are not written"), "{name}: {}", refusal.message);
+                        assert!(refusal.message.contains("secrets are not stored"), "{name}: {}", refusal.message);
                     }
                 }
             }
@@ -379,10 +384,11 @@ mod tests {
             let told = ConfigAlteration { resource, change };
             let told = idle_changes(&told);
             assert_eq!(told.len(), names.len());
-            assert!(told.contains(&("my.key", "nobody reads it".to_owned())), "{told:?}");
-            assert!(
-                told.contains(&("log.retention.mss", "nobody reads it; did you mean log.retention.ms?".to_owned()))
-            );
+            assert!(told.contains(&("my.key", "it is not a known setting".to_owned())), "{told:?}");
+            assert!(told.contains(&(
+                "log.retention.mss",
+                "it is not a known setting; did you mean log.retention.ms?".to_owned()
+            )));
         }
     }
 

@@ -252,8 +252,8 @@ impl security::Accounts for Accounts {
     }
 
     fn bearer(&self, token: &str) -> Result<Bearer, String> {
-        let keys = self.bearer.as_ref().ok_or("this listener does not say whose tokens it takes")?;
-        keys.verifier.verify(token, wall_ms()).map_err(|reason| format!("a token is refused: {reason}"))
+        let keys = self.bearer.as_ref().ok_or("this listener is not configured to verify tokens")?;
+        keys.verifier.verify(token, wall_ms()).map_err(|reason| format!("token rejected: {reason}"))
     }
 
     fn decoy(&self, mechanism: Mechanism, user: &str) -> ScramParameters {

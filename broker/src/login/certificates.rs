@@ -83,7 +83,7 @@ impl Certificates {
         }
         self.settings.store(Arc::new(settings.clone()));
         if let Err(problem) = self.take() {
-            warn!("listener {} keeps its certificates: {problem}", self.listener);
+            warn!("listener {}: failed to reload certificates; keeping the current ones: {problem}", self.listener);
         }
     }
 
@@ -105,7 +105,10 @@ impl Certificates {
             };
             match taken {
                 Ok(()) => last.is_expiry_told &= last.found == Found::Same,
-                Err(problem) => warn!("listener {} keeps its certificates: {problem}", self.listener),
+                Err(problem) => warn!(
+                    "listener {}: failed to reload certificates; keeping the current ones: {problem}",
+                    self.listener
+                ),
             }
         }
         self.tell_expiry(&mut last);
@@ -116,7 +119,7 @@ impl Certificates {
         tls.may_replace(&self.in_force.load())?;
         tls.warnings().iter().for_each(|warning| warn!("listener {}: {warning}", self.listener));
         self.in_force.store(Arc::new(tls));
-        info!(listener = self.listener, "new certificates are in force for new connections");
+        info!(listener = self.listener, "certificates reloaded; new connections use them");
         Ok(())
     }
 
@@ -129,11 +132,16 @@ impl Certificates {
         }
         let (listener, subject, hours) = (&self.listener, &certificate.subject, (certificate.not_after - now) / 3600);
         if certificate.not_after > now {
-            warn!(listener, subject, hours, "a certificate expires soon; another is taken without a restart");
+            warn!(
+                listener,
+                subject, hours, "certificate expires soon; replace the file, which is reloaded without a restart"
+            );
         } else {
             warn!(
                 listener,
-                subject, "a certificate has expired, and clients refuse it; another is taken without a restart"
+                subject,
+                "certificate has expired, so clients reject it; replace the file, which is reloaded without a \
+                     restart"
             );
         }
     }
@@ -148,8 +156,8 @@ impl Certificates {
         let names: Vec<&str> =
             tls.certificates().iter().flat_map(|certificate| &certificate.names).map(String::as_str).collect();
         warn!(
-            "listener {}: clients are told to connect to {host}, and its certificate has {}: they will refuse it; make one \
-             with that name, or set advertised.listeners",
+            "listener {}: the advertised host {host} is not in the certificate, which has {}, so clients will reject \
+             it; issue a certificate for that host, or set advertised.listeners",
             self.listener,
             if names.is_empty() { "no names".to_owned() } else { names.join(", ") }
         );

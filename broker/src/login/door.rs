@@ -78,7 +78,7 @@ impl Door {
         let Noted { wait, line } = self.refusals.note(peer.ip(), about, self.refusal_delay, now_ms);
         if let Some(untold) = line {
             let untold = (untold > 0).then_some(untold);
-            info!(client = %peer, listener = self.listener.name, untold, "failed authentication: {reason}");
+            info!(client = %peer, listener = self.listener.name, suppressed = untold, "failed authentication: {reason}");
         }
         wait
     }
@@ -92,7 +92,7 @@ pub(crate) fn principal_by_certificate(listener: &Listener, certificate: Option<
     let Some(certificate) = certificate else { return Ok(Principal::anonymous()) };
     let subject = CertificateFacts::read(certificate)?.subject;
     let name = listener.security.principal_rules.apply(&subject);
-    let no_rule = || format!("no rule of ssl.principal.mapping.rules fits {subject}: end them with DEFAULT");
+    let no_rule = || format!("no rule in ssl.principal.mapping.rules matches {subject}: add DEFAULT as the last rule");
     name.map(|name| Principal::user(&name)).ok_or_else(no_rule)
 }
 

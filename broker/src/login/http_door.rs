@@ -112,7 +112,7 @@ impl HttpDoor {
                 tokens.await_key_of(&token).await;
                 (Mechanism::OAuthBearer, format!("n,,\x01auth=Bearer {token}\x01\x01").into(), Arc::clone(tokens))
             }
-            None => return Err(self.refuse(peer, "the client shows neither a name with a password nor a token")),
+            None => return Err(self.refuse(peer, "the client sent neither Basic credentials nor a bearer token")),
         };
         // The Kafka listeners run the same exchange, so HTTP cannot accept a principal that they refuse.
         let checked = calculate(async move {
@@ -125,11 +125,12 @@ impl HttpDoor {
             match step {
                 Step::Done { user, .. } => Ok(user),
                 Step::Failed { reason, .. } => Err(reason),
-                Step::Challenge(_) => Err("the login did not come to an end".to_owned()),
+                Step::Challenge(_) => Err("the SASL exchange did not complete".to_owned()),
             }
         });
         // A panic in it was reported by the panic hook already.
-        let checked = checked.await.unwrap_or_else(|_| Err("the broker could not check it".to_owned()));
+        let checked =
+            checked.await.unwrap_or_else(|_| Err("internal error while verifying the credentials".to_owned()));
         let user = checked.map_err(|reason| self.refuse(peer, &reason))?;
         self.door.count_entry();
         let principal = passwords.principal(mechanism, &user, false);

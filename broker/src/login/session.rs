@@ -180,8 +180,10 @@ impl Session {
             let known = self.mechanisms().join(", ");
             // A stranger's word must not end the line.
             let asked: String = mechanism.escape_debug().take(MECHANISM_SHOWN_MAX).collect();
-            let reason =
-                format!("it asks for {asked}, and there is {known}: set sasl.mechanism to one of these in the client");
+            let reason = format!(
+                "the client requested SASL mechanism {asked}, but the enabled mechanisms are {known}: set the \
+                     client's sasl.mechanism to one of these"
+            );
             return Choice::Unsupported(self.refuse(&reason));
         };
         *lock(&self.talk) = match login {
@@ -241,7 +243,9 @@ impl Session {
             }
             Ok((_, Step::Failed { told, reason })) => self.refused(told, &reason),
             // A panic in it was reported by the panic hook already.
-            Err(_) => self.refused("Authentication failed".to_owned(), "the broker could not check it"),
+            Err(_) => {
+                self.refused("Authentication failed".to_owned(), "internal error while verifying the credentials")
+            }
         }
     }
 

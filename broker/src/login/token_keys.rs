@@ -70,7 +70,7 @@ impl TokenKeys {
         // A panic in it was reported by the panic hook already.
         let problem = spawn_blocking(move || keys.verifier.refresh(wall_ms())).await.unwrap_or(Ok(())).err();
         if let Some(problem) = problem.as_ref().filter(|problem| last.problem.as_ref() != Some(problem)) {
-            warn!("there are no newer keys to check tokens with: {problem}");
+            warn!("failed to refresh the JWKS: {problem}");
         }
         last.problem = problem;
     }

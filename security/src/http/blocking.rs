@@ -82,7 +82,7 @@ async fn receive(mut sender: SendRequest<String>, request: Request<String>) -> i
 }
 
 fn head_error(error: hyper::Error) -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, format!("that does not speak HTTP ({error})"))
+    io::Error::new(ErrorKind::InvalidData, format!("the response is not valid HTTP ({error})"))
 }
 
 fn body_error(error: hyper::Error) -> io::Error {
@@ -95,7 +95,7 @@ fn body_error(error: hyper::Error) -> io::Error {
 }
 
 fn truncated() -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, "its answer is cut off, or longer than it may be")
+    io::Error::new(ErrorKind::InvalidData, "the response is truncated or exceeds the size limit")
 }
 
 #[derive(Default)]

@@ -128,7 +128,7 @@ fn follow(
         };
         let Some(next) = place.resolve(location.as_bytes()).filter(can_follow).filter(is_allowed) else {
             let location = shown(&String::from_utf8_lossy(location.as_bytes()));
-            return Err(format!("{}: it has moved to {location}: set that URL", place.url));
+            return Err(format!("{}: redirected to {location}: use that URL instead", place.url));
         };
         if next.origin() != place.origin() {
             request.authorization = None;
@@ -180,8 +180,8 @@ impl Client {
             let request = build(place, proxy, request)?;
             return blocking::exchange(&mut connect(address, self.deadline)?, request, self.max_bytes);
         }
-        let config = self.tls.clone().ok_or_else(|| io::Error::other("no TLS is set up for it"))?;
-        let name = ServerName::try_from(place.host.clone()).map_err(|_| io::Error::other("that is no host"))?;
+        let config = self.tls.clone().ok_or_else(|| io::Error::other("TLS is not configured for this URL"))?;
+        let name = ServerName::try_from(place.host.clone()).map_err(|_| io::Error::other("invalid host name"))?;
         let session = ClientConnection::new(config, name).map_err(io::Error::other)?;
         let mut socket = connect(address, self.deadline)?;
         if let Some(proxy) = proxy {
@@ -238,7 +238,7 @@ fn open_tunnel(socket: &mut Timed, place: &HttpPlace, proxy: &HttpProxy) -> io::
 }
 
 fn connect(address: (&str, u16), deadline: Instant) -> io::Result<Timed> {
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
+    let mut last = io::Error::new(io::ErrorKind::NotFound, "cannot resolve the host");
     for address in address.to_socket_addrs()?.take(ADDRESSES_MAX) {
         match TcpStream::connect_timeout(&address, left(deadline)? / 2) {
             Ok(socket) => return Ok(Timed { socket, deadline }),
@@ -250,7 +250,7 @@ fn connect(address: (&str, u16), deadline: Instant) -> io::Result<Timed> {
 
 fn left(deadline: Instant) -> io::Result<Duration> {
     let left = deadline.saturating_duration_since(Instant::now());
-    if left.is_zero() { Err(io::Error::new(io::ErrorKind::TimedOut, "it takes too long")) } else { Ok(left) }
+    if left.is_zero() { Err(io::Error::new(io::ErrorKind::TimedOut, "the request timed out")) } else { Ok(left) }
 }
 
 /// A socket on which everything together has one deadline.
@@ -282,5 +282,5 @@ fn late(error: io::Error) -> io::Error {
     if error.kind() != io::ErrorKind::WouldBlock {
         return error;
     }
-    io::Error::new(io::ErrorKind::TimedOut, "it takes too long")
+    io::Error::new(io::ErrorKind::TimedOut, "the request timed out")
 }

@@ -26,29 +26,29 @@ impl HttpPlace {
     /// One sentence with what is wrong, and the cure.
     pub fn parse(key: &str, url: &str) -> Result<HttpPlace, String> {
         let url = url.trim();
-        let wrong = |what: &str| format!("{key}: {what}; write https://HOST/PATH");
-        let (scheme, rest) = url.split_once("://").ok_or_else(|| wrong("that is no URL"))?;
+        let wrong = |what: &str| format!("{key}: {what}; use https://HOST/PATH");
+        let (scheme, rest) = url.split_once("://").ok_or_else(|| wrong("not a valid URL"))?;
         let is_tls = scheme.eq_ignore_ascii_case("https");
         if !is_tls && !scheme.eq_ignore_ascii_case("http") {
-            return Err(wrong("that is no URL of https or http"));
+            return Err(wrong("the URL scheme must be https or http"));
         }
         let rest = rest.split('#').next().unwrap_or_default();
         let (authority, target) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         if authority.contains('@') {
-            return Err(wrong("a URL has no place for a password"));
+            return Err(wrong("the URL must not contain credentials"));
         }
         if !url.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(wrong("it has characters that belong in no URL"));
+            return Err(wrong("the URL contains invalid characters"));
         }
         let (host, port) = match authority.rsplit_once(':') {
             Some((host, port)) if !port.ends_with(']') => {
-                (host, port.parse().map_err(|_| wrong("its port is no number"))?)
+                (host, port.parse().map_err(|_| wrong("the URL has an invalid port"))?)
             }
             _ => (authority, if is_tls { 443 } else { 80 }),
         };
         let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
         if host.is_empty() {
-            return Err(wrong("it names no host"));
+            return Err(wrong("the URL has no host"));
         }
         let target = if target.starts_with('/') { target.to_owned() } else { format!("/{target}") };
         Ok(HttpPlace { is_tls, host, port, target, url: url.to_owned(), proxy: None })

@@ -53,7 +53,7 @@ impl HttpProxy {
 
     /// Parses `[http://][user:password@]host[:port]`. The error omits the URL, which may contain a password.
     fn parse(source: String, url: &str) -> Result<HttpProxy, String> {
-        let invalid = || format!("{source} is not a supported proxy URL; write http://[USER:PASSWORD@]HOST:PORT");
+        let invalid = || format!("{source} is not a supported proxy URL; use http://[USER:PASSWORD@]HOST:PORT");
         let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
         if !scheme.eq_ignore_ascii_case("http") {
             return Err(invalid());

@@ -75,7 +75,7 @@ fn a_complete_response_does_not_wait_for_the_close_and_a_missing_one_times_out()
     assert_eq!(send("GET", &place, None).as_deref(), Ok("ok"));
     let _open = server.join().unwrap();
     let error = get_public(&place, None, HttpLimits { timeout: Duration::from_millis(50), ..HttpLimits::SMALL });
-    assert!(error.as_ref().is_err_and(|error| error.contains("too long") || error.contains("timed out")), "{error:?}");
+    assert!(error.as_ref().is_err_and(|error| error.contains("timed out")), "{error:?}");
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn a_request_body_is_repeated_only_for_307_and_308_within_its_origin() {
     assert!(seen[1].starts_with("POST /b ") && seen[1].ends_with("body"), "{seen:?}");
     assert!(seen[2].starts_with("GET /c ") && !seen[2].ends_with("body"), "{seen:?}");
     for _ in 0..2 {
-        assert!(send("POST", &place, None).unwrap_err().contains("it has moved to"));
+        assert!(send("POST", &place, None).unwrap_err().contains("redirected to"));
     }
 }
 
@@ -110,7 +110,7 @@ fn a_confined_request_stays_below_its_url() {
     let place = place(&format!("http://{address}/connect"), None);
     let request = HttpRequest { method: "GET", target: "/connect/a", authorization: None, body: None };
     assert_eq!(ask_within(&place, None, request, HttpLimits::SMALL).unwrap().body, b"ok");
-    assert!(ask_within(&place, None, request, HttpLimits::SMALL).unwrap_err().contains("it has moved to ../elsewhere"));
+    assert!(ask_within(&place, None, request, HttpLimits::SMALL).unwrap_err().contains("redirected to ../elsewhere"));
 }
 
 #[test]

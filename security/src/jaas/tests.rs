@@ -41,7 +41,7 @@ fn lines_from_manuals_and_secrets_are_read() {
         let module = parse_jaas(text).unwrap();
         assert_eq!(module.check(mechanism), Ok(()));
         let other = if mechanism == Mechanism::Plain { Mechanism::ScramSha256 } else { Mechanism::Plain };
-        assert!(module.check(other).unwrap_err().contains("; write org.apache.kafka.common.security."));
+        assert!(module.check(other).unwrap_err().contains("; use org.apache.kafka.common.security."));
         assert!(!format!("{module:?}").contains("secret\""));
     }
 }
@@ -69,34 +69,28 @@ fn values_are_escaped_as_in_java() {
 #[test]
 fn mistakes_are_told_with_their_place_and_without_secrets() {
     for (text, expected) in [
-        ("", "line 1, column 1: the class of a login module was expected"),
-        ("C;", "line 1, column 2: 'required' was expected behind the class"),
-        ("C username=\"a\";", "line 1, column 3: 'required' was expected behind the class"),
-        ("C required username=\"a\"", "line 1, column 24: a ';' was expected at the end"),
-        (
-            "C required\n  username=\"a\";\n  password=\"hunter2\";",
-            "line 3, column 3: nothing was expected behind the ';'",
-        ),
-        ("C required a=\"b\";;", "line 1, column 18: nothing was expected behind the ';'"),
-        ("C required password=1234;", "line 1, column 21: a value for password was expected; one that begins with no"),
-        ("C required password=;", "line 1, column 21: a value for password was expected"),
-        ("C required password \"hunter2\";", "line 1, column 21: '=' was expected behind a key"),
+        ("", "line 1, column 1: expected a login module class"),
+        ("C;", "line 1, column 2: expected 'required' after the class"),
+        ("C username=\"a\";", "line 1, column 3: expected 'required' after the class"),
+        ("C required username=\"a\"", "line 1, column 24: expected ';' at the end"),
+        ("C required\n  username=\"a\";\n  password=\"hunter2\";", "line 3, column 3: unexpected text after ';'"),
+        ("C required a=\"b\";;", "line 1, column 18: unexpected text after ';'"),
+        ("C required password=1234;", "line 1, column 21: expected a value for password; quote values that do not"),
+        ("C required password=;", "line 1, column 21: expected a value for password"),
+        ("C required password \"hunter2\";", "line 1, column 21: expected '=' after the key"),
         (
             "C required password=hunter2+x;",
-            "line 1, column 28: key=\"value\" or ';' was expected behind the value of password",
+            "line 1, column 28: expected key=\"value\" or ';' after the value of password",
         ),
-        ("C required username=\"a\", password=\"hunter2\";", "line 1, column 24: key=\"value\" or ';' was expected"),
-        (
-            "C required url=https://x.y/z;",
-            "line 1, column 21: key=\"value\" or ';' was expected behind the value of url",
-        ),
-        ("C required password=hunter2/x;", "line 1, column 31: a ';' was expected at the end"),
-        ("C required password=\"hunter2;", "line 1, column 21: the quote that begins here has no end on its line"),
-        ("C required /* a=\"b\";", "line 1, column 12: the comment that begins here has no end"),
-        ("\"C required a=b;\"", "line 1, column 1: the class of a login module was expected, without quotes around"),
+        ("C required username=\"a\", password=\"hunter2\";", "line 1, column 24: expected key=\"value\" or ';'"),
+        ("C required url=https://x.y/z;", "line 1, column 21: expected key=\"value\" or ';' after the value of url"),
+        ("C required password=hunter2/x;", "line 1, column 31: expected ';' at the end"),
+        ("C required password=\"hunter2;", "line 1, column 21: unterminated quote; close it on the same line"),
+        ("C required /* a=\"b\";", "line 1, column 12: unterminated comment"),
+        ("\"C required a=b;\"", "line 1, column 1: expected a login module class; remove the quotes around"),
         (
             "KafkaServer {\n C required a=b;\n};",
-            "line 1, column 1: it is written as in a file: leave out 'KafkaServer {' at the beginning",
+            "line 1, column 1: the value uses JAAS file syntax: remove the leading 'KafkaServer {'",
         ),
     ] {
         let error = parse_jaas(text).unwrap_err();
@@ -122,16 +116,16 @@ fn files_have_entries_of_several_modules() {
     assert_eq!(entries["KafkaServer"].len(), 2);
     assert_eq!(entries["KafkaServer"][0].users().keys().collect::<Vec<_>>(), ["admin", "b-c"]);
     for (text, expected) in [
-        ("KafkaServer { C required a=\"b\"; }", "line 1, column 34: ';' was expected behind the '}'"),
-        ("KafkaServer { C required; a=\"b\"; };", "line 1, column 28: 'required' was expected behind the class"),
+        ("KafkaServer { C required a=\"b\"; }", "line 1, column 34: expected ';' after '}'"),
+        ("KafkaServer { C required; a=\"b\"; };", "line 1, column 28: expected 'required' after the class"),
         (
             "KafkaServer { C required a=\"b\" };",
-            "line 1, column 32: key=\"value\" or ';' was expected behind the value of a",
+            "line 1, column 32: expected key=\"value\" or ';' after the value of a",
         ),
-        ("KafkaServer { C required;", "line 1, column 26: '}' was expected behind the last login module"),
-        ("C required a=b;", "line 1, column 3: '{' was expected behind the name of an entry"),
-        ("A { C required a=\"${b}\"; };", "line 1, column 1: a value of A has a ${property} of the JVM"),
-        ("A { };\nA { };", "line 2, column 1: A is there twice"),
+        ("KafkaServer { C required;", "line 1, column 26: expected '}' after the last login module"),
+        ("C required a=b;", "line 1, column 3: expected '{' after the entry name"),
+        ("A { C required a=\"${b}\"; };", "line 1, column 1: a value in A refers to a JVM ${property}"),
+        ("A { };\nA { };", "line 2, column 1: A is defined twice"),
     ] {
         let error = parse_jaas_file(text).unwrap_err();
         assert!(error.starts_with(expected), "{text}: {error}");

@@ -28,46 +28,49 @@ impl ClaimRules {
             match claims.get("iss").and_then(Value::as_str) {
                 Some(issuer) if issuer == expected => {}
                 Some(issuer) => return Err(format!("its issuer is {}, not {expected}", shown(issuer))),
-                None => return Err(format!("it has no issuer (iss), which has to be {expected}")),
+                None => return Err(format!("it has no issuer (iss); expected {expected}")),
             }
         }
-        let audience = texts(claims.get("aud")).ok_or("its audience (aud) is neither a text nor a list of texts")?;
+        let audience = texts(claims.get("aud")).ok_or("its audience (aud) is not a string or a list of strings")?;
         if !self.audience.is_empty() && !audience.iter().any(|one| self.audience.iter().any(|expected| expected == one))
         {
             let (found, expected) = (shown(&audience.join(", ")), self.audience.join(" or "));
-            return Err(format!("it is made for [{found}] (aud), not for {expected}"));
+            return Err(format!("its audience (aud) is [{found}], not {expected}"));
         }
         // Whatever it is, as long as nobody wants to know.
         let scope = texts(claims.get(&self.scope_claim)).unwrap_or_default();
         let has = |wanted: &String| scope.iter().flat_map(|text| text.split_whitespace()).any(|one| one == wanted);
         if let Some(missing) = self.required_scope.iter().find(|wanted| !has(wanted)) {
-            return Err(format!("it has no scope {missing}"));
+            return Err(format!("it lacks the required scope {missing}"));
         }
         let user = claims.get(&self.subject_claim).and_then(Value::as_str).map_or("", str::trim);
         if user.is_empty() {
-            return Err(format!("it does not say who the client is ({})", self.subject_claim));
+            return Err(format!("it has no subject claim ({})", self.subject_claim));
         }
         Ok(Bearer { user: user.to_owned(), expires_unix_ms })
     }
 
     fn check_times(&self, claims: &Map<String, Value>, now_unix_ms: i64) -> Result<i64, String> {
         let time = |name| {
-            claims.get(name).map(|value| unix_ms(value).ok_or_else(|| format!("its {name} is no time"))).transpose()
+            claims
+                .get(name)
+                .map(|value| unix_ms(value).ok_or_else(|| format!("its {name} claim is not a valid timestamp")))
+                .transpose()
         };
         let (expires, issued, begins) = (time("exp")?, time("iat")?, time("nbf")?);
-        let expires = expires.ok_or("it does not say when it ends (exp)")?;
-        let issued = issued.ok_or("it does not say when it was made (iat)")?;
+        let expires = expires.ok_or("it has no expiration time (exp)")?;
+        let issued = issued.ok_or("it has no issue time (iat)")?;
         let late_ms = now_unix_ms.saturating_sub(expires);
         if late_ms >= self.skew_ms {
-            return Err(format!("it ran out {} s ago", late_ms / 1000));
+            return Err(format!("it expired {} s ago", late_ms / 1000));
         }
         // Made later than now is no fault to Kafka: clocks differ.
         if issued > expires {
-            return Err("it ends (exp) before it was made (iat)".into());
+            return Err("its expiration time (exp) is before its issue time (iat)".into());
         }
         let early_ms = begins.unwrap_or(i64::MIN).saturating_sub(now_unix_ms);
         if early_ms > self.skew_ms {
-            return Err(format!("it begins in {} s (nbf); compare the clocks", early_ms / 1000));
+            return Err(format!("it is not valid for another {} s (nbf); check for clock skew", early_ms / 1000));
         }
         Ok(expires)
     }

@@ -33,7 +33,7 @@ impl Client {
                 self.refused = Some(shown(&String::from_utf8_lossy(challenge)));
                 Ok(Some(vec![SEPARATOR as u8]))
             }
-            Some(refusal) => Err(format!("the server refuses the token: {refusal}")),
+            Some(refusal) => Err(format!("the server rejected the token: {refusal}")),
         }
     }
 }

@@ -66,7 +66,7 @@ fn refuse_unknown(value: Find<'_>) -> Result<(), String> {
             _ => &found,
         };
         if !known.contains(&name) {
-            return Err(format!("{key}={found} is not built; leave it out, and name an endpoint or a file in {URL}"));
+            return Err(format!("{key}={found} is not supported; remove it, and set {URL} to an endpoint or a file"));
         }
     }
     Ok(())
@@ -77,7 +77,7 @@ fn authorization(value: Find<'_>, option: Find<'_>) -> Result<Secret, String> {
         let names = [format!("sasl.oauthbearer.client.credentials.{name}"), format!("sasl.oauthbearer.{name}")];
         let found = names.iter().find_map(|key| value(key)).or_else(|| option(java));
         found.map(|found| found.trim().to_owned()).ok_or_else(|| {
-            format!("{URL} needs to know who asks: set {} and its secret, or {java} in sasl.jaas.config", names[0])
+            format!("{URL} requires client credentials: set {} and its secret, or {java} in sasl.jaas.config", names[0])
         })
     };
     let (mut id, mut secret) = (find("client.id", "clientId")?, find("client.secret", "clientSecret")?);
@@ -101,7 +101,7 @@ fn unsecured(value: Find<'_>, module: Option<&JaasModule>) -> Result<TokenSource
         .extend(options_of(module, "unsecuredLoginStringClaim_").into_iter().map(|(claim, text)| (claim, text.into())));
     for (claim, text) in options_of(module, "unsecuredLoginNumberClaim_") {
         let number: Value =
-            text.parse::<f64>().map_err(|_| format!("unsecuredLoginNumberClaim_{claim} is no number"))?.into();
+            text.parse::<f64>().map_err(|_| format!("unsecuredLoginNumberClaim_{claim} must be a number"))?.into();
         claims.insert(claim, number);
     }
     for (claim, text) in options_of(module, "unsecuredLoginListClaim_") {
@@ -129,12 +129,12 @@ fn unsecured(value: Find<'_>, module: Option<&JaasModule>) -> Result<TokenSource
     let subject = subject.unwrap_or_else(|| "sub".into());
     if !claims.get(&subject).is_some_and(Value::is_string) {
         return Err(format!(
-            "there is no token to show: set {URL} to an endpoint or a file, or, for servers that check nothing, \
-             unsecuredLoginStringClaim_{subject} in sasl.jaas.config"
+            "no token source is configured: set {URL} to an endpoint or a file, or, for servers that accept unsigned \
+             tokens, set unsecuredLoginStringClaim_{subject} in sasl.jaas.config"
         ));
     }
     let life_seconds = life.map_or(Ok(UNSECURED_LIFE_SECONDS), |life| life.trim().parse());
-    let life_seconds = life_seconds.map_err(|_| "unsecuredLoginLifetimeSeconds is a number of seconds")?;
+    let life_seconds = life_seconds.map_err(|_| "unsecuredLoginLifetimeSeconds must be a number of seconds")?;
     Ok(TokenSource::Unsecured { claims, life_seconds })
 }
 

@@ -16,18 +16,21 @@ pub(super) struct Jwt<'a> {
 
 impl<'a> Jwt<'a> {
     pub(super) fn read(token: &'a str) -> Result<Jwt<'a>, String> {
-        let (signed, signature) = token.rsplit_once('.').ok_or("it is no JWT: it has no dot")?;
-        let (header, claims) = signed.split_once('.').ok_or("it is no JWT: it has one dot")?;
-        let mut header = object(header).ok_or("it is no JWT: its header cannot be read")?;
-        let mut claims = object(claims).ok_or("it is no JWT: its claims cannot be read")?;
+        let (signed, signature) =
+            token.rsplit_once('.').ok_or("it is not a valid JWT: it has one part instead of three")?;
+        let (header, claims) =
+            signed.split_once('.').ok_or("it is not a valid JWT: it has two parts instead of three")?;
+        let mut header = object(header).ok_or("it is not a valid JWT: its header cannot be parsed")?;
+        let mut claims = object(claims).ok_or("it is not a valid JWT: its claims cannot be parsed")?;
         // Some write what they do not say.
         claims.retain(|_, value| !value.is_null());
-        let signature = base64::decode_url(signature).ok_or("it is no JWT: its signature is no base64")?;
+        let signature =
+            base64::decode_url(signature).ok_or("it is not a valid JWT: its signature is not valid base64")?;
         if header.contains_key("crit") {
-            return Err("its header demands an extension (crit), of which none is known".into());
+            return Err("its header requires an unsupported extension (crit)".into());
         }
         let Some(Value::String(algorithm)) = header.remove("alg") else {
-            return Err("its header does not say how it is signed (alg)".into());
+            return Err("its header has no signature algorithm (alg)".into());
         };
         let key_id = header.remove("kid").and_then(|id| id.as_str().map(str::to_owned));
         Ok(Jwt { algorithm, key_id, claims, signed, signature })

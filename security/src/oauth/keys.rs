@@ -35,10 +35,10 @@ pub(super) const ALGORITHMS: &[&str] =
 pub(super) fn read_keys(text: &[u8]) -> Result<Vec<Key>, String> {
     // Editors of Windows put a mark before the text.
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
-    let document: Value = serde_json::from_slice(text).map_err(|_| "it is no JSON")?;
+    let document: Value = serde_json::from_slice(text).map_err(|_| "it is not valid JSON")?;
     let listed = document.get("keys").and_then(Value::as_array).ok_or("it has no list of keys")?;
     if listed.len() > KEYS_MAX {
-        return Err(format!("it has {} keys, and at most {KEYS_MAX} are taken", listed.len()));
+        return Err(format!("it has {} keys, but at most {KEYS_MAX} are supported", listed.len()));
     }
     Ok(listed.iter().filter_map(Key::read).collect())
 }

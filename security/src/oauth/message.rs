@@ -13,21 +13,27 @@ pub(super) struct ClientFirst<'a> {
 
 impl<'a> ClientFirst<'a> {
     pub(super) fn read(message: &'a [u8]) -> Result<ClientFirst<'a>, &'static str> {
-        let text = std::str::from_utf8(message).map_err(|_| "it is no text")?;
+        let text = std::str::from_utf8(message).map_err(|_| "it is not valid text")?;
         let (header, pairs) = text.split_once(SEPARATOR).ok_or("it has no separator")?;
         let authorization =
-            header.strip_prefix("n,").and_then(|rest| rest.strip_suffix(',')).ok_or("it begins with no n,,")?;
+            header.strip_prefix("n,").and_then(|rest| rest.strip_suffix(',')).ok_or("it does not start with n,,")?;
         let authorization = match authorization {
             "" => None,
-            name => Some(name.strip_prefix("a=").filter(|name| !name.contains(',')).ok_or("its a= is no name")?),
+            name => Some(
+                name.strip_prefix("a=")
+                    .filter(|name| !name.contains(','))
+                    .ok_or("its authorization ID (a=) is invalid")?,
+            ),
         };
         // Each pair ends with a separator, and so does the message.
-        let pairs =
-            pairs.strip_suffix(SEPARATOR).and_then(|pairs| pairs.strip_suffix(SEPARATOR)).ok_or("it has no end")?;
+        let pairs = pairs
+            .strip_suffix(SEPARATOR)
+            .and_then(|pairs| pairs.strip_suffix(SEPARATOR))
+            .ok_or("its final separator is missing")?;
         let mut credentials = None;
         for pair in pairs.split(SEPARATOR) {
             let (key, value) =
-                pair.split_once('=').filter(|pair| is_pair(*pair)).ok_or("a part of it is no key=value")?;
+                pair.split_once('=').filter(|pair| is_pair(*pair)).ok_or("it contains an invalid key=value pair")?;
             if key == "auth" {
                 credentials = Some(value);
             }
@@ -38,7 +44,7 @@ impl<'a> ClientFirst<'a> {
             return Err("its auth= is not Bearer");
         }
         if !is_token(token) {
-            return Err("there is no token in it");
+            return Err("it contains no valid token");
         }
         Ok(ClientFirst { authorization, token })
     }
@@ -47,12 +53,15 @@ impl<'a> ClientFirst<'a> {
 /// What a client says; its extensions are letters, and printable characters.
 pub(super) fn write(token: &str, extensions: &BTreeMap<String, String>) -> Result<Vec<u8>, String> {
     if !is_token(token) {
-        return Err("the token has characters that no token has".into());
+        return Err("the token contains invalid characters".into());
     }
     let mut message = format!("n,,{SEPARATOR}auth=Bearer {token}{SEPARATOR}");
     for (key, value) in extensions {
         if !is_pair((key, value)) || key == "auth" {
-            return Err(format!("the extension {key} is none: its name is letters, its value printable"));
+            return Err(format!(
+                "invalid SASL extension {key}: the name must be letters only and not auth, and the value must be \
+                 printable"
+            ));
         }
         message.push_str(&format!("{key}={value}{SEPARATOR}"));
     }

@@ -14,8 +14,8 @@ impl Place {
     /// The value of `key`, which errors name.
     pub(super) fn parse(key: &str, url: &str) -> Result<Place, String> {
         let url = url.trim();
-        let wrong = |what: &str| format!("{key}: {what}; write https://HOST/PATH or file:///PATH");
-        let (scheme, rest) = url.split_once(':').ok_or_else(|| wrong("that is no URL"))?;
+        let wrong = |what: &str| format!("{key}: {what}; use https://HOST/PATH or file:///PATH");
+        let (scheme, rest) = url.split_once(':').ok_or_else(|| wrong("not a valid URL"))?;
         let rest = rest.strip_prefix("//");
         match (scheme.to_ascii_lowercase().as_str(), rest) {
             ("https" | "http", Some(_)) => HttpPlace::parse(key, url).map(Place::Http),
@@ -29,7 +29,7 @@ impl Place {
                     Err(wrong("the path is not absolute"))
                 }
             }
-            _ => Err(wrong("that is no URL of https, http or file")),
+            _ => Err(wrong("the URL scheme must be https, http or file")),
         }
     }
 

@@ -39,7 +39,10 @@ impl Server {
                      token's principal name ({})",
                     bearer.user
                 );
-                Err(Refusal::new(&told, format!("the token of {} is for nobody else", shown(&bearer.user))))
+                Err(Refusal::new(
+                    &told,
+                    format!("the authorization ID does not match the token's principal {}", shown(&bearer.user)),
+                ))
             }
             Ok(bearer) => Ok(Step::Done {
                 answer: Vec::new(),

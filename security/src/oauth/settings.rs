@@ -33,16 +33,14 @@ impl BearerSettings {
     /// What was asked for, and is not safe, each in a sentence.
     pub fn warnings(&self) -> Vec<String> {
         if self.keys.is_none() {
-            return vec![format!(
-                "{UNSECURED}=true takes tokens that nobody signed: every client can be whoever it likes to be"
-            )];
+            return vec![format!("{UNSECURED}=true accepts unsigned tokens, so any client can impersonate any user")];
         }
         let mut warnings = Vec::new();
         if self.rules.issuer.is_none() {
-            warnings.push(format!("tokens of every issuer are taken that has the keys: set {ISSUER}"));
+            warnings.push(format!("validly signed tokens from any issuer are accepted: set {ISSUER}"));
         }
         if self.rules.audience.is_empty() {
-            warnings.push(format!("tokens that are made for anything else are taken, too: set {AUDIENCE}"));
+            warnings.push(format!("tokens for any audience are accepted: set {AUDIENCE}"));
         }
         warnings
     }
@@ -57,18 +55,18 @@ impl BearerSettings {
         let is_on = |key: &str| match value(key).as_deref() {
             None | Some("false") => Ok(false),
             Some("true") => Ok(true),
-            Some(_) => Err(format!("{key} is true or false")),
+            Some(_) => Err(format!("{key} must be true or false")),
         };
         let module = value("sasl.jaas.config").map(|text| parse_jaas(&text)).transpose();
         let module = module.map_err(|problem| format!("sasl.jaas.config: {problem}"))?;
         let option = |key: &str| Some(module.as_ref()?.option(key)?.reveal().to_owned());
         match (value(URL), is_on(UNSECURED)?) {
             (Some(_), true) => Err(format!(
-                "{UNSECURED}=true takes tokens that nobody signed, and {URL} says who signs them: leave one out"
+                "{UNSECURED}=true accepts unsigned tokens, but {URL} requires signed tokens: remove one of the two"
             )),
             (None, false) => Err(format!(
-                "{URL} is not set, and without it no signature can be checked: set it with {ISSUER} and {AUDIENCE}; for \
-                 trying things out, {UNSECURED}=true takes tokens that nobody signed"
+                "{URL} is not set, so token signatures cannot be verified: set it together with {ISSUER} and \
+                 {AUDIENCE}; for development, {UNSECURED}=true accepts unsigned tokens"
             )),
             (None, true) => Ok(BearerSettings { rules: unsecured_rules(&option)?, keys: None }),
             (Some(url), false) => {
@@ -96,7 +94,8 @@ impl BearerSettings {
                     let all = |part: usize| missing.iter().map(|texts| &*texts[part]).collect::<Vec<_>>().join(" and ");
                     let are = if missing.len() == 1 { "is" } else { "are" };
                     return Err(format!(
-                        "{} {are} not set, so tokens made for anything else would be taken: set {}; or take them all with {}",
+                        "{} {are} not set, so tokens intended for other services would be accepted: set {}; or skip \
+                         the check with {}",
                         all(0),
                         all(1),
                         all(2)
@@ -136,5 +135,5 @@ fn unsecured_rules(option: &dyn Fn(&str) -> Option<String>) -> Result<ClaimRules
 
 fn number(value: &dyn Fn(&str) -> Option<String>, key: &str, usual: i64) -> Result<i64, String> {
     let Some(text) = value(key) else { return Ok(usual) };
-    text.parse().ok().filter(|number| *number >= 0).ok_or_else(|| format!("{key} is a number, 0 or more"))
+    text.parse().ok().filter(|number| *number >= 0).ok_or_else(|| format!("{key} must be a non-negative integer"))
 }

@@ -49,7 +49,7 @@ impl TokenSource {
         match self {
             TokenSource::File(path) => {
                 let text = std::fs::read_to_string(path);
-                let text = text.map_err(|error| format!("the token cannot be read: {}: {error}", path.display()))?;
+                let text = text.map_err(|error| format!("cannot read the token file {}: {error}", path.display()))?;
                 match text.trim_start_matches('\u{feff}').trim() {
                     "" => Err(format!("the token file {} is empty", path.display())),
                     token => Ok(Secret::new(token)),
@@ -100,11 +100,13 @@ impl Endpoint {
         if answer.status != 200 {
             let error = ["error", "error_description", "errorCode", "errorSummary"].into_iter().filter_map(text);
             let error = shown(&error.collect::<Vec<_>>().join(": "));
-            return Err(format!("{url} gives no token: status {} {error}", answer.status).trim_end().to_owned());
+            return Err(format!("the token request to {url} failed: status {} {error}", answer.status)
+                .trim_end()
+                .to_owned());
         }
         let token = text("access_token")
             .or(text("id_token"))
-            .ok_or_else(|| format!("{url} answers without an access_token"))?;
+            .ok_or_else(|| format!("the response from {url} has no access_token"))?;
         let said = document.get("expires_in").and_then(Value::as_f64).map(|seconds| (seconds * 1000.0) as i64);
         let written =
             Jwt::read(token).ok().and_then(|jwt| jwt.lifetime_unix_ms()).map(|(from, to)| to.saturating_sub(from));

@@ -11,13 +11,12 @@ use std::fs::File;
 use std::io::Read;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-const NO_KEYS: &str = "it has no key for signatures by RSA, P-256, P-384 or Ed25519";
+const NO_KEYS: &str = "it has no RSA, P-256, P-384 or Ed25519 signing key";
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Where Kafka has the trust store for this, too.
-const OF_JAAS: &str = "for the keys of tokens that setting is an option in \
-                       listener.name.LISTENER.oauthbearer.sasl.jaas.config=\
-                       org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
-                       ssl.truststore.location=\"FILE\";";
+const OF_JAAS: &str = "for the JWKS endpoint, set it as an option in \
+     listener.name.LISTENER.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule \
+     required ssl.truststore.location=\"FILE\";";
 
 /// Checks tokens. [`BearerVerifier::verify`] never waits; [`BearerVerifier::refresh`] does.
 pub struct BearerVerifier {
@@ -54,7 +53,8 @@ impl BearerVerifier {
             Some(settings) => self.check_signature(settings, &jwt)?,
             None if jwt.algorithm != "none" || !jwt.signature.is_empty() => {
                 return Err(
-                    "it is signed, and this listener has no keys: set sasl.oauthbearer.jwks.endpoint.url".into()
+                    "it is signed, but this listener has no keys to verify it: set sasl.oauthbearer.jwks.endpoint.url"
+                        .into(),
                 );
             }
             None => {}
@@ -74,7 +74,9 @@ impl BearerVerifier {
     fn check_signature(&self, settings: &KeySettings, jwt: &Jwt<'_>) -> Result<(), String> {
         if !ALGORITHMS.contains(&jwt.algorithm.as_str()) {
             let (found, known) = (shown(&jwt.algorithm), ALGORITHMS.join(", "));
-            return Err(format!("it is signed by {found}, which is not taken: have its issuer sign by one of {known}"));
+            return Err(format!(
+                "its signature algorithm {found} is not supported: configure the issuer to use one of {known}"
+            ));
         }
         let keys = Arc::clone(&self.known().keys);
         let fits = |key: &&Key| jwt.key_id.is_none() || key.id == jwt.key_id;
@@ -86,7 +88,7 @@ impl BearerVerifier {
         if candidates.any(|key| key.has_signed(&jwt.algorithm, jwt.signed.as_bytes(), &jwt.signature)) {
             return Ok(());
         }
-        Err(format!("its signature by {} is of none of the keys of {}", shown(&jwt.algorithm), settings.place))
+        Err(format!("its {} signature does not match any key from {}", shown(&jwt.algorithm), settings.place))
     }
 
     /// Whether [`BearerVerifier::refresh`] is due: at first, regularly, and soon after a failure.
@@ -109,7 +111,7 @@ impl BearerVerifier {
         let replaced = fetched.and_then(|keys| {
             known.keys = keys.into();
             if known.keys.is_empty() {
-                Err(format!("{}: {NO_KEYS}, so every token is refused", settings.place))
+                Err(format!("{}: {NO_KEYS}, so every token is rejected", settings.place))
             } else {
                 Ok(())
             }
@@ -145,7 +147,7 @@ impl BearerSettings {
             return Ok(());
         };
         let wrong = |problem| {
-            format!("{URL} names {problem}: put the keys there as their issuer publishes them, {{\"keys\": [...]}}")
+            format!("{URL} refers to {problem}: save the issuer's JWKS there, in the form {{\"keys\": [...]}}")
         };
         if fetch(settings).map_err(wrong)?.is_empty() {
             Err(wrong(format!("{}: {NO_KEYS}", settings.place)))
@@ -160,13 +162,13 @@ impl Known {
     fn miss(&self, id: &str, place: &Place) -> String {
         let id = shown(id);
         if let Some(problem) = &self.problem {
-            return format!("there is no key [{id}], and no newer ones: {problem}");
+            return format!("key [{id}] is unknown, and the JWKS refresh failed: {problem}");
         }
         if self.keys.is_empty() {
-            return format!("the keys of {place} have not been read yet");
+            return format!("the keys from {place} have not been loaded yet");
         }
         let ids: Vec<&str> = self.keys.iter().filter_map(|key| key.id.as_deref()).collect();
-        format!("it names the key [{id}], and {place} has [{}]", ids.join(", "))
+        format!("its key ID is [{id}], but {place} has [{}]", ids.join(", "))
     }
 }
 
@@ -187,7 +189,7 @@ fn fetch(settings: &KeySettings) -> Result<Vec<Key>, String> {
                 false => problem,
             })?;
             if answer.status != 200 {
-                return Err(format!("{place}: it answers with status {}", answer.status));
+                return Err(format!("{place}: the request failed with status {}", answer.status));
             }
             answer.body
         }

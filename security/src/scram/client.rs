@@ -57,18 +57,21 @@ impl Client {
             State::Final(expected) => {
                 let signature = read_server_final(challenge).map_err(|what| self.malformed("last", &what))?;
                 if !is_equal(&signature, &expected) {
-                    return Err("the server does not know the password: it is not the one it claims to be".into());
+                    return Err(
+                        "the server's signature is invalid: it does not know the password and may be an impostor"
+                            .into(),
+                    );
                 }
                 Ok(None)
             }
-            State::Over => Err(format!("the server goes on after the end of {}", self.mechanism)),
+            State::Over => Err(format!("the server sent an unexpected message after {} completed", self.mechanism)),
         }
     }
 
     fn prove(&mut self, challenge: &[u8]) -> Result<Vec<u8>, String> {
         let first = ServerFirst::read(challenge).map_err(|what| self.malformed("first", what))?;
         if first.nonce.strip_prefix(&self.nonce).is_none_or(str::is_empty) {
-            return Err(self.malformed("first", "its nonce does not begin with ours"));
+            return Err(self.malformed("first", "its nonce does not start with the client's nonce"));
         }
         if !(ITERATIONS_MIN..=ITERATIONS_MAX).contains(&first.iterations) {
             let what = format!("{} iterations are not between {ITERATIONS_MIN} and {ITERATIONS_MAX}", first.iterations);
@@ -86,6 +89,6 @@ impl Client {
     }
 
     fn malformed(&self, which: &str, what: &str) -> String {
-        format!("the server's {which} message of {} is no good: {what}", self.mechanism)
+        format!("the server's {which} {} message is invalid: {what}", self.mechanism)
     }
 }

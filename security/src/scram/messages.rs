@@ -23,20 +23,22 @@ impl<'a> ClientFirst<'a> {
         match flag {
             // "y" believes that we offer no channel binding, and is right.
             "n" | "y" => {}
-            _ if flag.starts_with("p=") => return Err("it wants channel binding, which is not offered"),
-            _ => return Err("it begins with no n"),
+            _ if flag.starts_with("p=") => return Err("it requires channel binding, which is not supported"),
+            _ => return Err("it does not start with n or y"),
         }
-        let (authorization, bare) = rest.split_once(',').ok_or("it has one comma")?;
+        let (authorization, bare) = rest.split_once(',').ok_or("its GS2 header is incomplete")?;
         let authorization = match authorization {
             "" => None,
-            name => Some(name.strip_prefix("a=").and_then(read_name).ok_or("its a= is no name")?),
+            name => Some(name.strip_prefix("a=").and_then(read_name).ok_or("its authorization ID (a=) is invalid")?),
         };
         let mut attributes = bare.split(',');
         let user =
             attributes.next().and_then(|name| name.strip_prefix("n=")).and_then(read_name).ok_or("it has no n=")?;
         let nonce = attributes.next().and_then(read_nonce).ok_or("it has no r=")?;
-        let extensions =
-            attributes.map(read_extension).collect::<Option<Vec<_>>>().ok_or("an extension is no key=value")?;
+        let extensions = attributes
+            .map(read_extension)
+            .collect::<Option<Vec<_>>>()
+            .ok_or("an extension is not in the form key=value")?;
         let is_token = extensions.iter().any(|(key, value)| *key == "tokenauth" && value.eq_ignore_ascii_case("true"));
         let header = &text[..text.len() - bare.len()];
         Ok(ClientFirst { header, bare, authorization, user, nonce, is_token })
@@ -72,13 +74,13 @@ pub(super) struct ClientFinal<'a> {
 impl<'a> ClientFinal<'a> {
     pub(super) fn read(message: &'a [u8]) -> Result<ClientFinal<'a>, &'static str> {
         let (without_proof, proof) = text(message)?.rsplit_once(",p=").ok_or("it has no p=")?;
-        let proof = base64::decode(proof).ok_or("its proof is no base64")?;
+        let proof = base64::decode(proof).ok_or("its proof is not valid base64")?;
         let mut attributes = without_proof.split(',');
         let header =
             attributes.next().and_then(|header| base64::decode(header.strip_prefix("c=")?)).ok_or("it has no c=")?;
         let nonce = attributes.next().and_then(read_nonce).ok_or("it has no r=")?;
         if !attributes.all(|extension| read_extension(extension).is_some()) {
-            return Err("an extension is no key=value");
+            return Err("an extension is not in the form key=value");
         }
         Ok(ClientFinal { header, nonce, without_proof, proof })
     }
@@ -89,7 +91,7 @@ pub(super) fn read_server_final(message: &[u8]) -> Result<Vec<u8>, String> {
     let text = text(message)?;
     let first = text.split(',').next().unwrap_or_default();
     if let Some(error) = first.strip_prefix("e=") {
-        return Err(format!("the server says: {}", error.escape_debug()));
+        return Err(format!("the server reported: {}", error.escape_debug()));
     }
     first.strip_prefix("v=").and_then(base64::decode).ok_or_else(|| "it has no v=".into())
 }
@@ -122,5 +124,5 @@ fn read_extension(attribute: &str) -> Option<(&str, &str)> {
 }
 
 fn text(message: &[u8]) -> Result<&str, &'static str> {
-    std::str::from_utf8(message).ok().filter(|text| !text.contains('\0')).ok_or("it is no text")
+    std::str::from_utf8(message).ok().filter(|text| !text.contains('\0')).ok_or("it is not valid text")
 }

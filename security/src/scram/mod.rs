@@ -49,7 +49,7 @@ impl Hash {
 /// 24 characters that nobody has seen before.
 fn nonce() -> Result<String, String> {
     let mut random = [0; 18];
-    SystemRandom::new().fill(&mut random).map_err(|_| "the system gives no random bytes")?;
+    SystemRandom::new().fill(&mut random).map_err(|_| "the system's random number generator failed")?;
     Ok(crate::base64::encode(&random))
 }
 

@@ -69,7 +69,7 @@ impl Server {
     fn look_up(&self, first: &ClientFirst<'_>, accounts: &dyn Accounts) -> Result<(Account, ScramCredential), String> {
         if first.is_token {
             let token = accounts.token(self.mechanism, &first.user);
-            let token = token.ok_or_else(|| format!("there is no delegation token {}", shown(&first.user)))?;
+            let token = token.ok_or_else(|| format!("unknown delegation token {}", shown(&first.user)))?;
             let expires_unix_ms = Some(token.expires_unix_ms);
             return Ok((Account { user: token.owner, by_token: true, expires_unix_ms }, token.credential));
         }
@@ -82,7 +82,7 @@ impl Server {
         };
         Err(match accounts.scram(other, &first.user) {
             Some(_) => format!("{} has credentials for {other} only", shown(&first.user)),
-            None => format!("there is no user {} with credentials for {}", shown(&first.user), self.mechanism),
+            None => format!("unknown user {}, or the user has no {} credentials", shown(&first.user), self.mechanism),
         })
     }
 
@@ -95,13 +95,13 @@ impl Server {
     fn finish(&self, message: &[u8], begun: Begun) -> Result<Step, Refusal> {
         let last = ClientFinal::read(message).map_err(|what| format!("the last message is malformed: {what}"))?;
         if last.header != begun.header.as_bytes() {
-            return Err("the header of the last message (c=) is not the one of the first".to_owned().into());
+            return Err("the header of the final message (c=) does not match the first message".to_owned().into());
         }
         // librdkafka before 2.6.1 puts its own part before that once more, and Debian and many images have it. It takes nothing
         // from the proof, which is about the server's part, too.
         let before = last.nonce.strip_suffix(&begun.nonce);
         if !before.is_some_and(|before| before.is_empty() || before == &begun.nonce[..begun.client_bytes]) {
-            return Err("the nonce of the last message (r=) is not the one agreed on".to_owned().into());
+            return Err("the nonce of the final message (r=) does not match the negotiated nonce".to_owned().into());
         }
         let hash = Hash::of(self.mechanism);
         let all = format!("{},{}", begun.messages, last.without_proof);
@@ -113,7 +113,7 @@ impl Server {
         let Account { user, by_token, expires_unix_ms } = begun.account?;
         if !is_right {
             let whose = if by_token { "a delegation token of " } else { "" };
-            return Err(format!("wrong password of {whose}{}", shown(&user)).into());
+            return Err(format!("wrong password for {whose}{}", shown(&user)).into());
         }
         Ok(Step::Done { answer: answer.into_bytes(), user, by_token, expires_unix_ms })
     }

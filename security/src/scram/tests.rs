@@ -83,9 +83,10 @@ fn log_in(user: &str, password: &str, cheat: impl Fn(String) -> String) -> Resul
 #[test]
 fn a_wrong_password_and_an_unknown_user_look_alike() {
     assert_eq!(log_in("bob", "ham,=mer", |proof| proof), Ok("bob".into()));
-    for (user, reason) in
-        [("bob", "wrong password of bob"), ("nobody", "there is no user nobody with credentials for SCRAM-SHA-256")]
-    {
+    for (user, reason) in [
+        ("bob", "wrong password for bob"),
+        ("nobody", "unknown user nobody, or the user has no SCRAM-SHA-256 credentials"),
+    ] {
         assert_eq!(log_in(user, "pencil", |proof| proof), Err((2, FAILED.into(), reason.into())));
     }
     // The same salt each time, as a real user has.

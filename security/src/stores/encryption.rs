@@ -49,7 +49,9 @@ impl Budget {
                 self.0 = rest;
                 Ok(count)
             }
-            _ => Err(Fault::foreign(format!("wants its password hashed {iterations} times, which is too much"))),
+            _ => {
+                Err(Fault::foreign(format!("requires {iterations} password hash iterations, which exceeds the limit")))
+            }
         }
     }
 }
@@ -121,8 +123,8 @@ pub(super) fn decrypt(
 
 fn unknown(name: &[u8]) -> Fault {
     Fault::other(
-        format!("is locked in a way that is not read ({})", dotted(name)),
-        "write it anew with `openssl pkcs8 -topk8 -v2 aes256 -in FILE -out NEW.key`, or, if it is a store, with `keytool \
+        format!("is encrypted with an unsupported algorithm ({})", dotted(name)),
+        "convert it with `openssl pkcs8 -topk8 -v2 aes256 -in FILE -out NEW.key`, or, for a key store, with `keytool \
          -importkeystore -srckeystore FILE -destkeystore NEW.p12 -deststoretype PKCS12`",
     )
 }
@@ -171,7 +173,7 @@ pub(super) fn pbkdf2_key(
         Some([2, 9]) => pbkdf2::PBKDF2_HMAC_SHA256,
         Some([2, 10]) => pbkdf2::PBKDF2_HMAC_SHA384,
         Some([2, 11]) => pbkdf2::PBKDF2_HMAC_SHA512,
-        _ => return Err(Fault::foreign("hashes its password in a way that is not read")),
+        _ => return Err(Fault::foreign("uses an unsupported password hash algorithm")),
     };
     let mut key = vec![0; key_bytes];
     pbkdf2::derive(algorithm, iterations, salt, password.as_bytes(), &mut key);

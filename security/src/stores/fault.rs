@@ -37,13 +37,13 @@ impl Fault {
     }
 
     pub(crate) fn bouncy_castles() -> Fault {
-        Fault::other("looks like a store of Bouncy Castle's own kinds, which are not read", CONVERT_BOUNCY_CASTLES)
+        Fault::other("appears to be in a Bouncy Castle format, which is not supported", CONVERT_BOUNCY_CASTLES)
     }
 
     pub(crate) fn damaged(format: &str) -> Fault {
         Fault::other(
-            format!("is a {format} that is cut off or damaged"),
-            "copy it again, as bytes and not as text, and try it with `keytool -list -keystore FILE`",
+            format!("is a truncated or corrupt {format}"),
+            "copy it again in binary mode, and check it with `keytool -list -keystore FILE`",
         )
     }
 
@@ -51,7 +51,7 @@ impl Fault {
     pub(crate) fn about(&self, what: &str) -> String {
         match self {
             Fault::Other { found, cure } => format!("{what} {found}: {cure}"),
-            Fault::Locked { format, .. } => format!("{what} is a {format} that this password does not open"),
+            Fault::Locked { format, .. } => format!("{what} is a {format} that cannot be opened with this password"),
         }
     }
 }

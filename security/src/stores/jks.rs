@@ -16,7 +16,7 @@ pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
     let format = if is_of_jce { FORMAT_OF_JCE } else { FORMAT };
     let (content, digest) = bytes.split_last_chunk::<DIGEST_BYTES>().ok_or_else(|| Fault::damaged(format))?;
     let store = entries(content).ok_or_else(|| match is_of_jce {
-        true => Fault::foreign("is a JCEKS store that is damaged, or has secret keys, which are not read"),
+        true => Fault::foreign("is a JCEKS store that is corrupt or contains secret keys, which are not supported"),
         false => Fault::damaged(format),
     })?;
     let store = Store { format, ..store };

@@ -48,10 +48,10 @@ impl std::fmt::Debug for StoredKey {
 /// Reads a store; its keys stay sealed. Each password is tried.
 pub(crate) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
     match bytes {
-        [] => Err(Fault::other("is empty", "write a key store or PEM text into it, or leave the setting out")),
+        [] => Err(Fault::other("is empty", "write a key store or PEM text to it, or remove the setting")),
         _ if was_text(bytes) => Err(Fault::other(
-            "was a key store until a program took it for text, which cannot be undone",
-            "copy the original again, as bytes; build tools that fill in variables must leave such files alone",
+            "is a key store that was irreversibly corrupted by a text conversion",
+            "copy the original again in binary mode, and exclude it from variable substitution in build tools",
         )),
         [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] => jks::read(bytes, passwords),
         [0, 0, 0, 1 | 2, ..] => Err(Fault::bouncy_castles()),

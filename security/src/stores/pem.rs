@@ -42,8 +42,8 @@ pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
             Some(kind) if der.is_some_and(|der| store.add(kind, &der)) => {}
             _ if is_wanted => {
                 return Err(Fault::other(
-                    format!("has a block {:?} in line {} that is damaged", shown(block.label), line(&text, block.at)),
-                    "copy it again, whole, from -----BEGIN to END-----",
+                    format!("has a corrupt {:?} block at line {}", shown(block.label), line(&text, block.at)),
+                    "copy the whole block again, from -----BEGIN to END-----",
                 ));
             }
             _ => others.push(shown(block.label)),
@@ -55,14 +55,15 @@ pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
     }
     if others.iter().any(|label| label.contains("REQUEST")) {
         return Err(Fault::other(
-            "has a request for a certificate and no certificate",
-            "have it signed, as with `openssl x509 -req -in FILE -CA ca.crt -CAkey ca.key -days 365`, and name the result",
+            "contains a certificate signing request instead of a certificate",
+            "have it signed, for example with `openssl x509 -req -in FILE -CA ca.crt -CAkey ca.key -days 365`, and \
+             use the resulting file",
         ));
     }
     if !others.is_empty() {
         return Err(Fault::other(
-            format!("has only {}", others.join(", ")),
-            "name a file with a certificate or a key, as -----BEGIN CERTIFICATE----- or -----BEGIN PRIVATE KEY-----",
+            format!("contains only {}", others.join(", ")),
+            "use a file with a -----BEGIN CERTIFICATE----- or -----BEGIN PRIVATE KEY----- block",
         ));
     }
     without_blocks(&text, passwords)
@@ -71,13 +72,13 @@ pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
 /// What has no blocks may be a store in base64, as Kubernetes writes secrets.
 fn without_blocks(text: &str, passwords: &[&str]) -> Result<Store, Fault> {
     if text.trim().is_empty() {
-        return Err(Fault::other("is empty", "write a key store or PEM text into it, or leave the setting out"));
+        return Err(Fault::other("is empty", "write a key store or PEM text to it, or remove the setting"));
     }
     match decode(text) {
         Some(store) if matches!(store.first(), Some(0x30 | 0xfe)) => read_any(&store, passwords),
         _ => Err(Fault::other(
-            "is neither PKCS12 nor JKS nor PEM",
-            "name a file that `keytool -list -keystore FILE` or `openssl x509 -in FILE` can read",
+            "is not in PKCS12, JKS or PEM format",
+            "use a file that `keytool -list -keystore FILE` or `openssl x509 -in FILE` can read",
         )),
     }
 }
@@ -87,14 +88,14 @@ fn odd_key(block: &Block<'_>) -> Option<Result<Vec<u8>, Fault>> {
     if block.body.contains("Proc-Type") && block.body.contains("ENCRYPTED") {
         let key = openssls_own(block.body).ok_or_else(|| {
             Fault::other(
-                "has a key in OpenSSL's old encryption, with a cipher that is not read",
-                "write it anew with `openssl pkcs8 -topk8 -in FILE -out NEW.key`",
+                "has a key in OpenSSL's legacy encryption format with an unsupported cipher",
+                "convert it with `openssl pkcs8 -topk8 -in FILE -out NEW.key`",
             )
         });
         return Some(key);
     }
     let in_opensshs =
-        || Fault::other("has a key in OpenSSH's own format", "write it anew with `ssh-keygen -p -m PKCS8 -f FILE`");
+        || Fault::other("has a key in OpenSSH format", "convert it with `ssh-keygen -p -m PKCS8 -f FILE`");
     (block.label == "OPENSSH PRIVATE KEY").then(|| Err(in_opensshs()))
 }
 
@@ -104,8 +105,8 @@ fn next_block<'a>(text: &'a str, rest: &mut &'a str) -> Result<Option<Block<'a>>
     let at = text.len() - rest.len() + begin;
     let cut_off = || {
         Fault::other(
-            format!("has a block in line {} without an end", line(text, at)),
-            "copy it again, whole, from -----BEGIN to END-----",
+            format!("has an unterminated block at line {}", line(text, at)),
+            "copy the whole block again, from -----BEGIN to END-----",
         )
     };
     let behind = &rest[begin + "-BEGIN".len()..];

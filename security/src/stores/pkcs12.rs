@@ -119,7 +119,7 @@ impl Reading {
                 Some(9) => (hmac::HMAC_SHA256, 32),
                 Some(10) => (hmac::HMAC_SHA384, 48),
                 Some(11) => (hmac::HMAC_SHA512, 64),
-                _ => return Err(Fault::foreign("is signed in a way that is not read")),
+                _ => return Err(Fault::foreign("uses an unsupported MAC algorithm")),
             };
             let key = pbkdf2_key(function, password, length, &mut self.budget)?;
             return Ok(is_equal(hmac::sign(&hmac::Key::new(hash, &key), content).as_ref(), expected));
@@ -129,7 +129,7 @@ impl Reading {
             (_, Some([1])) => (&digest::SHA256, hmac::HMAC_SHA256),
             (_, Some([2])) => (&digest::SHA384, hmac::HMAC_SHA384),
             (_, Some([3])) => (&digest::SHA512, hmac::HMAC_SHA512),
-            _ => return Err(Fault::foreign("is signed in a way that is not read")),
+            _ => return Err(Fault::foreign("uses an unsupported MAC algorithm")),
         };
         let salt = mac.take(OCTET_STRING).ok_or_else(damaged)?;
         let iterations = if mac.is_empty() { 1 } else { mac.small_integer().ok_or_else(damaged)? };
@@ -152,7 +152,7 @@ impl Reading {
             return self.bags.read(bags, 0).ok_or_else(damaged);
         }
         if name != ENCRYPTED_DATA {
-            return Err(Fault::foreign("is locked with a certificate instead of a password"));
+            return Err(Fault::foreign("is encrypted with a certificate instead of a password"));
         }
         self.has_password = true;
         let (algorithm, sealed) = sealed_content(content).ok_or_else(damaged)?;
@@ -245,7 +245,7 @@ impl Attributes {
 
 /// A store with one key and its certificates, the key's own first, as Java since 2021 and OpenSSL read it.
 pub(crate) fn write(key: &[u8], chain: &[Vec<u8>], alias: &str, password: &str) -> Result<Vec<u8>, String> {
-    let own = chain.first().and_then(|der| Certificate::read(der)).ok_or("there is no certificate for the key")?;
+    let own = chain.first().and_then(|der| Certificate::read(der)).ok_or("the private key has no certificate")?;
     let id = digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, own.key.whole);
     let attribute = |name: &[u8], value: &[u8]| sequence(&[&element(OID, &[name]), &element(SET, &[value])]);
     let name: Vec<u8> = alias.encode_utf16().flat_map(u16::to_be_bytes).collect();
@@ -280,7 +280,7 @@ pub(crate) fn write(key: &[u8], chain: &[Vec<u8>], alias: &str, password: &str) 
 
 fn random<const N: usize>() -> Result<[u8; N], String> {
     let mut bytes = [0; N];
-    ring::rand::SystemRandom::new().fill(&mut bytes).map_err(|_| "the system has no random numbers")?;
+    ring::rand::SystemRandom::new().fill(&mut bytes).map_err(|_| "the system's random number generator failed")?;
     Ok(bytes)
 }
 

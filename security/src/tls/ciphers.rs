@@ -76,8 +76,8 @@ impl Ciphers {
         // Kafka's own default had them once, and files still do.
         if !unspoken.is_empty() {
             let found = format!(
-                "ssl.enabled.protocols has {}, but only TLSv1.2 and TLSv1.3 are spoken, because older ones are broken: set \
-                 ssl.enabled.protocols=TLSv1.2,TLSv1.3",
+                "ssl.enabled.protocols includes {}, but only TLSv1.2 and TLSv1.3 are supported, because older \
+                 versions are insecure: set ssl.enabled.protocols=TLSv1.2,TLSv1.3",
                 unspoken.join(", ")
             );
             if !has_tls12 && !has_tls13 {
@@ -88,7 +88,7 @@ impl Ciphers {
         let ciphers = Ciphers { has_tls12, has_tls13, suites: read_suites(suites.unwrap_or_default(), warnings)? };
         if ciphers.provider(&GROUPS).cipher_suites.iter().all(|suite| !ciphers.versions().contains(&suite.version())) {
             return Err(format!(
-                "ssl.cipher.suites has no suite for ssl.enabled.protocols={}: leave one of the two out, or set \
+                "ssl.cipher.suites has no suite for ssl.enabled.protocols={}: remove one of the two settings, or set \
                  ssl.enabled.protocols=TLSv1.2,TLSv1.3",
                 protocols.unwrap_or_default()
             ));
@@ -140,12 +140,12 @@ fn read_suites(list: &str, warnings: &mut Vec<String>) -> Result<Vec<CipherSuite
         suites.extend(SUITES[..OF_TLS13].iter().map(|(suite, ..)| *suite));
     }
     if !unknown.is_empty() {
-        let found = format!("ssl.cipher.suites has {}, which is not spoken here", unknown.join(", "));
+        let found = format!("ssl.cipher.suites includes {}, which is not supported", unknown.join(", "));
         if suites.is_empty() {
             let known = SUITES.map(|(_, javas, _)| javas).join(",");
-            return Err(format!("{found}: leave the setting out, or name some of {known}"));
+            return Err(format!("{found}: remove the setting, or choose from {known}"));
         }
-        warnings.push(format!("{found}; clients that know nothing else cannot connect"));
+        warnings.push(format!("{found}; clients that support no other suite cannot connect"));
     }
     Ok(suites)
 }
@@ -178,7 +178,7 @@ mod tests {
         let mut warnings = Vec::new();
         let older = Ciphers::read(Some("TLSv1.2,TLSv1.1,TLSv1"), None, &mut warnings).unwrap();
         assert_eq!(older.versions(), [&rustls::version::TLS12]);
-        assert!(warnings.len() == 1 && warnings[0].contains("has TLSv1.1, TLSv1, but"), "{warnings:?}");
+        assert!(warnings.len() == 1 && warnings[0].contains("includes TLSv1.1, TLSv1, but"), "{warnings:?}");
         let read = |protocols, suites| Ciphers::read(Some(protocols), suites, &mut Vec::new());
         assert_eq!(read("TLSv1.2", None).unwrap().versions(), [&rustls::version::TLS12]);
         assert_eq!(read("TLSv1.2,TLSv1.3", None).unwrap().versions().len(), 2);

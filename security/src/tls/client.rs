@@ -43,7 +43,7 @@ impl ClientTls {
             (!contents.is_empty()).then(|| Identity::read(settings, &contents, &mut warnings)).transpose()?;
         let builder = ClientConfig::builder_with_provider(settings.ciphers.provider(&GROUPS).into())
             .with_protocol_versions(&settings.ciphers.versions())
-            .map_err(|error| format!("ssl.enabled.protocols and ssl.cipher.suites do not go together: {error}"))?
+            .map_err(|error| format!("ssl.enabled.protocols and ssl.cipher.suites are incompatible: {error}"))?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(Brokers { trust, checks_names: settings.checks_names }));
         let config = match identity {
@@ -108,8 +108,9 @@ impl ServerCertVerifier for Brokers {
             if !facts.fits(&host) {
                 let names = if facts.names.is_empty() { facts.subject } else { facts.names.join(", ") };
                 return Err(refusal(format!(
-                    "the broker's certificate is for {}, not for {host}: connect to a name that it has, have it signed with \
-                     subjectAltName for {host}, or set ssl.endpoint.identification.algorithm to nothing",
+                    "the broker's certificate is for {}, not for {host}: connect to a name in the certificate, \
+                     reissue it with a subjectAltName for {host}, or set ssl.endpoint.identification.algorithm to an \
+                     empty value",
                     shown(&names)
                 )));
             }

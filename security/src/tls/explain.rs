@@ -10,11 +10,11 @@ pub fn explain_tls(error: &Error) -> String {
         Error::InvalidCertificate(CertificateError::Other(OtherError(refusal))) => return refusal.to_string(),
         Error::InvalidCertificate(error) => return error.to_string(),
         Error::NoCertificatesPresented => {
-            "the client showed no certificate, and ssl.client.auth=required asks for one: give it a key store in \
-             ssl.keystore.location"
+            "the client presented no certificate, but ssl.client.auth=required: set ssl.keystore.location on the \
+             client"
         }
         Error::InvalidMessage(InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion) => {
-            "the other side does not speak TLS: a client of this port needs security.protocol=SSL or SASL_SSL"
+            "the peer is not using TLS: clients of a TLS port need security.protocol=SSL or SASL_SSL"
         }
         Error::PeerIncompatible(
             PeerIncompatible::Tls12NotOffered
@@ -24,21 +24,22 @@ pub fn explain_tls(error: &Error) -> String {
             | PeerIncompatible::ServerTlsVersionIsDisabledByOurConfig
             // What TLS 1.1 and older have not.
             | PeerIncompatible::SignatureAlgorithmsExtensionRequired,
-        ) => "both sides have no version of TLS in common: let both speak TLSv1.2 or TLSv1.3 in ssl.enabled.protocols",
+        ) => "no TLS version in common with the peer: enable TLSv1.2 or TLSv1.3 in ssl.enabled.protocols on both \
+             sides",
         Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon) => {
-            "both sides have no cipher suite in common: leave ssl.cipher.suites out on both, or let them name the same"
+            "no cipher suite in common with the peer: remove ssl.cipher.suites on both sides, or list a common suite"
         }
         Error::AlertReceived(
             AlertDescription::UnknownCA | AlertDescription::CertificateUnknown | AlertDescription::BadCertificate,
         ) => {
-            "the other side does not trust the certificate shown to it: give it the authority's certificate, in \
-             ssl.truststore.location or ssl.ca.location, and connect to a name that the certificate has"
+            "the peer does not trust the certificate presented to it: add the CA certificate to its \
+             ssl.truststore.location or ssl.ca.location, and connect to a name in the certificate"
         }
         Error::AlertReceived(AlertDescription::CertificateExpired) => {
-            "the other side says that the certificate shown to it has run out: renew it"
+            "the peer reports that the certificate presented to it has expired: renew it"
         }
         Error::AlertReceived(AlertDescription::CertificateRequired) => {
-            "the broker asks for a client certificate: set ssl.keystore.location"
+            "the broker requires a client certificate: set ssl.keystore.location"
         }
         _ => return error.to_string(),
     };

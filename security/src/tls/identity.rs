@@ -55,18 +55,19 @@ pub(super) fn sentence(source: &Source, fault: &Fault, has_password: bool) -> St
             let setting = source.password_setting;
             if has_password {
                 format!(
-                    "{name} is a {format} that {setting} does not open: try the password with `keytool -list -keystore {path}`"
+                    "{name} is a {format} that cannot be opened with {setting}: check the password with `keytool \
+                     -list -keystore {path}`"
                 )
             } else {
-                format!("{name} is a {format} with a password, and {setting} is not set: set it")
+                format!("{name} is a password-protected {format}: set {setting}")
             }
         }
         Fault::Locked { what: Lock::Key, .. } if has_password => format!(
-            "{name} has a private key that neither ssl.key.password nor ssl.keystore.password opens: set ssl.key.password to \
-             the key's own password"
+            "{name} has a private key that cannot be decrypted with ssl.key.password or ssl.keystore.password: set \
+             ssl.key.password to the key's password"
         ),
         Fault::Locked { what: Lock::Key, .. } => {
-            format!("{name} has a private key with a password, and ssl.key.password is not set: set it")
+            format!("{name} has an encrypted private key: set ssl.key.password")
         }
     }
 }
@@ -84,7 +85,7 @@ impl Identity {
             let store = read_store(source, content, key_password)?;
             if source.password.is_some() && !store.has_password {
                 warnings.push(format!(
-                    "{} is a {} and needs no {}: leave the password out",
+                    "{} is a {} and needs no {}: remove the password",
                     source.name(),
                     store.format,
                     source.password_setting
@@ -106,7 +107,7 @@ impl Identity {
             && key_password.is_some()
             && keys.iter().all(|(_, der, _)| der.as_ref().is_ok_and(|der| !is_locked(der)))
         {
-            warnings.push(format!("{place} has a private key without a password: leave ssl.key.password out"));
+            warnings.push(format!("{place} has an unencrypted private key: remove ssl.key.password"));
         }
         let (mut identity, mut faults) = (Identity { keys: Vec::new(), facts: Vec::new(), root: None }, Vec::new());
         let mut budget = Budget::default();
@@ -142,20 +143,21 @@ fn what_lacks(place: &str, text: Option<&Source>, certificates: usize, keys: usi
     match (certificates, keys) {
         (_, MAX_KEYS..) if keys > MAX_KEYS => {
             format!(
-                "{place} has {keys} private keys, and {MAX_KEYS} are the most: make a store with those that are needed"
+                "{place} has {keys} private keys, but at most {MAX_KEYS} are supported: create a key store with only \
+                 the keys you need"
             )
         }
         (0, _) => format!(
-            "{place} has a private key and no certificate for it: put the certificate into the same file, as with `cat \
-             {path} CERTIFICATE.crt > both.pem`, or name it in ssl.certificate.location, beside ssl.key.location"
+            "{place} has a private key but no certificate for it: add the certificate to the same file, for example \
+             with `cat {path} CERTIFICATE.crt > both.pem`, or set ssl.certificate.location and ssl.key.location"
         ),
         _ if text.is_none() => format!(
-            "{place} has certificates and no private key, as trust stores do: name the store in which `keytool -list` shows a \
-             PrivateKeyEntry"
+            "{place} has certificates but no private key, so it may be a trust store: use the store in which `keytool \
+             -list` shows a PrivateKeyEntry"
         ),
         _ => format!(
-            "{place} has certificates and no private key: if the key is a file of its own, name it in ssl.key.location, \
-             beside ssl.certificate.location, or make one store with `openssl pkcs12 -export -in {path} -inkey KEY -out \
+            "{place} has certificates but no private key: if the key is in a separate file, set ssl.key.location and \
+             ssl.certificate.location, or combine them with `openssl pkcs12 -export -in {path} -inkey KEY -out \
              both.p12`"
         ),
     }
@@ -172,8 +174,9 @@ fn certify<'a>(
     let Some((leaf, key)) = fitting else {
         let subjects: Vec<_> = all.iter().take(3).map(|certificate| certificate.facts().subject).collect();
         return Err(format!(
-            "{place} has a private key that does not belong to its certificate ({}): put in the key with which the \
-             certificate was requested; `openssl x509 -noout -pubkey` and `openssl pkey -pubout` print the same for a pair",
+            "{place} has a private key that does not match its certificate ({}): use the key with which the \
+             certificate was requested; `openssl x509 -noout -pubkey` and `openssl pkey -pubout` print the same \
+             output for a matching pair",
             subjects.join("; ")
         ));
     };

@@ -52,8 +52,8 @@ impl PrivateKey {
             EC => PrivateKey::sec1(key, algorithm.take(OID)),
             ED25519 => signer(PrivatePkcs8KeyDer::from(der.to_vec()).into()).map(PrivateKey::Whole),
             DSA => Err(unsupported("a DSA key")),
-            RSA_PSS => Err(unsupported("an RSA key that may only sign with PSS")),
-            other => Err(unsupported(&format!("a key of the kind {}", dotted(other)))),
+            RSA_PSS => Err(unsupported("an RSA key restricted to PSS signatures")),
+            other => Err(unsupported(&format!("a key of type {}", dotted(other)))),
         }
     }
 
@@ -64,7 +64,7 @@ impl PrivateKey {
         let modulus = &modulus[modulus.iter().take_while(|byte| **byte == 0).count()..];
         let bits = modulus.first().map_or(0, |first| modulus.len() * 8 - first.leading_zeros() as usize);
         if !(2048..=4096).contains(&bits) {
-            return Err(unsupported(&format!("an RSA key of {bits} bits, and 2048 to 4096 are safe and quick,")));
+            return Err(unsupported(&format!("an RSA key of {bits} bits (outside the range 2048 to 4096)")));
         }
         signer(PrivatePkcs1KeyDer::from(der.to_vec()).into()).map(PrivateKey::Whole)
     }
@@ -78,8 +78,8 @@ impl PrivateKey {
         let (curve, size): (_, usize) = match curve.or(own_curve) {
             Some(P256) => (P256, 32),
             Some(P384) => (P384, 48),
-            Some(_) => return Err(unsupported("a key of a curve other than P-256 and P-384")),
-            None => return Err(unsupported("a key whose curve is written out instead of named")),
+            Some(_) => return Err(unsupported("a key on a curve other than P-256 or P-384")),
+            None => return Err(unsupported("a key with explicit curve parameters instead of a named curve")),
         };
         // Some leave out leading zeros, some add one.
         let number = &number[number.iter().take_while(|byte| **byte == 0).count()..];
@@ -119,16 +119,13 @@ fn signer(der: PrivateKeyDer<'_>) -> Result<Arc<dyn SigningKey>, Fault> {
 }
 
 fn unreadable() -> Fault {
-    Fault::other(
-        "has a private key that is damaged",
-        "write it anew with `openssl pkcs8 -topk8 -nodes -in FILE -out NEW.key`",
-    )
+    Fault::other("has a corrupt private key", "convert it with `openssl pkcs8 -topk8 -nodes -in FILE -out NEW.key`")
 }
 
 fn unsupported(what: &str) -> Fault {
     Fault::other(
-        format!("has {what} which TLS cannot use here"),
-        "make another one with `keytool -genkeypair -keyalg RSA -keysize 2048` or `openssl req -newkey rsa:2048`, and have \
-         its certificate signed",
+        format!("has {what}, which is not supported"),
+        "generate a new key with `keytool -genkeypair -keyalg RSA -keysize 2048` or `openssl req -newkey rsa:2048`, \
+         and have its certificate signed",
     )
 }

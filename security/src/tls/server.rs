@@ -65,7 +65,7 @@ impl ServerTls {
         let config = |groups| {
             let builder = ServerConfig::builder_with_provider(settings.ciphers.provider(groups).into())
                 .with_protocol_versions(&settings.ciphers.versions())
-                .map_err(|error| format!("ssl.enabled.protocols and ssl.cipher.suites do not go together: {error}"))?;
+                .map_err(|error| format!("ssl.enabled.protocols and ssl.cipher.suites are incompatible: {error}"))?;
             let builder = match &clients {
                 Some(clients) => builder.with_client_cert_verifier(clients.clone()),
                 None => builder.with_no_client_auth(),
@@ -149,7 +149,8 @@ impl ServerTls {
             let same: Vec<_> = self.certificates().iter().filter(|new| new.subject == old.subject).collect();
             if same.is_empty() && !self.0.may_change_subject {
                 return Err(format!(
-                    "the certificate of {} is gone, and clients may look for it: set ssl.allow.dn.changes=true, or start again",
+                    "the new key store has no certificate for {}, which clients may expect: set \
+                     ssl.allow.dn.changes=true, or restart the broker",
                     old.subject
                 ));
             }
@@ -157,7 +158,8 @@ impl ServerTls {
             let has_all = |new: &&CertificateFacts| old.names.iter().all(|name| new.names.contains(name));
             if !self.0.may_change_names && !candidates.iter().any(has_all) {
                 return Err(format!(
-                    "the certificate of {} is no longer for all of {}: set ssl.allow.san.changes=true, or start again",
+                    "the new certificate for {} does not cover all of {}: set ssl.allow.san.changes=true, or restart \
+                     the broker",
                     old.subject,
                     old.names.join(", ")
                 ));
@@ -171,8 +173,8 @@ fn warnings_of(key: &CertifiedKey, facts: &CertificateFacts, trust: Option<&Trus
     let mut warnings = Vec::new();
     if facts.names.is_empty() {
         warnings.push(format!(
-            "the certificate of {} names no host, and Go's and other clients then refuse it: have it signed with \
-             subjectAltName=DNS:HOST",
+            "the certificate for {} has no subject alternative names, so Go clients and others reject it: reissue it \
+             with subjectAltName=DNS:HOST",
             facts.subject
         ));
     }
@@ -182,8 +184,8 @@ fn warnings_of(key: &CertifiedKey, facts: &CertificateFacts, trust: Option<&Trus
     });
     if let Some(last) = lacks_issuer {
         warnings.push(format!(
-            "the chain of {} lacks the certificate of {}, and clients that do not have it refuse the connection: append it \
-             to the chain",
+            "the certificate chain of {} lacks the certificate of {}, so clients that do not have it reject the \
+             connection: append it to the chain",
             facts.subject,
             last.facts().issuer
         ));
@@ -224,8 +226,8 @@ impl Clients {
             return Ok(());
         }
         Err(refusal(format!(
-            "the certificate {} is for none of the nodes of the cluster, {}: have it signed with subjectAltName for one of \
-             them, or set ottla.cluster.secret to the same on all",
+            "the certificate {} does not match any node of the cluster ({}): reissue it with a subjectAltName for one \
+             of them, or set ottla.cluster.secret to the same value on every node",
             shown(&facts.subject),
             self.hosts.join(", ")
         )))

@@ -56,16 +56,18 @@ impl TlsSettings {
     pub fn of_server(get: Get<'_>) -> Result<TlsSettings, String> {
         let settings = TlsSettings::read(get)?;
         if settings.own.is_empty() {
-            return Err("ssl.keystore.location is not set, and TLS needs a key and a certificate: name a PKCS12, JKS or PEM \
-                        file there, with its ssl.keystore.password if it has one, or put PEM text into ssl.keystore.key and \
-                        ssl.keystore.certificate.chain"
-                .into());
+            return Err(
+                "ssl.keystore.location is not set, but TLS requires a key and a certificate: set it to a PKCS12, \
+                 JKS or PEM file, with ssl.keystore.password if needed, or put PEM text in ssl.keystore.key and \
+                 ssl.keystore.certificate.chain"
+                    .into(),
+            );
         }
         if settings.client_auth != ClientAuth::None && settings.trusted.is_none() {
             let asked = if settings.client_auth == ClientAuth::Required { "required" } else { "requested" };
             return Err(format!(
-                "ssl.client.auth={asked} needs ssl.truststore.location, because without it anybody with a certificate from a \
-                 public authority would be let in: name a file with the authority that signed your clients' certificates"
+                "ssl.client.auth={asked} requires ssl.truststore.location, because otherwise any certificate from a \
+                 public CA would be accepted: set it to a file with the CA that signed your clients' certificates"
             ));
         }
         Ok(settings)
@@ -80,8 +82,8 @@ impl TlsSettings {
     pub fn of_nodes(mut self, hosts: Vec<String>) -> Result<TlsSettings, String> {
         if self.trusted.is_none() {
             return Err(
-                "nothing tells the cluster's nodes from others: set ssl.truststore.location to the authority of their \
-                        certificates, or ottla.cluster.secret to the same on all"
+                "the nodes of the cluster cannot authenticate each other: set ssl.truststore.location to the CA of \
+                 their certificates, or set ottla.cluster.secret to the same value on every node"
                     .into(),
             );
         }
@@ -104,7 +106,7 @@ impl TlsSettings {
         let mut settings = TlsSettings::read(get)?;
         let value = |key| get(key).filter(|value| !value.trim().is_empty());
         if value("ssl.crl.location").is_some() {
-            return Err("ssl.crl.location is set, but revocation lists are not read: leave it out".into());
+            return Err("ssl.crl.location is set, but certificate revocation lists are not supported: remove it".into());
         }
         if settings.trusted.is_none() {
             let file = value("ssl.ca.location").filter(|path| path != "probe");
@@ -116,8 +118,8 @@ impl TlsSettings {
         if !settings.checks_issuers {
             settings.checks_names = false;
             settings.warnings.push(
-                "enable.ssl.certificate.verification=false lets anybody pose as the broker: name its authority in \
-                 ssl.truststore.location or ssl.ca.location instead"
+                "enable.ssl.certificate.verification=false lets any server impersonate the broker: set \
+                 ssl.truststore.location or ssl.ca.location to the broker's CA instead"
                     .into(),
             );
         }
@@ -142,17 +144,17 @@ impl TlsSettings {
         let value = |key: &str| get(key).filter(|value| !value.trim().is_empty());
         if let Some(class) = value("ssl.engine.factory.class").filter(|class| class.trim() != ENGINE) {
             return Err(format!(
-                "ssl.engine.factory.class={class} is a class for the JVM, which is not here: leave it out, and set \
+                "ssl.engine.factory.class={class} is a Java class, which cannot be loaded: remove it, and set \
                  ssl.keystore.location and ssl.truststore.location to the files that it reads"
             ));
         }
         let protocol = value("ssl.protocol").map(|name| name.trim().to_owned());
         if let Some(other) = protocol.as_ref().filter(|name| !CONTEXTS.contains(&name.as_str())) {
-            return Err(format!("ssl.protocol={other} is not known: leave it out, or set ssl.protocol=TLSv1.3"));
+            return Err(format!("ssl.protocol={other} is not supported: remove it, or set ssl.protocol=TLSv1.3"));
         }
         let ignored = JVMS.into_iter().filter(|key| value(key).is_some());
         let mut warnings: Vec<String> =
-            ignored.map(|key| format!("{key} is a matter of the JVM and changes nothing here: leave it out")).collect();
+            ignored.map(|key| format!("{key} applies only to the JVM and has no effect: remove it")).collect();
         let ciphers = Ciphers::read(
             value("ssl.enabled.protocols").as_deref(),
             value("ssl.cipher.suites").as_deref(),
@@ -205,16 +207,14 @@ fn own_sources(value: Value<'_>) -> Result<Vec<Source>, String> {
     }
     match (value("ssl.keystore.location"), apart.first()) {
         (Some(_), Some(other)) => Err(format!(
-            "ssl.keystore.location and {} are both set, and only one of them can have the key: leave one out",
+            "ssl.keystore.location and {} are both set, but only one can provide the key: remove one of them",
             other.setting
         )),
         (Some(path), None) => {
             Ok(vec![Source::file("ssl.keystore.location", path)?.with_password("ssl.keystore.password", password)])
         }
         (None, None) if password.is_some() => {
-            Err("ssl.keystore.password is set, but ssl.keystore.location is not: name the \
-                                                   file that the password opens"
-                .into())
+            Err("ssl.keystore.password is set, but ssl.keystore.location is not: set it to the key store file".into())
         }
         (None, _) => Ok(apart),
     }
@@ -224,7 +224,7 @@ fn trusted_source(value: Value<'_>) -> Result<Option<Source>, String> {
     let password = value("ssl.truststore.password").map(Secret::new);
     match (value("ssl.truststore.location"), value("ssl.truststore.certificates")) {
         (Some(_), Some(_)) => {
-            Err("ssl.truststore.location and ssl.truststore.certificates are both set: leave one out".into())
+            Err("ssl.truststore.location and ssl.truststore.certificates are both set: remove one of them".into())
         }
         (Some(path), None) => {
             let source = Source::file("ssl.truststore.location", path)?;
@@ -232,8 +232,7 @@ fn trusted_source(value: Value<'_>) -> Result<Option<Source>, String> {
         }
         (None, Some(text)) => Source::text("ssl.truststore.certificates", text).map(Some),
         (None, None) if password.is_some() => {
-            Err("ssl.truststore.password is set, but ssl.truststore.location is not: name \
-                                                   the file that the password opens"
+            Err("ssl.truststore.password is set, but ssl.truststore.location is not: set it to the trust store file"
                 .into())
         }
         (None, None) => Ok(None),
@@ -245,7 +244,7 @@ fn client_auth(value: Option<&str>) -> Result<ClientAuth, String> {
         None | Some("none") => Ok(ClientAuth::None),
         Some("requested") => Ok(ClientAuth::Requested),
         Some("required") => Ok(ClientAuth::Required),
-        Some(other) => Err(format!("ssl.client.auth={other} is not known: set none, requested or required")),
+        Some(other) => Err(format!("ssl.client.auth={other} is invalid: set none, requested or required")),
     }
 }
 
@@ -255,7 +254,8 @@ fn checks_names(value: Option<&str>) -> Result<bool, String> {
         None | Some("https") => Ok(true),
         Some("" | "none") => Ok(false),
         Some(other) => Err(format!(
-            "ssl.endpoint.identification.algorithm={other} is not known: set https, or nothing to accept any host name"
+            "ssl.endpoint.identification.algorithm={other} is invalid: set https, or an empty value to accept any \
+             host name"
         )),
     }
 }

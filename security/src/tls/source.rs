@@ -30,7 +30,7 @@ impl Source {
     pub(super) fn file(setting: &'static str, value: String) -> Result<Source, String> {
         if value.contains("-----BEGIN") {
             return Err(format!(
-                "{setting} has PEM text where the name of a file belongs: put the text into ssl.keystore.key, \
+                "{setting} contains PEM text instead of a file path: put the text in ssl.keystore.key, \
                  ssl.keystore.certificate.chain or ssl.truststore.certificates"
             ));
         }
@@ -41,7 +41,7 @@ impl Source {
     pub(super) fn text(setting: &'static str, value: String) -> Result<Source, String> {
         if !value.contains("BEGIN") {
             return Err(format!(
-                "{setting} has no PEM text, which begins with -----BEGIN: if it is the name of a file, that belongs into \
+                "{setting} does not contain PEM text, which starts with -----BEGIN: for a file path, use \
                  ssl.keystore.location, ssl.truststore.location, ssl.certificate.location or ssl.key.location"
             ));
         }
@@ -76,18 +76,21 @@ impl Source {
         let mut bytes = Vec::new();
         let cannot = |error: std::io::Error| {
             let cure = match error.kind() {
-                std::io::ErrorKind::NotFound => "put the file there, mount it into the container, or correct the name",
+                std::io::ErrorKind::NotFound => "create the file, mount it into the container, or correct the path",
                 std::io::ErrorKind::PermissionDenied => {
-                    "let the user that this runs as read it, as with chmod or chown"
+                    "give this process's user read access, for example with chmod or chown"
                 }
-                std::io::ErrorKind::IsADirectory => "name a file in it",
-                _ => "see that it is a file that can be read",
+                std::io::ErrorKind::IsADirectory => "specify a file instead of a directory",
+                _ => "check that it is a readable file",
             };
             format!("{} cannot be read ({error}): {cure}", self.name())
         };
         File::open(path).map_err(cannot)?.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(cannot)?;
         if bytes.len() as u64 > MAX_BYTES {
-            return Err(format!("{} is larger than 16 MiB, so it is no key store: correct the name", self.name()));
+            return Err(format!(
+                "{} is larger than 16 MiB, which is too large for a key store: correct the path",
+                self.name()
+            ));
         }
         Ok(bytes)
     }

@@ -22,9 +22,8 @@ pub(super) fn find() -> Result<Source, String> {
         return Source::file(VARIABLE, path);
     }
     let found = FILES.iter().find(|path| Path::new(path).is_file()).ok_or(
-        "ssl.truststore.location is not set, and this system has no certificates of public authorities: name a file with the \
-         certificate of the authority that signed the other side's, or in SSL_CERT_FILE one with all of them, such as Debian's \
-         ca-certificates.crt",
+        "ssl.truststore.location is not set, and this system has no CA certificates: set it to a file with the CA \
+         that signed the peer's certificate, or set SSL_CERT_FILE to a CA bundle such as Debian's ca-certificates.crt",
     )?;
-    Source::file("the system's store", (*found).into())
+    Source::file("the system trust store", (*found).into())
 }

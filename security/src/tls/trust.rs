@@ -58,14 +58,14 @@ impl Trust {
             match all.add(CertificateDer::from(&der[..])) {
                 Ok(()) => certificates.push(der.clone()),
                 Err(error) => {
-                    warnings.push(format!("{name} has a certificate that cannot be used ({error}): leave it out"))
+                    warnings.push(format!("{name} has a certificate that cannot be used ({error}): remove it"))
                 }
             }
         }
         if all.is_empty() {
             return Err(format!(
-                "{name} has no certificate to trust: put in the one of the authority, as with `keytool -importcert -alias ca \
-                 -file ca.crt -keystore {}`, or name a PEM file that has it",
+                "{name} has no trusted certificates: import the CA certificate, for example with `keytool -importcert \
+                 -alias ca -file ca.crt -keystore {}`, or use a PEM file that contains it",
                 crate::escape::ShellWord(source.path())
             ));
         }
@@ -75,9 +75,10 @@ impl Trust {
         let authorities = all.roots.into_iter().zip(&certificates).filter(|(_, der)| is_authority(der));
         let roots: Arc<RootCertStore> = Arc::new(authorities.map(|(root, _)| root).collect());
         let verifier = || WebPkiClientVerifier::builder_with_provider(roots.clone(), ring_provider().into()).build();
-        let of_clients = (!roots.is_empty()).then(verifier).transpose().map_err(|error| {
-            format!("{name} cannot be used ({error}): name a file with the authority's certificate")
-        })?;
+        let of_clients = (!roots.is_empty())
+            .then(verifier)
+            .transpose()
+            .map_err(|error| format!("{name} cannot be used ({error}): use a file with the CA certificate"))?;
         Ok(Trust { name, path: source.path().into(), roots, certificates, hints, of_clients })
     }
 
@@ -182,8 +183,8 @@ impl Trust {
         let why = match error {
             CertificateError::UnknownIssuer if self.named(certificate.issuer).any(|known| !known.is_authority()) => {
                 format!(
-                    "is signed by {issuer}, whose certificate in {name} is no authority's and stands for its owner alone: \
-                     have the {whose}'s signed by an authority, or that one made anew with basicConstraints=CA:TRUE"
+                    "is signed by {issuer}, whose certificate in {name} is not a CA certificate: have the {whose}'s \
+                     certificate signed by a CA, or reissue the signer's certificate with basicConstraints=CA:TRUE"
                 )
             }
             CertificateError::UnknownIssuer => {
@@ -192,34 +193,35 @@ impl Trust {
                 let cure = match extension {
                     // The system's own: others would trust it, too.
                     _ if !name.starts_with("ssl.") => {
-                        "name a file with that authority's certificate in ssl.truststore.location".to_owned()
+                        "set ssl.truststore.location to a file with that CA certificate".to_owned()
                     }
                     Some("pem" | "crt" | "cer") => {
-                        format!("add that authority's certificate, as with `cat ca.crt >> {path}`")
+                        format!("add that CA certificate, for example with `cat ca.crt >> {path}`")
                     }
                     _ => format!(
-                        "add that authority's certificate, as with `keytool -importcert -alias ca -file ca.crt -keystore \
-                         {path}`"
+                        "add that CA certificate, for example with `keytool -importcert -alias ca -file ca.crt \
+                         -keystore {path}`"
                     ),
                 };
                 format!(
-                    "is signed by {issuer}, which {name} does not have: {cure}, or let the {whose} show the whole chain"
+                    "is signed by {issuer}, which is not in {name}: {cure}, or configure the {whose} to send its full \
+                     certificate chain"
                 )
             }
             CertificateError::BadSignature => format!(
-                "is not signed with the key that {issuer} has in {name}: the authority was made anew, so replace its \
-                 certificate there, or have the {whose}'s signed again"
+                "is not signed with the key of {issuer} in {name}: the CA was probably recreated, so replace its \
+                 certificate there, or reissue the {whose}'s certificate"
             ),
-            CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has run out: renew it".into(),
+            CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has expired: renew it".into(),
             CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-                "is not valid yet: set the clocks of both sides".into()
+                "is not valid yet: synchronize the clocks on both sides".into()
             }
             CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => format!(
-                "is not meant for a {whose}: have it signed with extendedKeyUsage=serverAuth,clientAuth, or without that \
-                 extension"
+                "is not valid for {whose} authentication: reissue it with extendedKeyUsage=serverAuth,clientAuth, or \
+                 without that extension"
             ),
             other => format!(
-                "cannot be used ({}): have it signed anew, with SHA-256, version 3 and CA:FALSE",
+                "cannot be used ({}): reissue it as X.509 version 3, with SHA-256 and CA:FALSE",
                 shown(&other.to_string())
             ),
         };

@@ -123,12 +123,15 @@ fn clients_show_certificates_where_they_are_asked() {
         assert_eq!(reached(&auth("requested"), &town.client(&[])), met(alice.clone()));
         assert_eq!(reached(&auth("requested"), &town.stranger(&[])), met(None));
         assert_eq!(reached(&auth("required"), &town.client(&[])), met(alice.clone()));
-        assert!(reached(&auth("required"), &town.stranger(&[])).unwrap_err().contains("showed no certificate"));
+        assert!(reached(&auth("required"), &town.stranger(&[])).unwrap_err().contains("presented no certificate"));
         // Somebody of another town who trusts this one.
         let bob = other.settings("bob", &[], &[("ssl.truststore.certificates", town.0.certificate_pem())]);
         for asked in ["requested", "required"] {
             let refused = reached(&auth(asked), &client(&borrowed(&bob)).unwrap()).unwrap_err();
-            assert!(refused.contains("certificate CN=bob is signed by CN=other, which ssl.trust"), "{refused}");
+            assert!(
+                refused.contains("certificate CN=bob is signed by CN=other, which is not in ssl.trust"),
+                "{refused}"
+            );
         }
     }
 }
@@ -148,7 +151,7 @@ fn clients_know_whom_they_reach() {
     assert_eq!((reach(&trusting, "localhost"), trusting.warnings().len()), (Ok(()), 1));
     // An authority that was made anew under its old name.
     let refused = reach(&Town::new("ca").stranger(&[]), "kafka").unwrap_err();
-    assert!(refused.contains("made anew"), "{refused}");
+    assert!(refused.contains("recreated"), "{refused}");
 }
 
 /// A clock that is wrong by some days, or some days later.
@@ -166,7 +169,7 @@ impl TimeProvider for Off {
 fn certificates_hold_for_their_time() {
     let town = Town::new("ca");
     let (broker, alice) = (town.server(&[("ssl.client.auth", "required")]), town.client(&[]));
-    for (days, expected) in [(1, ""), (5, "has run out: renew it"), (-5, "is not valid yet: set the clocks")] {
+    for (days, expected) in [(1, ""), (5, "has expired: renew it"), (-5, "is not valid yet: synchronize the clocks")] {
         let (mut off_broker, mut off_alice) = ((*broker.config()).clone(), (*alice.config()).clone());
         off_broker.time_provider = Arc::new(Off(days));
         off_alice.time_provider = Arc::new(Off(days));
@@ -207,7 +210,10 @@ fn odd_certificates_are_taken_as_java_takes_them() {
         ("any", None),
         ("chain", None),
         ("old", None),
-        ("server", Some("is not meant for a client: have it signed with extendedKeyUsage=serverAuth,clientAuth")),
+        (
+            "server",
+            Some("is not valid for client authentication: reissue it with extendedKeyUsage=serverAuth,clientAuth"),
+        ),
         ("unheard-of", Some("cannot be used")),
     ] {
         let (store, authority) = (file(&format!("odd-{name}.pem")), ("ssl.ca.pem", town.0.certificate_pem()));
@@ -287,7 +293,7 @@ fn only_what_a_trust_store_names_is_trusted() {
     let alice = client(&[&own(&trusted)[..], &authority].concat()).unwrap();
     assert!(meet(&broker, &alice, "kafka").is_ok());
     let refused = meet(&broker, &town.client(&[]), "kafka").unwrap_err().broker;
-    assert!(refused.contains("is signed by CN=ca, which ssl.truststore.location="), "{refused}");
+    assert!(refused.contains("is signed by CN=ca, which is not in ssl.truststore.location="), "{refused}");
 }
 
 /// Whoever has a certificate that is trusted for itself could else make one for anybody. Java refuses those, too.
@@ -322,7 +328,7 @@ fn a_client_is_no_node() {
     assert!(come(&["node-2"]).is_ok());
     for hosts in [&[][..], &["client.example"]] {
         let refused = come(hosts).unwrap_err().broker;
-        assert!(refused.contains("CN=bob is for none of the nodes of the cluster, node-1, node-2"), "{refused}");
+        assert!(refused.contains("CN=bob does not match any node of the cluster (node-1, node-2"), "{refused}");
     }
 }
 

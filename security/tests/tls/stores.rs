@@ -38,7 +38,7 @@ fn every_kind_of_store_is_read() {
         assert_eq!((facts.format, facts.keys, facts.certificates.len()), (format, keys, certificates), "{name}");
         let wrong = StoreFacts::read(&bytes, Some(&Secret::new("wrong")));
         if format.contains("store") {
-            assert!(wrong.unwrap_err().contains("does not open"), "{name}");
+            assert!(wrong.unwrap_err().contains("cannot be opened"), "{name}");
         }
     }
     let facts = StoreFacts::read(&std::fs::read(file("keytool-rsa.p12")).unwrap(), Some(&Secret::new("changeit")));
@@ -113,11 +113,14 @@ fn what_works_only_for_some_is_a_warning() {
     std::fs::write(lacking.path(), without_middle).unwrap();
     let lacking = lacking.path().to_str().unwrap();
     let cases: &[(Settings<'_>, &str)] = &[
-        (&[(STORE, lacking)], "the chain of CN=leaf lacks the certificate of CN=middle"),
+        (&[(STORE, lacking)], "the certificate chain of CN=leaf lacks the certificate of CN=middle"),
         (&[(STORE, &file("chain.pem")), PASSWORD], "is a PEM file and needs no ssl.keystore.password"),
-        (&[(STORE, &file("chain.pem")), ("ssl.key.password", "x")], "leave ssl.key.password out"),
-        (&[(STORE, &file("old-client.pem"))], "the certificate of CN=old client,O=acme names no host"),
-        (&[(STORE, &file("chain.pem")), ("ssl.provider", "SunJSSE")], "ssl.provider is a matter of the JVM"),
+        (&[(STORE, &file("chain.pem")), ("ssl.key.password", "x")], "remove ssl.key.password"),
+        (
+            &[(STORE, &file("old-client.pem"))],
+            "the certificate for CN=old client,O=acme has no subject alternative names",
+        ),
+        (&[(STORE, &file("chain.pem")), ("ssl.provider", "SunJSSE")], "ssl.provider applies only to the JVM"),
     ];
     for (settings, expected) in cases {
         let tls = server(settings).unwrap();
@@ -143,37 +146,40 @@ fn what_does_not_work_is_told_with_the_cure() {
         (&[], &["ssl.keystore.location is not set"]),
         (&[PASSWORD], &["ssl.keystore.password is set", "ssl.keystore.location"]),
         (&[(STORE, "/nowhere/kafka.jks")], &["ssl.keystore.location=/nowhere/kafka.jks", "No such file"]),
-        (&[(STORE, place.path().to_str().unwrap())], &["name a file in it"]),
-        (&[(STORE, &file("keytool-rsa.p12"))], &["keytool-rsa.p12", "ssl.keystore.password is not set"]),
-        (&[(STORE, &file("keytool-rsa.p12")), ("ssl.keystore.password", "x")], &["does not open", "keytool -list"]),
+        (&[(STORE, place.path().to_str().unwrap())], &["specify a file instead of a directory"]),
+        (&[(STORE, &file("keytool-rsa.p12"))], &["keytool-rsa.p12", ": set ssl.keystore.password"]),
+        (&[(STORE, &file("keytool-rsa.p12")), ("ssl.keystore.password", "x")], &["cannot be opened", "keytool -list"]),
         (&[(STORE, &file("own-password.jks")), PASSWORD], &["own-password.jks", "ssl.key.password"]),
         (&[(STORE, &file("own-password.jceks")), PASSWORD], &["own-password.jceks", "ssl.key.password"]),
         (
             &[(STORE, &write("cut.jceks", &read("own-password.jceks")[..99])), PASSWORD],
             &["secret keys", "keytool -import"],
         ),
-        (&[(STORE, &file("trust.jks")), PASSWORD], &["no private key, as trust stores do", "PrivateKeyEntry"]),
-        (&[(STORE, &file("certificate.pem"))], &["certificates and no private key: ", "ssl.key.location"]),
+        (&[(STORE, &file("trust.jks")), PASSWORD], &["no private key, so it may be a trust store", "PrivateKeyEntry"]),
+        (&[(STORE, &file("certificate.pem"))], &["certificates but no private key: ", "ssl.key.location"]),
         (&[(STORE, &file("key-sec1.pem"))], &["no certificate", "cat "]),
-        (&[certificate, ("ssl.key.location", &file("key-pkcs1.pem"))], &["does not belong", "(CN=kafka-ec)"]),
-        (&[certificate, ("ssl.key.location", &file("key-proc-type.pem"))], &["ssl.key.password is not set"]),
+        (&[certificate, ("ssl.key.location", &file("key-pkcs1.pem"))], &["does not match", "(CN=kafka-ec)"]),
+        (
+            &[certificate, ("ssl.key.location", &file("key-proc-type.pem"))],
+            &["encrypted private key: set ssl.key.password"],
+        ),
         (&[certificate, ("ssl.key.location", &write("seed.key", seed.as_bytes()))], &["openssl pkcs8 -topk8 -in /"]),
         (
             &[certificate, ("ssl.key.location", &file("key-scrypt.pem"))],
             &["1.3.6.1.4.1.11591.4.11", "openssl pkcs8 -topk8 -v2"],
         ),
         (&[certificate, ("ssl.key.location", &file("key-p521.pem"))], &["P-256"]),
-        (&[certificate, ("ssl.key.location", &file("key-explicit.pem"))], &["curve is written out"]),
-        (&[(STORE, &write("text.p12", text.as_bytes()))], &["took it for text"]),
-        (&[(STORE, &write("half.p12", &read("keytool-rsa.p12")[..900])), PASSWORD], &["half.p12", "cut off"]),
-        (&[(STORE, &write("cut.pem", cut))], &["without an end"]),
+        (&[certificate, ("ssl.key.location", &file("key-explicit.pem"))], &["explicit curve parameters"]),
+        (&[(STORE, &write("text.p12", text.as_bytes()))], &["text conversion"]),
+        (&[(STORE, &write("half.p12", &read("keytool-rsa.p12")[..900])), PASSWORD], &["half.p12", "truncated"]),
+        (&[(STORE, &write("cut.pem", cut))], &["unterminated block"]),
         (&[(STORE, &write("empty.pem", b""))], &["is empty"]),
-        (&[(STORE, &write("notes.txt", b"keys are in the safe"))], &["neither PKCS12 nor JKS nor PEM"]),
-        (&[("ssl.keystore.key", "hunter2"), certificate], &["ssl.keystore.key has no PEM text"]),
+        (&[(STORE, &write("notes.txt", b"keys are in the safe"))], &["not in PKCS12, JKS or PEM format"]),
+        (&[("ssl.keystore.key", "hunter2"), certificate], &["ssl.keystore.key does not contain PEM text"]),
         (&[(STORE, &file("openssl.p12")), PASSWORD, ("ssl.client.auth", "required")], &["ssl.truststore.location"]),
         (
             &[(STORE, &file("openssl.p12")), PASSWORD, ("ssl.truststore.location", &file("key-sec1.pem"))],
-            &["ssl.truststore.location=", "no certificate to trust", "keytool -importcert"],
+            &["ssl.truststore.location=", "no trusted certificates", "keytool -importcert"],
         ),
     ];
     for (settings, parts) in cases {

@@ -107,24 +107,27 @@ fn forged_tokens_are_refused() {
         let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, secret);
         format!("{message}.{}", base64::encode_url(ring::hmac::sign(&key, message.as_bytes()).as_ref()))
     };
-    refused(&hs256(&base64::decode_url(MODULUS).unwrap()), "it is signed by HS256, which is not taken");
-    refused(&hs256(MODULUS.as_bytes()), "it is signed by HS256, which is not taken");
+    refused(&hs256(&base64::decode_url(MODULUS).unwrap()), "its signature algorithm HS256 is not supported");
+    refused(&hs256(MODULUS.as_bytes()), "its signature algorithm HS256 is not supported");
     for algorithm in ["none", "None", "RS1", "ES512", ""] {
-        refused(&rsa.sign(algorithm, Some("r"), &claims()), "which is not taken: have its issuer sign by one of RS256");
+        refused(
+            &rsa.sign(algorithm, Some("r"), &claims()),
+            "is not supported: configure the issuer to use one of RS256",
+        );
     }
-    refused(&rsa.sign("ES256", Some("r"), &claims()), "its signature by ES256");
-    refused(&jwt::unsigned(claims().as_object().unwrap()), "it is signed by none, which is not taken");
-    refused(&stranger.sign("ES256", Some("r"), &claims()), "its signature by ES256");
-    refused(&stranger.sign("ES256", None, &claims()), "its signature by ES256");
-    refused(&rsa.sign("RS256", Some("narrow"), &claims()), "its signature by RS256");
-    refused(&rsa.sign("RS256", Some("x\ny"), &claims()), "it names the key [x\\ny], and");
+    refused(&rsa.sign("ES256", Some("r"), &claims()), "its ES256 signature");
+    refused(&jwt::unsigned(claims().as_object().unwrap()), "its signature algorithm none is not supported");
+    refused(&stranger.sign("ES256", Some("r"), &claims()), "its ES256 signature");
+    refused(&stranger.sign("ES256", None, &claims()), "its ES256 signature");
+    refused(&rsa.sign("RS256", Some("narrow"), &claims()), "its RS256 signature");
+    refused(&rsa.sign("RS256", Some("x\ny"), &claims()), "its key ID is [x\\ny], but");
     refused(&rsa.sign_parts(r#"{"alg":"RS256","crit":["b64"],"b64":false}"#, &claims().to_string()), "crit");
-    refused(&good[..good.len() - 6], "its signature by RS256");
+    refused(&good[..good.len() - 6], "its RS256 signature");
 
     // Other claims under a good signature.
     let parts: Vec<&str> = good.split('.').collect();
     let root = base64::encode_url(claims().to_string().replace("alice", "admin").as_bytes());
-    refused(&format!("{}.{root}.{}", parts[0], parts[2]), "its signature by RS256");
+    refused(&format!("{}.{root}.{}", parts[0], parts[2]), "its RS256 signature");
     for junk in ["", ".", "..", "a.b.c", "e30.e30.", "W10.W10.AA", &good.replace('.', "")] {
         assert!(verifier.verify(junk, NOW_MS).is_err(), "{junk}");
     }
@@ -157,20 +160,20 @@ fn claims_have_to_be_of_the_issuer_for_us_and_in_time() {
     }
     for (claim, value, reason) in [
         ("iss", json!("https://issuer/"), "its issuer is https://issuer/, not https://issuer"),
-        ("iss", Value::Null, "it has no issuer (iss), which has to be https://issuer"),
-        ("aud", json!("kafka2"), "it is made for [kafka2] (aud), not for other or kafka"),
-        ("aud", Value::Null, "it is made for [] (aud), not for other or kafka"),
-        ("aud", json!(7), "its audience (aud) is neither a text nor a list of texts"),
-        ("exp", json!(NOW - 30), "it ran out 30 s ago"),
-        ("exp", json!(-1e300), "it ran out"),
-        ("exp", json!("soon"), "its exp is no time"),
-        ("exp", Value::Null, "it does not say when it ends (exp)"),
-        ("iat", Value::Null, "it does not say when it was made (iat)"),
-        ("iat", json!(NOW + 61), "it ends (exp) before it was made (iat)"),
-        ("nbf", json!(NOW + 3600), "it begins in 3600 s (nbf); compare the clocks"),
-        ("sub", json!("  "), "it does not say who the client is (sub)"),
-        ("sub", json!(["alice"]), "it does not say who the client is (sub)"),
-        ("sub", Value::Null, "it does not say who the client is (sub)"),
+        ("iss", Value::Null, "it has no issuer (iss); expected https://issuer"),
+        ("aud", json!("kafka2"), "its audience (aud) is [kafka2], not other or kafka"),
+        ("aud", Value::Null, "its audience (aud) is [], not other or kafka"),
+        ("aud", json!(7), "its audience (aud) is not a string or a list of strings"),
+        ("exp", json!(NOW - 30), "it expired 30 s ago"),
+        ("exp", json!(-1e300), "it expired"),
+        ("exp", json!("soon"), "its exp claim is not a valid timestamp"),
+        ("exp", Value::Null, "it has no expiration time (exp)"),
+        ("iat", Value::Null, "it has no issue time (iat)"),
+        ("iat", json!(NOW + 61), "its expiration time (exp) is before its issue time (iat)"),
+        ("nbf", json!(NOW + 3600), "it is not valid for another 3600 s (nbf); check for clock skew"),
+        ("sub", json!("  "), "it has no subject claim (sub)"),
+        ("sub", json!(["alice"]), "it has no subject claim (sub)"),
+        ("sub", Value::Null, "it has no subject claim (sub)"),
     ] {
         let error = check(claim, value).unwrap_err();
         assert!(error.starts_with(reason), "{claim}: {error}");
@@ -224,7 +227,7 @@ fn a_file_of_keys_has_to_be_there() {
     let check = || settings.check_file().unwrap_err();
     assert!(check().contains("jwks.json: No such file"), "{}", check());
     std::fs::write(&path, Signer::rsa().public("r").to_string()).unwrap();
-    assert!(check().contains("it has no list of keys: put the keys there"), "{}", check());
+    assert!(check().contains("it has no list of keys: save the issuer's JWKS there"), "{}", check());
     std::fs::write(&path, json!({"keys": [Signer::rsa().public("r")]}).to_string()).unwrap();
     assert_eq!(settings.check_file(), Ok(()));
 }
@@ -241,22 +244,18 @@ fn half_a_configuration_is_refused_with_its_cure() {
         (vec![url, audience], "sasl.oauthbearer.expected.issuer is not set"),
         (
             vec![url],
-            "sasl.oauthbearer.expected.issuer and sasl.oauthbearer.expected.audience are not set, so tokens made for anything \
-             else would be taken: set sasl.oauthbearer.expected.issuer to the iss of",
+            "sasl.oauthbearer.expected.issuer and sasl.oauthbearer.expected.audience are not set, so tokens intended for other services would be accepted: set sasl.oauthbearer.expected.issuer to the iss of",
         ),
         (
             vec![url, issuer, ("sasl.oauthbearer.expected.audience", " ")],
             "sasl.oauthbearer.expected.audience is not set",
         ),
-        (
-            vec![url, issuer, audience, unsecured],
-            "ottla.oauthbearer.unsecured=true takes tokens that nobody signed, and",
-        ),
+        (vec![url, issuer, audience, unsecured], "ottla.oauthbearer.unsecured=true accepts unsigned tokens, but"),
         (
             vec![url, issuer, audience, ("sasl.oauthbearer.clock.skew.seconds", "-1")],
             "sasl.oauthbearer.clock.skew.seconds",
         ),
-        (vec![("ottla.oauthbearer.unsecured", "yes")], "ottla.oauthbearer.unsecured is true or false"),
+        (vec![("ottla.oauthbearer.unsecured", "yes")], "ottla.oauthbearer.unsecured must be true or false"),
     ] {
         let error = read(&settings.into_iter().collect()).unwrap_err();
         assert!(error.starts_with(reason), "{error}");
@@ -279,7 +278,7 @@ fn unsigned_tokens_pass_only_where_nothing_is_signed() {
 
     let token = shown_token(&[("sasl.mechanism", "OAUTHBEARER"), ("sasl.jaas.config", jaas)], NOW_MS).unwrap();
     assert_eq!(development.verify(&token, NOW_MS).map(|bearer| bearer.user).as_deref(), Ok("alice"));
-    assert!(development.verify(&token, NOW_MS + 3_600_000).unwrap_err().starts_with("it ran out"));
+    assert!(development.verify(&token, NOW_MS + 3_600_000).unwrap_err().starts_with("it expired"));
     assert!(strict.verify(&token, NOW_MS).is_err());
     assert!(
         development
@@ -316,7 +315,7 @@ fn a_client_reads_a_token_file_each_time_and_hears_a_refusal_out() {
     let path = directory.path().join("token");
     let url = format!("file://{}", path.display());
     let settings = [("sasl.mechanism", "OAUTHBEARER"), ("sasl.oauthbearer.token.endpoint.url", url.as_str())];
-    assert!(shown_token(&settings, 0).unwrap_err().starts_with("the token cannot be read: "));
+    assert!(shown_token(&settings, 0).unwrap_err().starts_with("cannot read the token file "));
     for token in ["one", "two"] {
         std::fs::write(&path, format!("{token}\n")).unwrap();
         assert_eq!(shown_token(&settings, 0).as_deref(), Ok(token));
@@ -332,14 +331,14 @@ fn a_client_reads_a_token_file_each_time_and_hears_a_refusal_out() {
 fn a_client_that_cannot_have_a_token_is_told_what_to_set() {
     let oauth = ("sasl.mechanism", "OAUTHBEARER");
     for (settings, reason) in [
-        (vec![oauth], "there is no token to show: set sasl.oauthbearer.token.endpoint.url"),
+        (vec![oauth], "no token source is configured: set sasl.oauthbearer.token.endpoint.url"),
         (
             vec![oauth, ("sasl.oauthbearer.token.endpoint.url", "http://127.0.0.1:1/")],
-            "sasl.oauthbearer.token.endpoint.url needs to know who asks",
+            "sasl.oauthbearer.token.endpoint.url requires client credentials",
         ),
         (
             vec![oauth, ("sasl.login.callback.handler.class", "com.example.Handler")],
-            "sasl.login.callback.handler.class=com.example.Handler is not built",
+            "sasl.login.callback.handler.class=com.example.Handler is not supported",
         ),
     ] {
         let error = login(&settings).err().unwrap();

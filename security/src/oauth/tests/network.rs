@@ -61,7 +61,7 @@ fn keys_come_over_http_and_are_asked_for_again_when_one_is_missing() {
     let verifier = BearerVerifier::new(read(&settings).unwrap());
     let token = |id| rsa.sign("RS256", Some(id), &claims());
     assert!(verifier.needs_refresh(NOW_MS));
-    assert!(verifier.verify(&token("old"), NOW_MS).unwrap_err().contains("have not been read yet"));
+    assert!(verifier.verify(&token("old"), NOW_MS).unwrap_err().contains("have not been loaded yet"));
     verifier.refresh(NOW_MS).unwrap();
     assert!(requests.recv().unwrap().starts_with("GET /keys?v=1 HTTP/1.1\r\nHost: 127.0.0.1:"));
     assert!(verifier.verify(&token("old"), NOW_MS).is_ok() && !verifier.needs_refresh(NOW_MS + 3_599_999));
@@ -70,7 +70,7 @@ fn keys_come_over_http_and_are_asked_for_again_when_one_is_missing() {
     assert!(verifier.verify(&token("new"), NOW_MS).unwrap_err().contains("has [old]"));
     assert!(verifier.lacks_key_of(&token("new"), NOW_MS) && !verifier.lacks_key_of(&token("old"), NOW_MS));
     assert!(!verifier.lacks_key_of(&token("new"), NOW_MS + 3_600_000), "no key helps an expired token");
-    assert!(verifier.refresh(NOW_MS + 10_000).unwrap_err().ends_with("it answers with status 503"));
+    assert!(verifier.refresh(NOW_MS + 10_000).unwrap_err().ends_with("the request failed with status 503"));
     assert!(!verifier.needs_refresh(NOW_MS + 10_099) && verifier.needs_refresh(NOW_MS + 10_100));
     assert!(verifier.verify(&token("old"), NOW_MS + 10_000).is_ok(), "what there was stays");
     verifier.refresh(NOW_MS + 10_100).unwrap();
@@ -94,7 +94,7 @@ fn keys_that_have_moved_are_followed() {
     assert!(requests.recv().unwrap().starts_with("GET /old "));
     assert!(requests.recv().unwrap().starts_with("GET /new "));
     let in_circles = verifier.refresh(NOW_MS).unwrap_err();
-    assert!(in_circles.ends_with("/new: it has moved to /new: set that URL"), "{in_circles}");
+    assert!(in_circles.ends_with("/new: redirected to /new: use that URL instead"), "{in_circles}");
 }
 
 #[test]
@@ -105,16 +105,13 @@ fn answers_of_all_shapes_are_read_and_endless_ones_are_not() {
         ("HTTP/1.1 200 OK\r\n\r\nabc".into(), Ok("abc")),
         ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2;x=y\r\nab\r\n1\r\nc\r\n0\r\n\r\n".into(), Ok("abc")),
         ("HTTP/1.0 404 No\ncontent-length: 1\n\nabc".into(), Ok("a")),
-        ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nabc".into(), Err("its answer is cut off")),
+        ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nabc".into(), Err("the response is truncated")),
         ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n".into(), Err("invalid chunked encoding")),
-        (
-            "HTTP/1.1 302 Found\r\nLocation: https://elsewhere/\r\n\r\n".into(),
-            Err("it has moved to https://elsewhere/"),
-        ),
-        ("SSH-2.0-x\r\n".into(), Err("that does not speak HTTP")),
-        (String::new(), Err("that does not speak HTTP")),
-        (long, Err("its answer is cut off, or longer")),
-        (endless, Err("its answer is cut off, or longer")),
+        ("HTTP/1.1 302 Found\r\nLocation: https://elsewhere/\r\n\r\n".into(), Err("redirected to https://elsewhere/")),
+        ("SSH-2.0-x\r\n".into(), Err("the response is not valid HTTP")),
+        (String::new(), Err("the response is not valid HTTP")),
+        (long, Err("the response is truncated or exceeds")),
+        (endless, Err("the response is truncated or exceeds")),
     ];
     let (address, _requests) = issuer(cases.iter().map(|(answer, _): &(String, _)| answer.clone()).collect(), None);
     let Ok(Place::Http(place)) = Place::parse("k", &format!("http://{address}/")) else { panic!("no place") };
@@ -150,7 +147,7 @@ fn a_client_asks_for_a_token_and_keeps_it_for_most_of_its_life() {
     ])
     .unwrap();
     let error = login.begin(NOW_MS).err().unwrap();
-    assert!(error.ends_with("/token gives no token: status 401 invalid_client: who?"), "{error}");
+    assert!(error.ends_with("/token failed: status 401 invalid_client: who?"), "{error}");
     let asked = requests.recv().unwrap();
     assert!(
         asked.starts_with("POST /token HTTP/1.1\r\n")
