@@ -4,8 +4,9 @@ use regex_lite::Regex;
 
 const KEY: &str = "ssl.principal.mapping.rules";
 /// How a rule has to look, for whoever wrote another one.
-const FORM: &str = "use a comma-separated list of DEFAULT or RULE:pattern/replacement/, with an optional L or U after the last \
-     slash for lower or upper case, as in RULE:^CN=([^,]*),.*$/$1/L";
+const FORM: &str = "\
+    use a comma-separated list of DEFAULT or RULE:pattern/replacement/, with an optional L or U after the last \
+    slash for lower or upper case, as in RULE:^CN=([^,]*),.*$/$1/L";
 
 /// The rules of a listener, in order. Without any, the user is the certificate's subject as it is.
 #[derive(Clone, Debug)]

@@ -144,10 +144,20 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
         "How long a follower waits before it retries after a fetch error or an unreachable leader, in milliseconds.",
     )
     .at_least(0),
-    Key::broker("replica.fetch.max.bytes", Int, "1048576", "The maximum bytes that a follower fetches per partition in one request.")
+    Key::broker(
+        "replica.fetch.max.bytes",
+        Int,
+        "1048576",
+        "The maximum bytes that a follower fetches per partition in one request.",
+    )
         .at_least(0),
-    Key::broker("replica.fetch.min.bytes", Int, "1", "The minimum bytes that a leader accumulates before it responds to a follower's fetch, waiting up to \
-         `replica.fetch.wait.max.ms`."),
+    Key::broker(
+        "replica.fetch.min.bytes",
+        Int,
+        "1",
+        "The minimum bytes that a leader accumulates before it responds to a follower's fetch, waiting up to \
+         `replica.fetch.wait.max.ms`.",
+    ),
     Key::broker(
         "replica.fetch.response.max.bytes",
         Int,
@@ -155,7 +165,12 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
         "The maximum bytes that a follower fetches across all partitions in one request.",
     )
     .at_least(0),
-    Key::broker("replica.fetch.wait.max.ms", Int, "500", "The maximum time that a follower's fetch waits at the leader for data, in milliseconds."),
+    Key::broker(
+        "replica.fetch.wait.max.ms",
+        Int,
+        "500",
+        "The maximum time that a follower's fetch waits at the leader for data, in milliseconds.",
+    ),
     Key::broker(
         "replica.lag.time.max.ms",
         Long,

@@ -11,8 +11,8 @@ use super::unenforced::{CLEANER, FETCHERS, METRICS, SHARE, STREAMS, THREADS, TIE
 pub(super) const AT_ONCE: &str = "assignments are computed as soon as they are needed";
 const BUFFERS: &str = "buffers are sized to fit each write";
 const ONE_DIRECTORY: &str = "only one data directory is supported";
-const CONNECTION_RATE: &str = "the broker-wide connection rate is not limited; set the connection_creation_rate quota for IP addresses \
-     instead";
+const CONNECTION_RATE: &str = "\
+    the broker-wide connection rate is not limited; set the connection_creation_rate quota for IP addresses instead";
 
 const fn idle(name: &'static str, kind: Kind, default: &'static str, reason: &'static str) -> Key {
     Key::broker(name, kind, default, IDLE).cluster_wide().idle(reason)

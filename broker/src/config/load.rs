@@ -463,8 +463,9 @@ mod tests {
                  be one of: error, warn, info, debug, trace",
                 "ottla.memory.limits (--set) is not a known setting; did you mean ottla.memory.limit?",
                 "security.providers (FILE line 3) is not supported: Java plug-ins cannot be loaded; remove it",
-                "ssl.client.auths (environment variable KAFKA_SSL_CLIENT_AUTHS) is not supported: the broker has no such security setting, so it would provide no protection; correct its name or remove it; did you mean \
-                 ssl.client.auth?",
+                "ssl.client.auths (environment variable KAFKA_SSL_CLIENT_AUTHS) is not supported: the broker has no \
+                 such security setting, so it would provide no protection; correct its name or remove it; did you \
+                 mean ssl.client.auth?",
             ]
         );
     }

@@ -19,8 +19,9 @@ use super::one_listener::OneListener;
 use super::peer_security::PeerSecurity;
 use super::secured::{CLIENT_AUTH, Secured};
 
-const OF_ONE_AUTHORITY: &str = "the nodes of a cluster need certificates signed by the same CA: create one certificate for all nodes with \
-     `ottla cert server NAME…`, and set ssl.keystore.location and ssl.truststore.location on each";
+const OF_ONE_AUTHORITY: &str = "\
+    the nodes of a cluster need certificates signed by the same CA: create one certificate for all nodes with \
+    `ottla cert server NAME…`, and set ssl.keystore.location and ssl.truststore.location on each";
 
 /// All of it but what belongs to single listeners.
 #[derive(Clone, Debug, Default)]

@@ -22,8 +22,9 @@ pub(crate) const TOPIC_NAME_STRATEGY: &str = "io.confluent.kafka.serializers.sub
 pub(crate) const RECORD_NAME_STRATEGY: &str = "io.confluent.kafka.serializers.subject.RecordNameStrategy";
 pub(crate) const TOPIC_RECORD_NAME_STRATEGY: &str = "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy";
 const STRATEGIES: &[&str] = &[TOPIC_NAME_STRATEGY, RECORD_NAME_STRATEGY, TOPIC_RECORD_NAME_STRATEGY];
-const STRATEGY: &str = "The subject naming strategy for schema validation. The schema must be registered under the topic's subject, \
-     under any subject named after a record, or under any subject named after the topic and a record.";
+const STRATEGY: &str = "\
+    The subject naming strategy for schema validation. The schema must be registered under the topic's subject, \
+    under any subject named after a record, or under any subject named after the topic and a record.";
 
 /// What is told of a key that is taken, and of which nothing is made.
 pub(super) const IDLE: &str = "Accepted and stored, but has no effect.";

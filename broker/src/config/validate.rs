@@ -61,8 +61,9 @@ pub(crate) struct BrokerChange<'a> {
 const OF_LISTENERS_EVERYWHERE: &[&str] = &["max.connections", "max.connection.creation.rate", "num.network.threads"];
 
 /// Why passwords and keys stay where they were given.
-const NO_SECRETS: &str = "secrets are not stored in the cluster metadata. Set it at startup; a store that is renewed with the same \
-     password is reloaded automatically";
+const NO_SECRETS: &str = "\
+    secrets are not stored in the cluster metadata. Set it at startup; a store that is renewed with the same \
+    password is reloaded automatically";
 
 impl BrokerChange<'_> {
     /// Whether they may be kept.

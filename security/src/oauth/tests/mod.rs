@@ -244,7 +244,8 @@ fn half_a_configuration_is_refused_with_its_cure() {
         (vec![url, audience], "sasl.oauthbearer.expected.issuer is not set"),
         (
             vec![url],
-            "sasl.oauthbearer.expected.issuer and sasl.oauthbearer.expected.audience are not set, so tokens intended for other services would be accepted: set sasl.oauthbearer.expected.issuer to the iss of",
+            "sasl.oauthbearer.expected.issuer and sasl.oauthbearer.expected.audience are not set, so tokens \
+             intended for other services would be accepted: set sasl.oauthbearer.expected.issuer to the iss of",
         ),
         (
             vec![url, issuer, ("sasl.oauthbearer.expected.audience", " ")],
