@@ -27,18 +27,33 @@ const P12_PASSWORD: &str = "changeit";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertVerb {
-    /// Make a certificate for a broker, for the names that clients reach it by
+    /// Create a broker certificate for the host names that clients connect to
+    #[command(after_help = "\
+Examples:
+  # Create a CA and a certificate for this machine in ./certs
+  ottla cert server
+
+  # Include another host name and an IP address
+  ottla cert server kafka.example.com 192.0.2.10")]
     Server(CertServerArgs),
-    /// Make a certificate by which a client says who it is
+    /// Create a client certificate for mutual TLS authentication
+    #[command(after_help = "\
+Examples:
+  # Create a certificate for the principal User:CN=alice
+  ottla cert client alice
+
+  # Replace it with one that is valid for 90 days
+  ottla cert client alice --days 90 --force")]
     Client(CertClientArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct CertServerArgs {
-    /// Further names and addresses; those in advertised.listeners, localhost and this machine's are always in it
+    /// Additional host names and IP addresses; the hosts in advertised.listeners, localhost and this machine's host
+    /// name are always included
     #[arg(value_name = "NAME")]
     names: Vec<String>,
-    /// The broker's file of settings, for its advertised.listeners [default: only its environment]
+    /// Broker configuration file to read advertised.listeners from [default: environment variables only]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     #[command(flatten)]
@@ -47,7 +62,7 @@ pub(crate) struct CertServerArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct CertClientArgs {
-    /// The user, who is known to the broker as User:CN=NAME
+    /// User name; the client authenticates as the principal User:CN=NAME
     name: String,
     #[command(flatten)]
     place: CertArgs,
@@ -55,16 +70,16 @@ pub(crate) struct CertClientArgs {
 
 #[derive(Debug, Args)]
 struct CertArgs {
-    /// Where the files go, and where the authority is; it is made if there is none
+    /// Directory for the certificate files and the CA; a CA is created if the directory has none
     #[arg(long, value_name = "DIR", default_value = "certs")]
     dir: PathBuf,
-    /// How long it is valid
+    /// Number of days that the certificate is valid
     #[arg(long, value_name = "N", default_value_t = 825, value_parser = clap::value_parser!(u32).range(1..=CA_DAYS as i64))]
     days: u32,
-    /// Password of the .p12 file
+    /// Password for the .p12 file
     #[arg(long, value_name = "TEXT", default_value = P12_PASSWORD)]
     password: String,
-    /// Replace a certificate that is there
+    /// Replace an existing certificate
     #[arg(long)]
     force: bool,
 }
@@ -80,7 +95,8 @@ pub(crate) fn run(verb: &CertVerb, settings: BrokerSettings) -> Outcome {
             issue(&args.place, stem, &common_name, &names)?;
             let file = args.place.dir.join(stem).with_extension("pem");
             say(&format!(
-                "for {}\n\nin the broker's settings:\n  ssl.keystore.type=PEM\n  ssl.keystore.location={}\n\n{}",
+                "valid for {}\n\nadd to the broker configuration:\n  ssl.keystore.type=PEM\n  \
+                 ssl.keystore.location={}\n\n{}",
                 names.join(", "),
                 file.display(),
                 trust(&args.place.dir)
@@ -88,19 +104,26 @@ pub(crate) fn run(verb: &CertVerb, settings: BrokerSettings) -> Outcome {
         }
         CertVerb::Client(args) => {
             if args.name.is_empty() || args.name.contains(['/', '\0']) || args.name.starts_with('.') {
-                return Err(Failure::Input(format!("{:?} is no name for a user with files of its own", args.name)));
+                return Err(Failure::Input(format!(
+                    "invalid user name {:?}: it is used as a file name, so it must not be empty, start with '.' \
+                     or contain '/'",
+                    args.name
+                )));
             }
             if [CA, "server"].contains(&args.name.as_str()) {
-                return Err(Failure::Input(format!("{} is the name of other files there: choose another", args.name)));
+                return Err(Failure::Input(format!(
+                    "the name {} is reserved for the CA and server files; choose another name",
+                    args.name
+                )));
             }
             issue(&args.place, &args.name, &args.name, &[])?;
             let file = args.place.dir.join(&args.name);
             let password = Some(&*args.place.password).filter(|password| *password == P12_PASSWORD);
             // Java's clients before 3.3 take no key from a PEM file that has no password.
             say(&format!(
-                "for User:CN={0}\n\nin the client's settings:\n  Java        ssl.keystore.type=PKCS12, \
-                 ssl.keystore.location={1}.p12, ssl.keystore.password={2}\n  librdkafka  ssl.certificate.location={1}.crt, \
-                 ssl.key.location={1}.key\n\n{3}",
+                "valid for User:CN={0}\n\nadd to the client configuration:\n  Java        \
+                 ssl.keystore.type=PKCS12, ssl.keystore.location={1}.p12, ssl.keystore.password={2}\n  \
+                 librdkafka  ssl.certificate.location={1}.crt, ssl.key.location={1}.key\n\n{3}",
                 args.name,
                 file.display(),
                 password.unwrap_or("PASSWORD"),
@@ -114,7 +137,7 @@ pub(crate) fn run(verb: &CertVerb, settings: BrokerSettings) -> Outcome {
 fn trust(dir: &Path) -> String {
     let file = dir.join("ca.crt");
     format!(
-        "whoever connects trusts {0}:\n  Java        ssl.truststore.type=PEM, ssl.truststore.location={0}\n  \
+        "configure clients to trust {0}:\n  Java        ssl.truststore.type=PEM, ssl.truststore.location={0}\n  \
          librdkafka  ssl.ca.location={0}\n",
         file.display()
     )
@@ -146,7 +169,7 @@ fn issue(args: &CertArgs, stem: &str, common_name: &str, names: &[String]) -> Ou
     let path = |ending: &str| dir.join(format!("{stem}.{ending}"));
     if !force && path("pem").exists() {
         let path = path("pem");
-        return Err(Failure::Input(format!("{} is there already; --force replaces it", path.display())));
+        return Err(Failure::Input(format!("{} already exists; use --force to replace it", path.display())));
     }
     fs::create_dir_all(dir).map_err(|error| Failure::Input(format!("{}: {error}", dir.display())))?;
     let authority = authority(dir)?;
@@ -158,7 +181,7 @@ fn issue(args: &CertArgs, stem: &str, common_name: &str, names: &[String]) -> Ou
     write(&path("p12"), &p12, true)?;
     // The last one says that all are there.
     write(&path("pem"), format!("{key}{chain}").as_bytes(), true)?;
-    say(&format!("made {0}.pem, {0}.crt, {0}.key and {0}.p12\n", dir.join(stem).display()))
+    say(&format!("created {0}.pem, {0}.crt, {0}.key and {0}.p12\n", dir.join(stem).display()))
 }
 
 /// The one that is there, or else a new one.
@@ -174,13 +197,18 @@ fn authority(dir: &Path) -> Result<Authority, Failure> {
             let authority = Authority::create(CA_NAME, CA_DAYS).map_err(Failure::Input)?;
             write(&key, authority.key_pem().reveal().as_bytes(), true)?;
             write(&certificate, authority.certificate_pem().as_bytes(), false)?;
-            say(&format!("made an authority: {}; keep {} secret\n", certificate.display(), key.display()))?;
+            say(&format!(
+                "created a certificate authority (CA): {}; keep {} secret\n",
+                certificate.display(),
+                key.display()
+            ))?;
             Ok(authority)
         }
         (is_there, _) => {
             let (there, missing) = if is_there { (&certificate, &key) } else { (&key, &certificate) };
             Err(Failure::Input(format!(
-                "{} is there without {}: an authority needs both. Give the other back, or name another --dir",
+                "{} exists but {} is missing, and the CA requires both; restore the missing file, or use a \
+                 different --dir",
                 there.display(),
                 missing.display()
             )))
@@ -233,6 +261,6 @@ mod tests {
             assert_eq!(found & 0o777, mode, "{name}");
         }
         fs::remove_file(dir.path().join("new/ca.key")).unwrap();
-        assert!(issue(&args(true), "bob", "bob", &[]).unwrap_err().to_string().contains("needs both"));
+        assert!(issue(&args(true), "bob", "bob", &[]).unwrap_err().to_string().contains("requires both"));
     }
 }

@@ -54,7 +54,7 @@ pub(crate) struct Timer {
 impl Timer {
     #[allow(deprecated, reason = "what replaces it is unsafe, for types that may close what they own; OwnedFd cannot")]
     pub(crate) fn new() -> Result<Timer, LoadError> {
-        let machine = |source| LoadError::Machine { what: "making a timer", source };
+        let machine = |source| LoadError::Machine { what: "failed to create a timer", source };
         let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
         let descriptor =
             timerfd_create(TimerfdClockId::Monotonic, flags).map_err(|error| machine(io::Error::from(error)))?;

@@ -214,7 +214,7 @@ impl Site<'_> {
 
     fn address(&self, broker: i32) -> Result<String, ClientError> {
         self.cluster.address(broker).ok_or_else(|| ClientError::NoBroker {
-            reason: format!("broker {broker} leads a partition and is not in the metadata"),
+            reason: format!("broker {broker} is a partition leader but is missing from the metadata"),
         })
     }
 }
@@ -278,7 +278,7 @@ fn record_bytes(produce: &Produce) -> usize {
 
 pub(crate) fn random_u64() -> Result<u64, LoadError> {
     getrandom::u64().map_err(|error| LoadError::Machine {
-        what: "getting random bytes",
+        what: "failed to get random bytes",
         source: std::io::Error::other(error.to_string()),
     })
 }

@@ -91,7 +91,9 @@ impl OpenMessaging {
         let mut file = OpenMessaging::default();
         let entries = flat_map(text)?;
         if entries.is_empty() {
-            return Err(LoadError::Workload("the file is empty: a workload names topics, clients and rates".into()));
+            return Err(LoadError::Workload(
+                "the workload file is empty; it must specify topics, clients and rates".into(),
+            ));
         }
         for (line, key, value) in entries {
             file.set(&key, &value).map_err(|reason| refusal(line, &reason))?;
@@ -154,13 +156,13 @@ impl OpenMessaging {
         let path = if near.exists() { near } else { file.clone() };
         let bytes = std::fs::read(&path).map_err(|error| {
             LoadError::Workload(format!(
-                "payloadFile {}: {error}; with useRandomizedPayloads: true it is not needed",
+                "payloadFile {}: {error}; fix the path, or set useRandomizedPayloads: true",
                 path.display()
             ))
         })?;
         if bytes.len() != self.message_size {
             let text = format!(
-                "payloadFile {} has {} bytes, messageSize says {}",
+                "payloadFile {} has {} bytes, but messageSize is {}",
                 path.display(),
                 bytes.len(),
                 self.message_size
@@ -186,7 +188,11 @@ impl OpenMessaging {
                 self.has_keys = match value {
                     "NO_KEY" => false,
                     "KEY_ROUND_ROBIN" | "RANDOM_NANO" => true,
-                    _ => return Err(format!("keyDistributor is NO_KEY, KEY_ROUND_ROBIN or RANDOM_NANO, not {value}")),
+                    _ => {
+                        return Err(format!(
+                            "keyDistributor must be NO_KEY, KEY_ROUND_ROBIN or RANDOM_NANO, not {value}"
+                        ));
+                    }
                 }
             }
             "subscriptionsPerTopic" => self.subscriptions_per_topic = number(key, value, 0.0..=1e6)? as usize,
@@ -196,8 +202,8 @@ impl OpenMessaging {
             "consumerBacklogSizeGB" => self.consumer_backlog_size_gb = number(key, value, 0.0..=1e6)?,
             "testDurationMinutes" => self.test_duration = minutes(key, value)?,
             "warmupDurationMinutes" => self.warmup_duration = minutes(key, value)?,
-            "backlogDrainRatio" => return Err("backlogDrainRatio is not possible; leave it out".into()),
-            _ => return Err(format!("{key} is no key of a workload file")),
+            "backlogDrainRatio" => return Err("backlogDrainRatio is not supported; remove it".into()),
+            _ => return Err(format!("unknown workload key {key}")),
         }
         Ok(())
     }
@@ -210,7 +216,7 @@ fn refusal(line: usize, reason: &str) -> LoadError {
 fn number(key: &str, value: &str, range: std::ops::RangeInclusive<f64>) -> Result<f64, String> {
     // Numbers are written with underscores where they are long.
     let parsed: Option<f64> = value.replace('_', "").parse().ok();
-    let bad = || format!("{key} is a number from {} to {}, not {value}", range.start(), range.end());
+    let bad = || format!("{key} must be a number from {} to {}, not {value}", range.start(), range.end());
     parsed.filter(|number| range.contains(number)).ok_or_else(bad)
 }
 
@@ -219,7 +225,7 @@ fn minutes(key: &str, value: &str) -> Result<Duration, String> {
 }
 
 fn flag(key: &str, value: &str) -> Result<bool, String> {
-    value.to_ascii_lowercase().parse().map_err(|_| format!("{key} is true or false, not {value}"))
+    value.to_ascii_lowercase().parse().map_err(|_| format!("{key} must be true or false, not {value}"))
 }
 
 /// The entries of a map of scalars, each with its line; those that are empty left out.
@@ -233,7 +239,7 @@ fn flat_map(text: &str) -> Result<Vec<(usize, String, String)>, LoadError> {
             Event::Scalar(value, ..) if depth == 1 => match key.take() {
                 None => key = Some(value.into_owned()),
                 Some(key) if entries.iter().any(|(_, there, _)| *there == key) => {
-                    return Err(refusal(line, &format!("{key} is here twice")));
+                    return Err(refusal(line, &format!("duplicate key {key}")));
                 }
                 Some(_) if matches!(&*value, "" | "null" | "~") => {}
                 Some(key) => entries.push((line, key, value.into_owned())),
@@ -241,7 +247,12 @@ fn flat_map(text: &str) -> Result<Vec<(usize, String, String)>, LoadError> {
             Event::MappingStart(..) if depth == 0 => depth = 1,
             Event::MappingEnd => depth = 0,
             Event::Nothing | Event::StreamStart | Event::StreamEnd | Event::DocumentStart(_) | Event::DocumentEnd => {}
-            _ => return Err(refusal(line, "a workload file is a map of names and plain values, one a line")),
+            _ => {
+                return Err(refusal(
+                    line,
+                    "a workload file must contain one `key: value` pair per line, with scalar values",
+                ));
+            }
         }
     }
     Ok(entries)
@@ -313,15 +324,15 @@ mod tests {
     #[test]
     fn what_cannot_be_followed_is_refused_with_its_line() {
         for (text, words) in [
-            ("topics: 1\nproducerRates: 5\n", "line 2: producerRates is no key"),
-            ("", "the file is empty"),
-            ("# name: x\n\n", "the file is empty"),
-            ("topics: many\n", "line 1: topics is a number"),
-            ("topics: 1\ntopics: 2\n", "line 2: topics is here twice"),
-            ("name: [a, b]\n", "line 1: a workload file is a map"),
-            ("- a\n", "line 1: a workload file is a map"),
-            ("name: x\nbacklogDrainRatio: 2\n", "line 2: backlogDrainRatio is not possible"),
-            ("messageSize: 0\n", "messageSize is a number from 1"),
+            ("topics: 1\nproducerRates: 5\n", "line 2: unknown workload key producerRates"),
+            ("", "the workload file is empty"),
+            ("# name: x\n\n", "the workload file is empty"),
+            ("topics: many\n", "line 1: topics must be a number"),
+            ("topics: 1\ntopics: 2\n", "line 2: duplicate key topics"),
+            ("name: [a, b]\n", "line 1: a workload file must contain"),
+            ("- a\n", "line 1: a workload file must contain"),
+            ("name: x\nbacklogDrainRatio: 2\n", "line 2: backlogDrainRatio is not supported"),
+            ("messageSize: 0\n", "messageSize must be a number from 1"),
         ] {
             let refused = OpenMessaging::parse(text).unwrap_err().to_string();
             assert!(refused.contains(words), "{text}: {refused}");

@@ -85,7 +85,7 @@ impl Keys {
         partitions.retain(|_| has_keys.next().unwrap_or(false));
         of.retain(|keys| !keys.is_empty());
         if of.is_empty() {
-            let text = format!("none of {} keys belongs to a partition of this broker: take more keys", produce.keys);
+            let text = format!("none of the {} keys maps to a partition on this broker; increase --keys", produce.keys);
             return Err(LoadError::Workload(text));
         }
         Ok(Some(Keys { of, next: 0 }))

@@ -111,8 +111,8 @@ impl Reader {
                     errors = 0;
                     continue;
                 }
-                Ok(Answered::Refused) => "every fetch is refused",
-                Ok(Answered::Moved) => "nobody leads it",
+                Ok(Answered::Refused) => "every fetch request failed",
+                Ok(Answered::Moved) => "the partition has no leader",
                 Err(lost) => {
                     self.meter.fetch_failed(lost.0, self.clock.now());
                     self.session.lose();

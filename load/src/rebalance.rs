@@ -61,7 +61,10 @@ pub async fn rebalance(
     stop: impl Future<Output = ()>,
 ) -> Result<Rebalanced, LoadError> {
     if !(1..CONNECTIONS_MAX).contains(&wanted.members) {
-        return Err(LoadError::Workload(format!("a group has 1 to {} members here", CONNECTIONS_MAX - 1)));
+        return Err(LoadError::Workload(format!(
+            "the number of group members must be from 1 to {}",
+            CONNECTIONS_MAX - 1
+        )));
     }
     let target: Target = target.into();
     let mut stop = pin!(stop);
@@ -190,13 +193,15 @@ impl Round<'_> {
                     return Ok::<i32, LoadError>(generation);
                 }
                 if let Some(ended) = self.members.iter().find(|member| member.task.is_finished()) {
-                    let last = *ended.state.borrow();
-                    return Err(LoadError::Workload(format!("a member has given up; it was at {last:?}")));
+                    let State { generation_id, partitions } = *ended.state.borrow();
+                    return Err(LoadError::Workload(format!(
+                        "a group member stopped unexpectedly in generation {generation_id}, with {partitions} assigned partitions"
+                    )));
                 }
             }
         };
         let late = || {
-            let text = format!("group {} has not settled after {} s", self.group_id, PATIENCE.as_secs());
+            let text = format!("group {} is not stable after {} s", self.group_id, PATIENCE.as_secs());
             Err(LoadError::Workload(text))
         };
         timeout(PATIENCE, settled).await.unwrap_or_else(|_| late())

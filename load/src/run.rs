@@ -358,8 +358,8 @@ fn has_read(count: u64, before: Option<u64>, read: u64, quiet: Duration) -> Resu
     }
     if quiet > NOTHING_MAX {
         return Err(LoadError::Workload(format!(
-            "{since} of {count} records have come after the warm-up, and nothing for {} s: ask for fewer, or see that \
-             somebody writes them",
+            "received {since} of {count} records after the warm-up, then none for {} s; lower --records, or check \
+             that a producer is running",
             NOTHING_MAX.as_secs()
         )));
     }
@@ -390,7 +390,12 @@ async fn gather(
             }
         }
     };
-    let late = || LoadError::Workload(format!("the groups are not complete after {} s", JOIN_PATIENCE.as_secs()));
+    let late = || {
+        LoadError::Workload(format!(
+            "the consumer groups are still missing members after {} s",
+            JOIN_PATIENCE.as_secs()
+        ))
+    };
     timeout(JOIN_PATIENCE, all_there).await.unwrap_or_else(|_| Err(late()))
 }
 
@@ -404,7 +409,7 @@ fn take_stock(tally: &Tally, totals: &mut [Counts; 2], since: Duration) -> Pace 
 }
 
 pub(crate) fn joined<T>(ended: Result<Result<T, LoadError>, JoinError>) -> Result<T, LoadError> {
-    ended.unwrap_or_else(|error| Err(LoadError::Workload(format!("a connection has ended badly: {error}"))))
+    ended.unwrap_or_else(|error| Err(LoadError::Workload(format!("a connection task failed: {error}"))))
 }
 
 /// What this process has used so far.

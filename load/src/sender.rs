@@ -324,7 +324,7 @@ async fn new_identity(cluster: &Cluster) -> Result<Identity, ClientError> {
     let begun = Instant::now();
     loop {
         let answer = cluster.any().await?.send(&request).await?;
-        match ClientError::check("a producer id", answer.error_code, None) {
+        match ClientError::check("a producer ID", answer.error_code, None) {
             Ok(()) => return Ok(Identity { producer_id: answer.producer_id, epoch: answer.producer_epoch }),
             Err(failure) if !failure.is_retriable() || begun.elapsed() > RECONNECT_PATIENCE => return Err(failure),
             Err(_) => tokio::time::sleep(RECONNECT_PAUSE).await,

@@ -69,8 +69,8 @@ async fn find_all(cluster: &Cluster, wanted: &Topics, prepared: &mut Prepared) -
         if is_unknown {
             let new = wanted.create.as_ref().ok_or_else(|| {
                 LoadError::Workload(format!(
-                    "there is no topic {name}; `ottla perf produce {} --keep` makes one and fills it, and \
-                     without --topic a topic is made and filled for the occasion",
+                    "topic {name} does not exist; create and fill it with `ottla perf produce {} --keep`, or omit \
+                     --topic to use a temporary topic",
                     security::escape::ShellOption("--topic", name)
                 ))
             })?;

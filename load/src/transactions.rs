@@ -95,17 +95,17 @@ pub struct Transacted {
 impl Transact {
     fn check(&self) -> Result<(), LoadError> {
         let refusal = if !(1..=CONNECTIONS_MAX).contains(&self.producers) {
-            format!("{} producers; 1 to {CONNECTIONS_MAX} are possible", self.producers)
+            format!("invalid number of producers {}: it must be from 1 to {CONNECTIONS_MAX}", self.producers)
         } else if self.batch_records == 0 || self.size == TransactionSize::Records(0) {
-            "a batch and a transaction have at least 1 record".into()
+            "batches and transactions must contain at least 1 record".into()
         } else if self.values.bytes().saturating_mul(self.batch_records) > BATCH_BYTES_MAX {
-            format!("a batch has at most {BATCH_BYTES_MAX} bytes")
+            format!("a batch must not exceed {BATCH_BYTES_MAX} bytes")
         } else if self.rate.is_some_and(|rate| !(f64::MIN_POSITIVE..=RATE_MAX).contains(&rate)) {
-            format!("a rate is more than 0 and at most {RATE_MAX:e} records a second")
+            format!("the rate must be greater than 0 and at most {RATE_MAX:e} records per second")
         } else if let Some(seconds) = self.seconds_each().filter(|seconds| *seconds > self.duration.as_secs_f64()) {
             format!(
-                "at this rate a producer has the records of one transaction after {seconds:.1} s, and only {:.1} s are \
-                 measured: take a longer duration, smaller transactions or fewer producers",
+                "at this rate a producer needs {seconds:.1} s to fill one transaction, but the test lasts only \
+                 {:.1} s; increase --duration, or reduce --transaction-records or --producers",
                 self.duration.as_secs_f64()
             )
         } else {
@@ -212,7 +212,7 @@ async fn measure(
         match done {
             None => break,
             Some(Ok(result)) => counts.add(&result?),
-            Some(Err(failed)) => return Err(LoadError::Workload(format!("a producer ended: {failed}"))),
+            Some(Err(failed)) => return Err(LoadError::Workload(format!("a producer failed: {failed}"))),
         }
     }
     let seconds = clock.now().min(until).saturating_sub(from) as f64 / NANOS_PER_SECOND;

@@ -200,32 +200,33 @@ impl Workload {
     pub fn check(&self) -> Result<(), LoadError> {
         let refuse = |text: String| Err(LoadError::Workload(text));
         if self.topics.names.is_empty() || (self.produce.is_none() && self.consume.is_none()) {
-            return refuse("there is nothing to do: no topic, or nobody who writes or reads".into());
+            return refuse("the workload is empty: it requires a topic and at least one producer or consumer".into());
         }
         if self.length == Length::Everything && self.produce.is_some() {
-            return refuse("a producer never comes to the end of everything; say how long, or how many records".into());
+            return refuse("a workload with a producer requires a duration or a number of records".into());
         }
         if let Some(produce) = &self.produce {
             produce.check(self.consume.is_some_and(|consume| !consume.joined))?;
         }
         if self.consume.is_some_and(|consume| consume.repeats && (consume.joined || self.produce.is_some())) {
-            return refuse("only consumers without a producer, and without a group, can read the same again".into());
+            return refuse("records can be re-read only in a consumer-only workload without consumer groups".into());
         }
         if self.consume.is_some_and(|consume| consume.after_bytes > 0 && (consume.joined || self.produce.is_none())) {
-            return refuse(
-                "a backlog needs a producer, and consumers whose partitions are dealt out beforehand".into(),
-            );
+            return refuse("a backlog requires a producer, and consumers with manually assigned partitions".into());
         }
         let readers = self.consume.map_or(0, |consume| consume.groups.saturating_mul(consume.consumers));
         let writers = self.produce.as_ref().map_or(0, |produce| produce.connections);
         let connections = readers.saturating_add(writers).saturating_mul(self.topics.names.len());
         if connections == 0 || connections > CONNECTIONS_MAX {
-            return refuse(format!("{connections} connections; 1 to {CONNECTIONS_MAX} are possible"));
+            return refuse(format!(
+                "invalid number of connections {connections}: it must be from 1 to {CONNECTIONS_MAX}"
+            ));
         }
         let bytes = self.memory_bytes();
         if bytes > MEMORY_MAX {
             return refuse(format!(
-                "this may take {} MiB of memory, and {} are allowed: fewer connections or keys, smaller batches or fetches",
+                "the workload may use {} MiB of memory, but the limit is {} MiB; use fewer connections or keys, \
+                 or smaller batches or fetches",
                 bytes >> 20,
                 MEMORY_MAX >> 20
             ));
@@ -257,24 +258,24 @@ impl Produce {
     fn check(&self, is_stamped: bool) -> Result<(), LoadError> {
         let bytes = self.values.bytes();
         let refusal = if !(1..=BYTES_MAX).contains(&bytes) || self.batch_bytes > BYTES_MAX {
-            format!("records and batches have 1 to {BYTES_MAX} bytes")
+            format!("record and batch sizes must be from 1 to {BYTES_MAX} bytes")
         } else if is_stamped && bytes < STAMP_BYTES {
-            format!("to be timed end to end, a record needs at least {STAMP_BYTES} bytes")
+            format!("measuring end-to-end latency requires records of at least {STAMP_BYTES} bytes")
         } else if self.rate.is_some_and(|rate| !(f64::MIN_POSITIVE..=RATE_MAX).contains(&rate)) {
             format!(
-                "a rate is more than 0 and at most {RATE_MAX:e} records a second; leave it out for as many as possible"
+                "the rate must be greater than 0 and at most {RATE_MAX:e} records per second; omit it for maximum \
+                 throughput"
             )
         } else if self.searches_rate && self.rate.is_none() {
-            "a search for the rate begins with one".into()
+            "searching for the sustainable rate requires an initial rate".into()
         } else if self.in_flight == 0 {
-            "at least 1 request has to be in flight".into()
+            "the number of in-flight requests must be at least 1".into()
         } else if self.idempotent && (self.acks != Acks::All || self.in_flight > 5) {
-            "an idempotent producer waits for all acks and has at most 5 requests in flight".into()
+            "an idempotent producer requires --acks all and at most 5 in-flight requests".into()
         } else if self.pre_encoded && self.keys > 0 {
-            "a batch that is encoded once goes to every partition, and keys do not: leave one of the two out".into()
+            "--pre-encoded cannot be used with keys, because the same batch is sent to every partition".into()
         } else if self.pre_encoded && is_stamped && self.codec != Codec::None {
-            "records cannot be timed end to end in a compressed batch that is encoded once: leave one of the three out"
-                .into()
+            "end-to-end latency cannot be measured with both --pre-encoded and --compression; remove one of them".into()
         } else {
             return Ok(());
         };
@@ -339,7 +340,7 @@ mod tests {
         }
         for rate in [f64::NAN, -1.0, 0.0, 1e300, f64::INFINITY] {
             let refused = producing(Some(rate), 0).check().unwrap_err().to_string();
-            assert!(refused.contains("a rate is more than 0"), "{rate}: {refused}");
+            assert!(refused.contains("the rate must be greater than 0"), "{rate}: {refused}");
         }
     }
 }

@@ -122,7 +122,7 @@ fn what_the_environment_says_counts_for_the_directory_too() {
     };
     // A broker with this variable would not start on a directory of another cluster.
     let refused = format("CLUSTER_ID", "another");
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("give --cluster-id another"), "{refused:?}");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("Use --cluster-id another"), "{refused:?}");
     assert!(!refused.status.success() && !directory.join("data").exists(), "{refused:?}");
     let output = format("KAFKA_NODE_ID", "7");
     assert!(output.status.success(), "{output:?}");
@@ -139,7 +139,7 @@ fn a_node_of_several_has_the_directory_that_all_were_told() {
         (1..).zip(ids).map(|(id, directory_id)| format!("{id}@localhost:909{id}:{directory_id}")).collect();
     let arguments = format!("-t AAAAAAAAQACAAAAAAAAAAQ -I {}", nodes.join(","));
     let refused = format(directory, &arguments);
-    assert!(refused.code == 1 && refused.err.contains("name all of them in"), "one server is no cluster: {refused:?}");
+    assert!(refused.code == 1 && refused.err.contains("List all of them in"), "one server is no cluster: {refused:?}");
     let file = directory.join("server.properties");
     let settings = std::fs::read_to_string(&file).unwrap();
     let servers = "bootstrap.servers=localhost:9091,localhost:9092,localhost:9093\n";

@@ -13,19 +13,20 @@ use crate::output::say;
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
     COMMAND_CONFIG,
-    switch("alter", "Make a subscription, or change it"),
+    switch("alter", "Create or alter a subscription"),
     switch("delete", "Delete a subscription"),
-    switch("describe", "Print subscriptions with their settings"),
-    switch("list", "Print the names of subscriptions"),
-    value("name", "name", "This subscription"),
-    switch("generate-name", "alter: a new subscription with a random name"),
-    value("interval", "ms", "alter: how often clients push; empty for the default"),
+    switch("describe", "Describe subscriptions and their configuration"),
+    switch("list", "List subscription names"),
+    value("name", "name", "Name of the subscription"),
+    switch("generate-name", "alter: create a subscription with a random name"),
+    value("interval", "ms", "alter: metrics push interval; leave empty to reset it to the default"),
     value(
         "match",
         "k1=v1,k2=v2",
-        "alter: clients whose client_id, client_instance_id, client_software_name, client_software_version, client_source_address and client_source_port match these expressions",
+        "alter: select clients by regular expressions on client_id, client_instance_id, client_software_name, \
+         client_software_version, client_source_address and client_source_port",
     ),
-    value("metrics", "m1,m2", "alter: prefixes of the names of metrics, * for all of them"),
+    value("metrics", "m1,m2", "alter: metric name prefixes, or * for all metrics"),
 ];
 
 pub(crate) async fn run(parsed: &Parsed) -> Outcome {

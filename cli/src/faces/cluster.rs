@@ -10,11 +10,11 @@ use crate::failure::{Failure, Outcome};
 use crate::output::say;
 
 pub(crate) const FLAGS: &[Flag] = &[
-    value("bootstrap-server", "host:port", "Brokers to connect to, with commas between them").or(&["b"]),
+    value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to").or(&["b"]),
     BOOTSTRAP_CONTROLLER.or(&["C"]),
-    value("command-config", "file", "Properties of the client").or(&["config", "c"]),
-    value("id", "n", "unregister: the broker that is not coming back").or(&["i"]),
-    switch("include-fenced-brokers", "list-endpoints: also brokers that do not serve"),
+    value("command-config", "file", "Client properties file").or(&["config", "c"]),
+    value("id", "n", "unregister: ID of the permanently removed broker").or(&["i"]),
+    switch("include-fenced-brokers", "list-endpoints: include fenced brokers"),
 ];
 
 pub(crate) async fn run(parsed: &Parsed) -> Outcome {

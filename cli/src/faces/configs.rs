@@ -28,30 +28,30 @@ const ENTITIES: [(&str, &str, &str, Option<Kind>); 8] = [
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
-    value("bootstrap-controller", "host:port", "Not possible: brokers are asked, with --bootstrap-server"),
+    value("bootstrap-controller", "host:port", "Not supported: use --bootstrap-server"),
     COMMAND_CONFIG,
-    switch("alter", "Change settings"),
-    switch("describe", "Show settings"),
-    switch("all", "With --describe, those too that are not set for this one"),
+    switch("alter", "Alter the configuration"),
+    switch("describe", "Describe the configuration"),
+    switch("all", "With --describe, include inherited and default values"),
     value("entity-type", "type", "topics, brokers, broker-loggers, users, clients, ips, client-metrics or groups"),
-    value("entity-name", "name", "Topic, broker id, user, client id, address or group"),
-    switch("entity-default", "What holds for all brokers, or all others"),
-    value("add-config", "k=v,k=[v,v]", "Settings to make"),
-    value("add-config-file", "file", "Settings to make, as properties"),
-    value("delete-config", "k,k", "Settings to take back"),
-    switch("force", "No effect: nothing is asked"),
-    value("topic", "name", "This topic"),
-    value("client", "id", "Quotas of this client"),
-    switch("client-defaults", "Quotas of all clients"),
-    value("user", "name", "Quotas of this user"),
-    switch("user-defaults", "Quotas of all users"),
-    value("broker", "id", "This broker"),
-    switch("broker-defaults", "All brokers"),
-    value("broker-logger", "id", "The log levels of this broker"),
-    value("ip", "address", "Quotas of this address"),
-    switch("ip-defaults", "Quotas of all addresses"),
-    value("client-metrics", "name", "This subscription to clients' metrics"),
-    value("group", "name", "This group"),
+    value("entity-name", "name", "Topic name, broker ID, user, client ID, IP address or group ID"),
+    switch("entity-default", "Use the default entity of the entity type"),
+    value("add-config", "k=v,k=[v,v]", "Configuration values to set"),
+    value("add-config-file", "file", "Properties file with the configuration values to set"),
+    value("delete-config", "k,k", "Configuration keys to remove"),
+    switch("force", "No effect: this tool never prompts for confirmation"),
+    value("topic", "name", "Topic name"),
+    value("client", "id", "Client ID, for quotas"),
+    switch("client-defaults", "Default quotas for all client IDs"),
+    value("user", "name", "User name, for quotas and SCRAM credentials"),
+    switch("user-defaults", "Default quotas for all users"),
+    value("broker", "id", "Broker ID"),
+    switch("broker-defaults", "Default configuration for all brokers"),
+    value("broker-logger", "id", "Broker ID, for log levels"),
+    value("ip", "address", "IP address, for connection quotas"),
+    switch("ip-defaults", "Default connection quotas for all IP addresses"),
+    value("client-metrics", "name", "Name of the client metrics subscription"),
+    value("group", "name", "Group ID"),
 ];
 
 /// A kind of entity as `--entity-type` calls it, what it is unless it has quotas, and its name; empty for the default.
@@ -71,7 +71,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     if parsed.has("bootstrap-controller") {
         return Err(Failure::Input(match parsed.has("bootstrap-server") {
             true => "Only one of --bootstrap-server or --bootstrap-controller can be specified".into(),
-            false => "Settings are asked of brokers: give --bootstrap-server instead of --bootstrap-controller".into(),
+            false => "--bootstrap-controller is not supported by this tool; use --bootstrap-server instead".into(),
         }));
     }
     let chosen = chosen(parsed)?;

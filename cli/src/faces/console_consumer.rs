@@ -18,29 +18,34 @@ use crate::subscription::ReadSettings;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
-    value("topic", "name", "Print this topic"),
-    value("include", "regex", "Print the topics of these names, also those that are made later").or(&["whitelist"]),
-    value("partition", "n", "Only this partition"),
-    value("offset", "n", "With --partition, where to begin: a number, earliest or latest"),
-    switch("from-beginning", "Begin with the first record where the group has no position"),
-    value("group", "name", "Read as a member of this group, which remembers its position"),
-    value("max-messages", "n", "End after so many records"),
-    value("timeout-ms", "ms", "End when no record came for so long"),
-    value("command-property", "key=value", "A setting of the consumer; may be repeated").or(&["consumer-property"]),
-    value("command-config", "file", "Settings of the consumer").or(&["consumer.config"]),
+    value("topic", "name", "Topic to consume from"),
+    value("include", "regex", "Regular expression of the topics to consume from, including topics created later")
+        .or(&["whitelist"]),
+    value("partition", "n", "Partition to consume from"),
+    value("offset", "n", "With --partition, the starting offset: a number, earliest or latest"),
+    switch("from-beginning", "Start from the earliest offset if the group has no committed offset"),
+    value("group", "name", "Consumer group to join and commit offsets for"),
+    value("max-messages", "n", "Exit after this number of records"),
+    value("timeout-ms", "ms", "Exit if no record arrives within this time"),
+    value("command-property", "key=value", "Consumer property; can be repeated").or(&["consumer-property"]),
+    value("command-config", "file", "Consumer properties file").or(&["consumer.config"]),
     value(
         "formatter",
         "class",
-        "One of Kafka's own: Default-, Logging-, NoOp-, Offsets-, GroupMetadata- or TransactionLogMessageFormatter",
+        "Built-in formatter: Default-, Logging-, NoOp-, Offsets-, GroupMetadata- or TransactionLogMessageFormatter",
     ),
-    value("formatter-property", "key=value", "print.key, print.timestamp, key.separator and so on; may be repeated")
-        .or(&["property"]),
-    value("formatter-config", "file", "The same in a file"),
-    value("key-deserializer", "class", "What keys are"),
-    value("value-deserializer", "class", "What values are"),
-    value("isolation-level", "level", "read_uncommitted, as without it, or read_committed"),
-    switch("skip-message-on-error", "Go on when a record cannot be printed"),
-    switch("enable-systest-events", "Say shutdown_complete at the end"),
+    value(
+        "formatter-property",
+        "key=value",
+        "Formatter property, such as print.key, print.timestamp or key.separator; can be repeated",
+    )
+    .or(&["property"]),
+    value("formatter-config", "file", "Formatter properties file"),
+    value("key-deserializer", "class", "Deserializer for keys"),
+    value("value-deserializer", "class", "Deserializer for values"),
+    value("isolation-level", "level", "Isolation level: read_uncommitted (default) or read_committed"),
+    switch("skip-message-on-error", "Skip records that cannot be formatted instead of exiting"),
+    switch("enable-systest-events", "Print shutdown_complete on exit"),
 ];
 
 pub(crate) async fn run(parsed: &Parsed) -> Outcome {
@@ -109,7 +114,8 @@ fn read_settings(parsed: &Parsed, settings: &mut Properties) -> Result<ReadSetti
         }
     };
     let look_interval = settings.take("metadata.max.age.ms").map(|age| {
-        let invalid = |_| Failure::Input(format!("metadata.max.age.ms={age}: a number of milliseconds"));
+        let invalid =
+            |_| Failure::Input(format!("invalid metadata.max.age.ms={age}: expected a number of milliseconds"));
         age.parse().map(Duration::from_millis).map_err(invalid)
     });
     Ok(ReadSettings {
@@ -178,7 +184,8 @@ fn read_args(parsed: &Parsed, settings: &mut Properties) -> Result<ReadArgs, Fai
             Some(duration) => args.since_ms = Some(when::ago_ms(duration)?),
             None => {
                 return Err(Failure::Input(format!(
-                    "auto.offset.reset={other}: only earliest, latest and by_duration:PT1H are possible"
+                    "unsupported auto.offset.reset={other}: use earliest, latest or a duration such as \
+                     by_duration:PT1H"
                 )));
             }
         },

@@ -16,16 +16,21 @@ use crate::schema::Encoder;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
-    value("topic", "name", "Write to this topic"),
-    value("compression-codec", "codec", "none, gzip (when nothing follows), snappy, lz4 or zstd").optional(),
-    value("request-required-acks", "acks", "-1 or all (without it), 1 or 0"),
-    value("reader-property", "key=value", "parse.key, key.separator, parse.headers and so on; may be repeated")
-        .or(&["property"]),
-    value("reader-config", "file", "The same in a file"),
-    value("command-property", "key=value", "A setting of the producer; may be repeated").or(&["producer-property"]),
-    value("command-config", "file", "Settings of the producer").or(&["producer.config"]),
+    value("topic", "name", "Topic to produce to"),
+    value("compression-codec", "codec", "Compression codec: none, gzip (if no value is given), snappy, lz4 or zstd")
+        .optional(),
+    value("request-required-acks", "acks", "Required acknowledgements: -1 or all (default), 1 or 0"),
+    value(
+        "reader-property",
+        "key=value",
+        "Reader property, such as parse.key, key.separator or parse.headers; can be repeated",
+    )
+    .or(&["property"]),
+    value("reader-config", "file", "Reader properties file"),
+    value("command-property", "key=value", "Producer property; can be repeated").or(&["producer-property"]),
+    value("command-config", "file", "Producer properties file").or(&["producer.config"]),
     value("line-reader", "class", "LineMessageReader, or Confluent's Avro-, JsonSchema- or ProtobufMessageReader"),
-    switch("sync", "End at a record that is refused. Each bundle of lines is acknowledged before the next is sent"),
+    switch("sync", "Exit when a record is rejected; each batch of lines is acknowledged before the next is sent"),
     java_only("batch-size"),
     java_only("message-send-max-retries"),
     java_only("retry-backoff-ms"),
@@ -69,13 +74,14 @@ async fn produce(parsed: &Parsed, reader: &str) -> Outcome {
         None => settings.take("compression.type"),
     };
     let codec = codec.as_deref().unwrap_or("none");
-    let compression = Codec::from_name(codec)
-        .ok_or_else(|| Failure::Usage(format!("Unknown compression name: {codec}; none, gzip, snappy, lz4 or zstd")))?;
+    let compression = Codec::from_name(codec).ok_or_else(|| {
+        Failure::Usage(format!("Unknown compression name: {codec}; use none, gzip, snappy, lz4 or zstd"))
+    })?;
     let acks = match parsed.value("request-required-acks")?.map(str::to_owned).or(settings.take("acks")).as_deref() {
         None | Some("all" | "-1") => Acks::All,
         Some("1") => Acks::Leader,
         Some("0") => Acks::None,
-        Some(other) => return Err(Failure::Usage(format!("acks {other}: -1 or all, 1 or 0"))),
+        Some(other) => return Err(Failure::Usage(format!("invalid acks {other}: expected -1, all, 1 or 0"))),
     };
     let is_idempotent = settings.take_flag("enable.idempotence").unwrap_or(acks == Acks::All);
     if is_idempotent && acks != Acks::All {
@@ -120,8 +126,8 @@ impl Reader {
             "LineMessageReader" => None,
             name => Some(SchemaReader::of_class(name, parsed, &mut settings, parses_key)?.ok_or_else(|| {
                 Failure::Input(format!(
-                    "{class} is a Java class, which cannot be loaded here; there are LineMessageReader, AvroMessageReader, \
-                     JsonSchemaMessageReader and ProtobufMessageReader"
+                    "{class} is a Java class, which cannot be loaded; use LineMessageReader, AvroMessageReader, \
+                     JsonSchemaMessageReader or ProtobufMessageReader"
                 ))
             })?),
         };

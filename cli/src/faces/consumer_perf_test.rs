@@ -18,19 +18,19 @@ use crate::output::say;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
-    value("topic", "name", "Read this topic"),
-    value("include", "regex", "Read the topics of these names"),
-    value("num-records", "n", "Read so many records").or(&["messages"]),
-    value("group", "name", "As a member of this group; alone, without it"),
-    switch("from-latest", "Begin at the end"),
-    value("timeout", "ms", "Give up when no record came for so long: 10000, without it"),
-    switch("hide-header", "Leave out the line of headings"),
-    value("command-property", "key=value", "A setting of the consumer; may be repeated"),
-    value("command-config", "file", "Settings of the consumer").or(&["consumer.config"]),
-    value("date-format", "pattern", "How to write moments: yyyy-MM-dd HH:mm:ss:SSS, without it"),
-    switch("show-detailed-stats", "Say from time to time how it goes, and nothing at the end"),
-    value("reporting-interval", "ms", "With --show-detailed-stats, how often: 5000, without it"),
-    switch("print-metrics", "Not possible: they are the Java client's"),
+    value("topic", "name", "Topic to consume from"),
+    value("include", "regex", "Regular expression of the topics to consume from"),
+    value("num-records", "n", "Number of records to consume").or(&["messages"]),
+    value("group", "name", "Consumer group to join (default: no group)"),
+    switch("from-latest", "Start from the latest offset"),
+    value("timeout", "ms", "Exit if no record arrives within this time (default: 10000)"),
+    switch("hide-header", "Do not print the header line"),
+    value("command-property", "key=value", "Consumer property; can be repeated"),
+    value("command-config", "file", "Consumer properties file").or(&["consumer.config"]),
+    value("date-format", "pattern", "Date format for timestamps (default: yyyy-MM-dd HH:mm:ss:SSS)"),
+    switch("show-detailed-stats", "Print statistics at each reporting interval instead of a final summary"),
+    value("reporting-interval", "ms", "With --show-detailed-stats, the reporting interval (default: 5000)"),
+    switch("print-metrics", "Not supported: these metrics exist only in the Java client"),
     java_only("fetch-size"),
     java_only("socket-buffer-size"),
 ];
@@ -57,7 +57,8 @@ fn count(parsed: &Parsed) -> Result<u64, Failure> {
 
 pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     if parsed.has("print-metrics") {
-        let text = "--print-metrics is not possible: they are the Java client's; the broker's /metrics has its own";
+        let text = "--print-metrics is not supported: these metrics exist only in the Java client; use the broker's \
+             /metrics instead";
         return Err(Failure::Input(text.into()));
     }
     let format = DateFormat::new(parsed.value("date-format")?.unwrap_or("yyyy-MM-dd HH:mm:ss:SSS"))?;

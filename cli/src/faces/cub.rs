@@ -16,8 +16,8 @@ const INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("bootstrap-server", "host:port", "Brokers to connect to").or(&["b"]),
-    value("config", "file", "Properties of the client").or(&["c"]),
-    value("zookeeper_connect", "host:port", "Not possible: give -b").or(&["z"]),
+    value("config", "file", "Client properties file").or(&["c"]),
+    value("zookeeper_connect", "host:port", "Not supported: use -b").or(&["z"]),
     value("security-protocol", "name", "PLAINTEXT").or(&["s"]),
 ];
 

@@ -39,7 +39,7 @@ impl DateFormat {
                     }
                     if width > WIDTH_MAX {
                         return Err(Failure::Input(format!(
-                            "--date-format: {character} stands there {width} times in a row, at most {WIDTH_MAX} are possible"
+                            "--date-format: {character} is repeated {width} times, but the maximum is {WIDTH_MAX}"
                         )));
                     }
                     parts.push(Part::Field(character, width));
@@ -81,7 +81,7 @@ impl DateFormat {
 }
 
 fn unknown(pattern: &str, letter: &str) -> Failure {
-    Failure::Input(format!("--date-format {pattern}: {letter} is not possible; there are y, M, MM, d, H, m, s and S"))
+    Failure::Input(format!("--date-format {pattern}: {letter} is not supported; use y, M, MM, d, H, m, s and S"))
 }
 
 /// Year, month and day, from the days since 1970-01-01.

@@ -13,17 +13,21 @@ use crate::output::say;
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
     COMMAND_CONFIG,
-    switch("create", "Make a token for the user that the properties log in"),
-    switch("renew", "Put off the end of a token"),
-    switch("expire", "Set the end of a token"),
-    switch("describe", "Print tokens"),
-    value("owner-principal", "User:name", "Whose token; may be repeated with --describe").optional(),
-    value("renewer-principal", "User:name", "With --create, who else may renew it; may be repeated").optional(),
-    value("max-life-time-period", "ms", "With --create, how long it can live; -1 for as long as the broker allows")
-        .optional(),
-    value("renew-time-period", "ms", "With --renew, for how long; -1 for as long as the broker does").optional(),
-    value("expiry-time-period", "ms", "With --expire, in how long; -1 for now").optional(),
-    value("hmac", "text", "Which token").optional(),
+    switch("create", "Create a token for the authenticated user"),
+    switch("renew", "Renew a token, extending its expiry time"),
+    switch("expire", "Expire a token, immediately or after a period"),
+    switch("describe", "Describe tokens"),
+    value("owner-principal", "User:name", "Token owner; can be repeated with --describe").optional(),
+    value(
+        "renewer-principal",
+        "User:name",
+        "With --create, another principal that can renew the token; can be repeated",
+    )
+    .optional(),
+    value("max-life-time-period", "ms", "With --create, the maximum lifetime; -1 for the broker's maximum").optional(),
+    value("renew-time-period", "ms", "With --renew, the renewal period; -1 for the broker's default").optional(),
+    value("expiry-time-period", "ms", "With --expire, the time until expiry; -1 to expire immediately").optional(),
+    value("hmac", "text", "HMAC of the token").optional(),
 ];
 
 /// As Kafka's tool writes times.
@@ -64,7 +68,11 @@ async fn work(parsed: &Parsed, action: &str) -> Outcome {
     let owners = principals(parsed, "owner-principal")?;
     let hmac = || {
         let text = parsed.required("hmac")?;
-        let invalid = || Failure::Input(format!("{text} is no hmac in base64, as --create and --describe print it"));
+        let invalid = || {
+            Failure::Input(format!(
+                "{text} is not a valid base64 HMAC; use the value that --create or --describe prints"
+            ))
+        };
         Ok::<_, Failure>((text, base64::decode(text).ok_or_else(invalid)?))
     };
     let period = |flag: &str| Ok::<i64, Failure>(parsed.number(flag)?.unwrap_or(-1));

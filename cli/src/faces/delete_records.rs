@@ -20,7 +20,7 @@ pub(crate) const FLAGS: &[Flag] = &[
     value(
         "offset-json-file",
         "file",
-        r#"{"partitions":[{"topic":"t","partition":0,"offset":5}],"version":1}; -1 is the end"#,
+        r#"JSON file such as {"partitions":[{"topic":"t","partition":0,"offset":5}],"version":1}; -1 is the log end"#,
     ),
 ];
 

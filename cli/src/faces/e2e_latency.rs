@@ -19,15 +19,15 @@ use crate::output::say;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
-    value("topic", "name", "Write to this topic, and read it; it is made if it is not there"),
-    value("num-records", "n", "Write so many records"),
-    value("producer-acks", "who", "Who must have a record: 1 (the leader) or all"),
+    value("topic", "name", "Topic to produce to and consume from; created if it does not exist"),
+    value("num-records", "n", "Number of records to produce"),
+    value("producer-acks", "who", "Required acknowledgements: 1 (leader only) or all"),
     value("record-size", "bytes", "Size of each value"),
-    value("record-key-size", "bytes", "Size of each key; none, without it"),
-    value("num-headers", "n", "Headers of each record"),
-    value("record-header-key-size", "bytes", "Size of the name of each header"),
-    value("record-header-size", "bytes", "Size of the value of each header; -1 for none"),
-    value("command-config", "file", "Settings of the clients"),
+    value("record-key-size", "bytes", "Size of each key (default: no key)"),
+    value("num-headers", "n", "Number of headers per record"),
+    value("record-header-key-size", "bytes", "Size of each header key"),
+    value("record-header-size", "bytes", "Size of each header value; -1 for null"),
+    value("command-config", "file", "Client properties file"),
 ];
 
 /// What has to be said; older scripts say it without flags, in this order.
@@ -137,7 +137,8 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
                 return Err(Failure::Input(text));
             }
             Some(read) if read.key != record.key || read.value != record.value => {
-                let text = "The message read did not match the message sent: nobody else may write to the topic";
+                let text = "The message read did not match the message sent: make sure that no other producer writes to \
+                     the topic";
                 return Err(Failure::Input(text.into()));
             }
             Some(_) => {}

@@ -10,7 +10,7 @@ pub(crate) fn explain(failure: &Failure, face: &str) -> String {
     match failure {
         Failure::Said => String::new(),
         Failure::Several(all) => all.iter().map(|failure| explain(failure, face)).collect(),
-        Failure::Usage(text) => format!("{text}\n{face} --help lists the flags\n"),
+        Failure::Usage(text) => format!("{text}\n{face} --help lists the options\n"),
         Failure::Input(_) | Failure::Io(_) => format!("{failure}\n"),
         Failure::Client(_) | Failure::Exception(_) | Failure::Registry(_) => {
             format!("{}\n{}", words(failure), failure.cure_line())

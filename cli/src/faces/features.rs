@@ -10,15 +10,19 @@ use crate::failure::{Failure, Outcome};
 use crate::output::say;
 
 pub(crate) const FLAGS: &[Flag] = &[
-    value("bootstrap-server", "host:port", "Brokers to connect to, with commas between them"),
+    value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),
     BOOTSTRAP_CONTROLLER,
-    value("command-config", "file", "Properties of the client"),
-    value("node-id", "n", "describe: ask this node"),
-    value("feature", "name=level", "upgrade, downgrade, disable, feature-dependencies: this feature; may be repeated"),
-    value("release-version", "release", "upgrade, downgrade, version-mapping: all features of this release of Kafka"),
-    value("metadata", "release", "upgrade, downgrade: only metadata.version"),
-    switch("unsafe", "downgrade, disable: even if metadata is lost"),
-    switch("dry-run", "upgrade, downgrade, disable: only say whether it would be done"),
+    value("command-config", "file", "Client properties file"),
+    value("node-id", "n", "describe: ID of the node to query"),
+    value("feature", "name=level", "upgrade, downgrade, disable, feature-dependencies: the feature; can be repeated"),
+    value(
+        "release-version",
+        "release",
+        "upgrade, downgrade, version-mapping: use the feature versions of this Kafka release",
+    ),
+    value("metadata", "release", "upgrade, downgrade: change only metadata.version"),
+    switch("unsafe", "downgrade, disable: proceed even if metadata would be lost"),
+    switch("dry-run", "upgrade, downgrade, disable: validate the change without applying it"),
 ];
 
 pub(crate) async fn run(parsed: &Parsed) -> Outcome {

@@ -43,7 +43,7 @@ pub(crate) const fn value(name: &'static str, what: &'static str, help: &'static
 
 /// A flag that tunes what is inside of the Java clients: taken, so that command lines work as they are.
 pub(crate) const fn java_only(name: &'static str) -> Flag {
-    Flag { name, also: &[], takes: Takes::Number("n"), help: "No effect here: it tunes the inside of the Java client" }
+    Flag { name, also: &[], takes: Takes::Number("n"), help: "No effect: this option applies only to the Java client" }
 }
 
 impl Flag {
@@ -222,7 +222,8 @@ fn find<'a>(flags: &[&'a Flag], name: &str) -> Result<&'a Flag, Failure> {
     match (candidates.next(), candidates.next()) {
         (Some(flag), None) => Ok(flag),
         _ if name == "zookeeper" => Err(Failure::Usage(
-            "zookeeper is not a recognized option: there is no ZooKeeper, give --bootstrap-server host:9092 instead"
+            "zookeeper is not a recognized option: Ottla does not use ZooKeeper; use --bootstrap-server host:9092 \
+             instead"
                 .into(),
         )),
         _ => Err(Failure::Usage(format!("{name} is not a recognized option"))),

@@ -67,10 +67,11 @@ impl Formatter {
             Some("TransactionLogMessageFormatter") => Formatter::Transactions,
             _ => {
                 return Err(Failure::Input(format!(
-                    "{class} is a Java class, which cannot be loaded here; there are DefaultMessageFormatter, \
-                     LoggingMessageFormatter, NoOpMessageFormatter, AvroMessageFormatter, JsonSchemaMessageFormatter, \
-                     ProtobufMessageFormatter, OffsetsMessageFormatter, GroupMetadataMessageFormatter and \
-                     TransactionLogMessageFormatter; `ottla consume --json` prints JSON"
+                    "{class} is a Java class, which cannot be loaded; use DefaultMessageFormatter, \
+                     LoggingMessageFormatter, NoOpMessageFormatter, AvroMessageFormatter, \
+                     JsonSchemaMessageFormatter, ProtobufMessageFormatter, OffsetsMessageFormatter, \
+                     GroupMetadataMessageFormatter or TransactionLogMessageFormatter, or `ottla consume --json` \
+                     for JSON output"
                 )));
             }
         };

@@ -16,15 +16,16 @@ use crate::output::say;
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
     COMMAND_CONFIG,
-    value("topic", "regex", "Topics; all, without it"),
-    value("partitions", "list", "Partitions, with commas between them; all, without it"),
-    value("topic-partitions", "list", "Topics with partitions, as t:0,u:1-3,v:-2,w"),
+    value("topic", "regex", "Topics to query (default: all)"),
+    value("partitions", "list", "Comma-separated list of partitions (default: all)"),
+    value("topic-partitions", "list", "Topics and partitions, such as t:0,u:1-3,v:-2,w"),
     value(
         "time",
         "moment",
-        "-1 or latest (without it), -2 or earliest, -3 or max-timestamp, -4 or earliest-local, -5 or latest-tiered, or ms since 1970",
+        "-1 or latest (default), -2 or earliest, -3 or max-timestamp, -4 or earliest-local, -5 or latest-tiered, \
+         or a Unix timestamp in milliseconds",
     ),
-    switch("exclude-internal-topics", "Leave out the cluster's own topics"),
+    switch("exclude-internal-topics", "Exclude internal topics"),
 ];
 
 /// Which partitions are asked for.

@@ -13,11 +13,11 @@ pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
     COMMAND_CONFIG,
     switch("list", "List groups of every type"),
-    value("group-type", "type", "Only of this type: classic or consumer"),
-    value("protocol", "name", "Only those whose members speak this protocol"),
-    switch("consumer", "Only consumer groups"),
-    switch("share", "Only share groups, of which there are none yet"),
-    switch("streams", "Only streams groups, of which there are none yet"),
+    value("group-type", "type", "Filter by group type: classic or consumer"),
+    value("protocol", "name", "Filter by protocol type"),
+    switch("consumer", "List only consumer groups"),
+    switch("share", "List only share groups (Ottla has none)"),
+    switch("streams", "List only streams groups (Ottla has none)"),
 ];
 
 /// Types of groups, of which some are on other brokers only.

@@ -16,13 +16,21 @@ use crate::output::say;
 use crate::small_file::read_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
-    value("bootstrap-server", "host:port", "Brokers to connect to, with commas between them"),
-    value("command-config", "file", "Properties of the client").or(&["admin.config"]),
-    value("election-type", "preferred|unclean", "Who is to lead: the first replica, or any that is alive"),
-    value("topic", "name", "The topic of --partition"),
-    value("partition", "n", "Elect a leader of this partition"),
-    value("path-to-json-file", "file", r#"Elect leaders of {"partitions":[{"topic":"t","partition":1}]}"#),
-    switch("all-topic-partitions", "Elect leaders of all partitions that need one"),
+    value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),
+    value("command-config", "file", "Client properties file").or(&["admin.config"]),
+    value(
+        "election-type",
+        "preferred|unclean",
+        "Election type: preferred (the first replica) or unclean (any live replica)",
+    ),
+    value("topic", "name", "Topic of the partition given with --partition"),
+    value("partition", "n", "Partition to elect a leader for"),
+    value(
+        "path-to-json-file",
+        "file",
+        r#"JSON file with the partitions, such as {"partitions":[{"topic":"t","partition":1}]}"#,
+    ),
+    switch("all-topic-partitions", "Elect leaders for all eligible partitions"),
 ];
 
 pub(crate) async fn run(parsed: &Parsed) -> Outcome {

@@ -9,11 +9,11 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{commas, say};
 
 pub(crate) const FLAGS: &[Flag] = &[
-    value("bootstrap-server", "host:port", "Brokers to connect to, with commas between them"),
+    value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),
     COMMAND_CONFIG,
-    switch("describe", "Show log directories"),
-    value("topic-list", "t,u", "Only of these topics"),
-    value("broker-list", "1,2", "Only of these brokers"),
+    switch("describe", "Describe log directories"),
+    value("topic-list", "t,u", "Topics to include (default: all)"),
+    value("broker-list", "1,2", "Brokers to query (default: all)"),
 ];
 
 #[derive(Serialize)]

@@ -11,21 +11,24 @@ use crate::failure::{Failure, Outcome};
 use crate::output::say;
 
 pub(crate) const FLAGS: &[Flag] = &[
-    value("bootstrap-server", "host:port", "Brokers to connect to, with commas between them"),
+    value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),
     BOOTSTRAP_CONTROLLER,
-    value("command-config", "file", "Properties of the client"),
-    switch("status", "describe: a summary of the quorum"),
-    switch("replication", "describe: how far each member is"),
-    switch("human-readable", "describe --replication: times as their age"),
-    value("controller-id", "n", "remove-controller: not possible, the settings of the nodes say who takes part")
+    value("command-config", "file", "Client properties file"),
+    switch("status", "describe: show a summary of the quorum"),
+    switch("replication", "describe: show the replication progress of each node"),
+    switch("human-readable", "describe --replication: show timestamps as elapsed time"),
+    value("controller-id", "n", "remove-controller: not supported; quorum membership is set in the node configuration")
         .or(&["i"]),
     value(
         "controller-directory-id",
         "id",
-        "remove-controller: not possible, the settings of the nodes say who takes part",
+        "remove-controller: not supported; quorum membership is set in the node configuration",
     )
     .or(&["d"]),
-    switch("dry-run", "add-controller, remove-controller: not possible, the settings of the nodes say who takes part"),
+    switch(
+        "dry-run",
+        "add-controller, remove-controller: not supported; quorum membership is set in the node configuration",
+    ),
 ];
 
 const COLUMNS: [&str; 7] =
@@ -98,7 +101,7 @@ async fn status(parsed: &Parsed) -> Result<String, Failure> {
 }
 
 fn leader(quorum: &Described) -> Result<&ReplicaState, Failure> {
-    quorum.leader().ok_or_else(|| Failure::Input("the leader of the quorum is none of its voters; ask again".into()))
+    quorum.leader().ok_or_else(|| Failure::Input("the quorum leader is not among the voters; try again".into()))
 }
 
 fn members(quorum: &Described, replicas: &[ReplicaState]) -> String {

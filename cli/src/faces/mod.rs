@@ -108,13 +108,13 @@ pub(crate) enum Work {
     Absent(&'static str),
 }
 
-const HELP: Flag = switch("help", "Print this");
-const VERSION: Flag = switch("version", "Print the release of Apache Kafka whose tool this is");
+const HELP: Flag = switch("help", "Print this help");
+const VERSION: Flag = switch("version", "Print the Apache Kafka version that this tool is compatible with");
 const BOOTSTRAP_SERVER: Flag =
-    value("bootstrap-server", "host:port", "Brokers to connect to, with commas between them").or(&["broker-list"]);
+    value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to").or(&["broker-list"]);
 const BOOTSTRAP_CONTROLLER: Flag =
-    value("bootstrap-controller", "host:port", "Controllers to connect to; an Ottla is reached by --bootstrap-server");
-const COMMAND_CONFIG: Flag = value("command-config", "file", "Properties of the client");
+    value("bootstrap-controller", "host:port", "Controllers to connect to; for Ottla, use --bootstrap-server");
+const COMMAND_CONFIG: Flag = value("command-config", "file", "Client properties file");
 
 /// Of these Kafka's print their help, and are content, when they are given nothing.
 const EXPLAINED_TO_THE_SILENT: [&str; 3] =
@@ -194,7 +194,9 @@ pub(crate) fn broker(call: &FaceCall) -> Result<Option<(PathBuf, Vec<String>)>, 
 fn work(call: &FaceCall, settings: BrokerSettings) -> Outcome {
     match call.face.work {
         Work::Nothing(text) => return crate::output::say(&format!("{}: {text}\n", call.face.name)),
-        Work::Absent(text) => return Err(Failure::Input(format!("{} is not here: {text}", call.face.name))),
+        Work::Absent(text) => {
+            return Err(Failure::Input(format!("{} is not included in Ottla: {text}", call.face.name)));
+        }
         Work::Online(_) | Work::Offline(_) | Work::Ahead(_) | Work::Broker => {}
     }
     let flags: Vec<&Flag> = call.face.flags.iter().chain([&HELP, &VERSION]).collect();
@@ -264,7 +266,7 @@ fn of_cluster(error: ClientError) -> Failure {
     match error.code() {
         None => Failure::Client(error),
         Some(ErrorCode::MISMATCHED_ENDPOINT_TYPE) => Failure::Input(format!(
-            "{}\n  a node of Ottla is broker and controller in one: give --bootstrap-server",
+            "{}\n  every Ottla node is both broker and controller; use --bootstrap-server",
             errors::exception(&error)
         )),
         Some(_) => Failure::Exception(error),

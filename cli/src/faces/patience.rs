@@ -12,7 +12,7 @@ use super::properties::Properties;
 const TIMEOUT_MS: u64 = 60_000;
 const PAUSE: Duration = Duration::from_millis(200);
 /// What somebody can do who is sent away again and again.
-const HUNG_UP: &str = "; `ottla doctor` finds out whether the port wants TLS or a login";
+const HUNG_UP: &str = "; run `ottla doctor` to check whether the listener requires TLS or authentication";
 
 /// How long somebody looks for a broker.
 pub(super) struct Patience(Duration);

@@ -31,7 +31,7 @@ impl Payload {
         match given[..] {
             ["record-size"] => match parsed.number("record-size")?.unwrap_or(0) {
                 size if (1..=RECORD_MAX_BYTES).contains(&size) => Ok(Payload::Random(size)),
-                _ => Err(usage(&format!("--record-size is 1 to {RECORD_MAX_BYTES}"))),
+                _ => Err(usage(&format!("--record-size must be from 1 to {RECORD_MAX_BYTES}"))),
             },
             ["payload-monotonic"] => Ok(Payload::Monotonic),
             ["payload-file"] => Payload::read(parsed),
@@ -44,14 +44,17 @@ impl Payload {
         let path = parsed.required("payload-file")?;
         let delimiter = match parsed.value("payload-delimiter")?.unwrap_or("\\n") {
             "\\n" => "\n",
-            "" => return Err(usage("--payload-delimiter is not empty")),
+            "" => return Err(usage("--payload-delimiter must not be empty")),
             other => other,
         };
         let absolute = std::path::absolute(path)?;
         let unreadable = |error| Failure::Input(format!("{}: {error}", absolute.display()));
         let length = std::fs::metadata(path).map_err(unreadable)?.len();
         if length == 0 || length > FILE_MAX_BYTES {
-            let text = format!("{}: has {length} bytes, and not 1 to {FILE_MAX_BYTES}", absolute.display());
+            let text = format!(
+                "{}: the file has {length} bytes, but must have from 1 to {FILE_MAX_BYTES}",
+                absolute.display()
+            );
             return Err(Failure::Input(text));
         }
         say(&format!("Reading payloads from: {}\n", absolute.display()))?;
@@ -65,7 +68,7 @@ impl Payload {
             _ => text.trim_end_matches(delimiter).split(delimiter).map(value).collect(),
         };
         if values.is_empty() {
-            return Err(Failure::Input(format!("{}: has only blank lines", absolute.display())));
+            return Err(Failure::Input(format!("{}: the file contains only blank lines", absolute.display())));
         }
         say(&format!("Number of records read: {}\n", values.len()))?;
         Ok(Payload::File(values))

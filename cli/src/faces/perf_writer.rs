@@ -110,12 +110,14 @@ fn acks(settings: &mut Properties) -> Result<Acks, Failure> {
 
 fn timeout(settings: &mut Properties) -> Result<Duration, Failure> {
     let Some(given) = settings.take("transaction.timeout.ms") else { return Ok(DEFAULT_TIMEOUT) };
-    let invalid = |_| Failure::Usage(format!("transaction.timeout.ms={given}: a number of milliseconds"));
+    let invalid =
+        |_| Failure::Usage(format!("invalid transaction.timeout.ms={given}: expected a number of milliseconds"));
     given.trim().parse().map(Duration::from_millis).map_err(invalid)
 }
 
 fn codec(settings: &mut Properties) -> Result<Codec, Failure> {
     let name = settings.take("compression.type").unwrap_or_else(|| "none".into());
-    Codec::from_name(&name)
-        .ok_or_else(|| Failure::Usage(format!("compression.type={name}: none, gzip, snappy, lz4 or zstd")))
+    Codec::from_name(&name).ok_or_else(|| {
+        Failure::Usage(format!("invalid compression.type={name}: expected none, gzip, snappy, lz4 or zstd"))
+    })
 }

@@ -16,21 +16,21 @@ use crate::failure::{Failure, Outcome};
 use crate::output::say;
 
 pub(crate) const FLAGS: &[Flag] = &[
-    value("topic", "name", "Write to this topic"),
-    value("num-records", "n", "Write so many records"),
-    value("record-size", "bytes", "Each of this size"),
-    value("payload-file", "file", "Values to choose from by chance"),
-    value("payload-delimiter", "text", "Between the values of the file: the end of a line, without it"),
-    switch("payload-monotonic", "Count instead of random bytes"),
-    value("throughput", "n", "So many records a second; -1 for as many as possible"),
+    value("topic", "name", "Topic to produce to"),
+    value("num-records", "n", "Number of records to produce"),
+    value("record-size", "bytes", "Size of each record"),
+    value("payload-file", "file", "File of payloads, from which each record's value is chosen at random"),
+    value("payload-delimiter", "text", "Delimiter between the payloads in the file (default: newline)"),
+    switch("payload-monotonic", "Use increasing integers as payloads instead of random bytes"),
+    value("throughput", "n", "Maximum records per second; -1 for unlimited"),
     value("bootstrap-server", "host:port", "Brokers to connect to"),
-    value("command-property", "key=value", "Settings of the producer").or(&["producer-props"]).several(),
-    value("command-config", "file", "Settings of the producer").or(&["producer.config"]),
-    value("reporting-interval", "ms", "How often to say how it goes"),
-    value("warmup-records", "n", "Of the records, so many come before what is reported as the steady state"),
-    switch("print-metrics", "Not possible: the broker's /metrics has what there is"),
-    value("transactional-id", "id", "Write transactions, as this producer"),
-    value("transaction-duration-ms", "ms", "Commit a transaction when it has lasted so long; 3000, without it"),
+    value("command-property", "key=value", "Producer properties file").or(&["producer-props"]).several(),
+    value("command-config", "file", "Producer properties file").or(&["producer.config"]),
+    value("reporting-interval", "ms", "Interval between progress reports"),
+    value("warmup-records", "n", "Number of warm-up records to exclude from the steady-state results"),
+    switch("print-metrics", "Not supported: use the broker's /metrics"),
+    value("transactional-id", "id", "Produce in transactions with this transactional ID"),
+    value("transaction-duration-ms", "ms", "Commit each transaction after this duration (default: 3000)"),
 ];
 
 /// Bytes and records of a batch, as Kafka's producer has them by default.
@@ -52,7 +52,7 @@ struct Load {
 
 pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     if parsed.has("print-metrics") {
-        return Err(Failure::Input("--print-metrics is not possible; COMPAT.md lists what is".into()));
+        return Err(Failure::Input("--print-metrics is not supported; see COMPAT.md for the supported options".into()));
     }
     let topic_name = parsed.required("topic")?;
     let load = load(parsed)?;
@@ -60,8 +60,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
         Properties::load(parsed.value("command-config")?)?.add(parsed.values("command-property"))?.resolve()?;
     let of_settings = settings.take("bootstrap.servers");
     let bootstrap = parsed.value("bootstrap-server")?.map(str::to_owned).or(of_settings);
-    let missing =
-        || Failure::Usage("error: --bootstrap-server, or bootstrap.servers among the settings, is needed".into());
+    let missing = || Failure::Usage("error: --bootstrap-server or the bootstrap.servers property is required".into());
     let cluster = connect_with(&bootstrap.ok_or_else(missing)?, &mut settings).await?;
     let mut writer = Writer::new(&cluster, parsed, &mut settings).await?;
     let batch_bytes = batch_bytes(&mut settings)?;
@@ -97,7 +96,8 @@ fn due(begun: Instant, seconds: f64) -> Instant {
 
 fn batch_bytes(settings: &mut Properties) -> Result<usize, Failure> {
     let Some(size) = settings.take("batch.size") else { return Ok(BATCH_BYTES) };
-    let invalid = |_| Failure::Input(format!("Invalid value {size} for configuration batch.size: a number of bytes"));
+    let invalid =
+        |_| Failure::Input(format!("Invalid value {size} for configuration batch.size: expected a number of bytes"));
     size.trim().parse().map_err(invalid)
 }
 

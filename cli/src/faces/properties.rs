@@ -38,11 +38,11 @@ impl Properties {
         for (key, value) in self.0.iter().filter(|(key, _)| !providers.keys.contains(*key)) {
             let invalid = |cause: &str| Failure::Input(format!("{key} {cause}"));
             if !self.0.contains_key(PROTOCOL) && declared::nearest(key, &[PROTOCOL]).is_some() {
-                return Err(invalid(&format!("is not known; did you mean {PROTOCOL}?")));
+                return Err(invalid(&format!("is not a known property; did you mean {PROTOCOL}?")));
             }
             let value = match providers.resolve(value).map_err(|cause| invalid(&cause))? {
                 Some(resolved) if key == PROTOCOL && resolved.blank_reference.is_some() => {
-                    return Err(invalid("has a reference that is empty"));
+                    return Err(invalid("has a config provider reference that resolves to an empty value"));
                 }
                 Some(resolved) => resolved.value,
                 None => value.clone(),
@@ -65,7 +65,7 @@ impl Properties {
             let read = declared::properties::parse(&small_file::read(path)?).map_err(invalid)?;
             // Otherwise every setting of a damaged file would be an unknown one, and be ignored.
             if let Some(garbled) = read.iter().find(|property| property.key.trim_matches('\0').contains('\0')) {
-                return Err(invalid(format!("line {} is not text: save the file as UTF-8", garbled.line)));
+                return Err(invalid(format!("line {} is not valid UTF-8: save the file as UTF-8", garbled.line)));
             }
             properties.0.extend(read.into_iter().map(|property| (property.key, property.value)));
         }
@@ -144,7 +144,7 @@ impl Properties {
     pub(crate) fn mention_unused(&self, face: &str) {
         // Kafka's tools are told by a flag where the brokers are, whatever a file of properties says.
         for key in self.0.keys().filter(|key| *key != "bootstrap.servers") {
-            eprintln!("{face}: the setting {key} has no effect here");
+            eprintln!("{face}: the property {key} has no effect in this tool");
         }
     }
 

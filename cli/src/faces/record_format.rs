@@ -160,8 +160,8 @@ impl Deserializer {
             "UUID" => Deserializer::Uuid,
             _ => {
                 return Err(Failure::Input(format!(
-                    "{class} is a Java class, which cannot be loaded here; there are the deserializers of String, \
-                     ByteArray, Integer, Long, Short, Float, Double, Boolean and UUID"
+                    "{class} is a Java class, which cannot be loaded; use the String, ByteArray, Integer, Long, \
+                     Short, Float, Double, Boolean or UUID deserializer"
                 )));
             }
         })
@@ -169,7 +169,7 @@ impl Deserializer {
 
     fn read(self, bytes: &[u8]) -> io::Result<Cow<'_, [u8]>> {
         let size = |error: std::array::TryFromSliceError| {
-            let text = format!("{} bytes are no {self:?}: {error}", bytes.len());
+            let text = format!("cannot deserialize {} bytes as {self:?}: {error}", bytes.len());
             io::Error::new(io::ErrorKind::InvalidData, text)
         };
         let text = match self {

@@ -59,7 +59,7 @@ impl SchemaFormat {
             return Ok(None);
         }
         let Some((id, mut json)) = self.decoder.borrow_mut().part(record, part)? else {
-            let text = format!("Unknown magic byte, or a schema that is not there, at offset {}", record.offset);
+            let text = format!("Unknown magic byte, or schema not found, at offset {}", record.offset);
             return Err(io::Error::new(io::ErrorKind::InvalidData, text));
         };
         if let Some(separator) = &self.id_separator {

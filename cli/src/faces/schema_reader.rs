@@ -70,6 +70,6 @@ fn has_text_keys(settings: &mut Properties) -> Result<bool, Failure> {
         None => Ok(false),
         Some(class) if class.ends_with(".StringSerializer") => Ok(true),
         Some(class) if class.starts_with("io.confluent.") => Ok(false),
-        Some(class) => Err(Failure::Input(format!("{class} cannot be loaded here; there is StringSerializer"))),
+        Some(class) => Err(Failure::Input(format!("{class} cannot be loaded; use StringSerializer"))),
     }
 }

@@ -12,15 +12,18 @@ use crate::failure::{Failure, Outcome};
 use crate::output::say;
 
 pub(crate) const FLAGS: &[Flag] = &[
-    value("override", "key=value", "One setting; may be repeated, and wins over the file"),
-    switch("daemon", "Run in the background, with the output in $LOG_DIR/kafkaServer.out, or logs/kafkaServer.out"),
-    switch("loggc", "No effect: there is no garbage collector"),
-    value("name", "text", "No effect: there is no JVM to name"),
+    value("override", "key=value", "Override a property in the file; can be repeated"),
+    switch(
+        "daemon",
+        "Run in the background, writing output to $LOG_DIR/kafkaServer.out (default: logs/kafkaServer.out)",
+    ),
+    switch("loggc", "No effect: Ottla has no garbage collector"),
+    value("name", "text", "No effect: Ottla does not use a JVM"),
 ];
 
 pub(crate) const STOP_FLAGS: &[Flag] = &[
-    value("process-role", "role", "No effect: a process has every role"),
-    value("node-id", "n", "Not possible: kill the process that you mean"),
+    value("process-role", "role", "No effect: every Ottla process has all roles"),
+    value("node-id", "n", "Not supported: stop that node's process with kill"),
 ];
 
 /// Whoever starts Kafka by this name reads of its start on standard output.
@@ -48,7 +51,8 @@ pub(crate) fn broker(parsed: &Parsed) -> Result<(PathBuf, Vec<String>), Failure>
 pub(crate) fn start_in_background(parsed: &Parsed) -> Outcome {
     let logs = std::env::var_os("LOG_DIR").map_or_else(|| PathBuf::from("logs"), PathBuf::from);
     let path = logs.join("kafkaServer.out");
-    let unwritable = |error| Failure::Input(format!("{}: {error}; $LOG_DIR says where else it can be", path.display()));
+    let unwritable =
+        |error| Failure::Input(format!("{}: {error}; set $LOG_DIR to use a different directory", path.display()));
     std::fs::create_dir_all(&logs).map_err(unwritable)?;
     let out = File::create(&path).map_err(unwritable)?;
     Command::new(std::env::current_exe()?)
@@ -73,7 +77,7 @@ fn in_foreground(parsed: &Parsed) -> Vec<&str> {
 /// Asks every broker of this user on this machine to stop: in a container there is one.
 pub(crate) fn stop(parsed: &Parsed) -> Outcome {
     if parsed.has("node-id") {
-        return Err(Failure::Input("--node-id is not possible: kill the process that you mean".into()));
+        return Err(Failure::Input("--node-id is not supported; stop that node's process with kill".into()));
     }
     let own = std::process::id();
     let mut stopped = 0;

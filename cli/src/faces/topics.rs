@@ -30,27 +30,27 @@ const REPORTS: [&str; 4] =
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
     COMMAND_CONFIG,
-    switch("list", "List topics, one name a line"),
+    switch("list", "List topics, one per line"),
     switch("create", "Create a topic"),
     switch("delete", "Delete topics"),
-    switch("alter", "Give topics more partitions"),
-    switch("describe", "Show partitions and settings of topics"),
-    value("topic", "name", "The topic; but for --create, a regular expression"),
-    value("topic-id", "id", "With --describe, the topic of this id"),
-    value("config", "key=value", "A setting of the new topic; may be repeated"),
-    value("delete-config", "key", "Of releases before 4.0: use kafka-configs"),
-    value("partitions", "n", "Number of partitions; without it, the broker's num.partitions"),
-    value("replication-factor", "n", "Number of replicas; without it, the broker's default.replication.factor"),
-    value("replica-assignment", "list", "Brokers of each partition, as 1:2,2:3"),
-    switch(REPORTS[0], "With --describe, only partitions that lack replicas"),
-    switch(REPORTS[1], "With --describe, only partitions without a leader"),
-    switch(REPORTS[2], "With --describe, only partitions with fewer replicas in sync than min.insync.replicas"),
-    switch(REPORTS[3], "With --describe, only partitions with just min.insync.replicas in sync"),
-    switch("topics-with-overrides", "With --describe, only topics with settings of their own"),
-    switch("if-exists", "Do nothing when the topic does not exist"),
-    switch("if-not-exists", "Do nothing when the topic exists"),
-    switch("exclude-internal", "Leave out the cluster's own topics"),
-    value("partition-size-limit-per-response", "n", "No effect here: pages are put together"),
+    switch("alter", "Increase the number of partitions of topics"),
+    switch("describe", "Describe the partitions and configuration of topics"),
+    value("topic", "name", "Topic name; a regular expression, except with --create"),
+    value("topic-id", "id", "With --describe, the topic ID"),
+    value("config", "key=value", "Configuration override for the new topic; can be repeated"),
+    value("delete-config", "key", "Accepted for compatibility with Kafka before 4.0; use kafka-configs instead"),
+    value("partitions", "n", "Number of partitions (default: the broker's num.partitions)"),
+    value("replication-factor", "n", "Replication factor (default: the broker's default.replication.factor)"),
+    value("replica-assignment", "list", "Broker IDs for the replicas of each partition, such as 1:2,2:3"),
+    switch(REPORTS[0], "With --describe, show only under-replicated partitions"),
+    switch(REPORTS[1], "With --describe, show only partitions without a leader"),
+    switch(REPORTS[2], "With --describe, show only partitions whose ISR is smaller than min.insync.replicas"),
+    switch(REPORTS[3], "With --describe, show only partitions whose ISR size equals min.insync.replicas"),
+    switch("topics-with-overrides", "With --describe, show only topics with configuration overrides"),
+    switch("if-exists", "Do nothing if the topic does not exist"),
+    switch("if-not-exists", "Do nothing if the topic already exists"),
+    switch("exclude-internal", "Exclude internal topics"),
+    value("partition-size-limit-per-response", "n", "No effect: all pages of the response are always combined"),
 ];
 
 pub(crate) async fn run(parsed: &Parsed) -> Outcome {
@@ -97,7 +97,7 @@ fn check(parsed: &Parsed) -> Outcome {
         parsed.needs("partitions")?;
     }
     if parsed.has("delete-config") {
-        eprintln!("--delete-config has no effect; kafka-configs --alter --delete-config does it");
+        eprintln!("--delete-config has no effect; use kafka-configs --alter --delete-config instead");
     }
     parsed.excludes("config", &["delete", "describe", "list"])?;
     parsed.excludes("partitions", &["delete", "describe", "list"])?;
@@ -228,7 +228,7 @@ async fn delete(cluster: &Cluster, parsed: &Parsed) -> Outcome {
         is_own && !pattern.names_outright(&topic.name)
     };
     for topic in found.iter().filter(|topic| is_kept(topic)) {
-        eprintln!("{} is kept: the cluster's own topics are deleted only by their full names", topic.name);
+        eprintln!("{} was not deleted: to delete an internal topic, specify its exact name", topic.name);
     }
     let count = found.len();
     found.retain(|topic| !is_kept(topic));
@@ -256,7 +256,7 @@ async fn describe(cluster: &Cluster, parsed: &Parsed) -> Outcome {
             let uuid: Uuid = id
                 .trim_end_matches('=')
                 .parse()
-                .map_err(|_| Failure::Input(format!("{id} is no id of 22 characters in base64")))?;
+                .map_err(|_| Failure::Input(format!("{id} is not a valid topic ID: expected 22 base64 characters")))?;
             let mut all = topics::list(cluster).await?;
             all.retain(|topic| topic.id == uuid);
             check_found(&all, "TopicId", Some(&uuid.to_string()), parsed)?;

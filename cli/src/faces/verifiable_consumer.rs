@@ -17,18 +17,18 @@ use crate::interrupts::Interrupts;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
-    value("topic", "name", "Read this topic"),
-    value("group-id", "name", "As a member of this group"),
-    value("group-instance-id", "name", "Which keeps this name over restarts"),
-    value("group-protocol", "name", "classic, as without it, or consumer: the coordinator deals partitions"),
-    value("group-remote-assignor", "name", "No effect: the coordinator chooses"),
-    value("max-messages", "n", "End after so many records; -1, as without it, for never"),
-    value("session-timeout", "ms", "A member that is silent for so long is taken for dead"),
-    switch("verbose", "Say every record"),
-    switch("enable-autocommit", "Commit from time to time, not after each poll"),
-    value("reset-policy", "policy", "Where to begin without a position: earliest, as without it, latest or none"),
-    value("assignment-strategy", "class", "RangeAssignor, as without it, or RoundRobinAssignor"),
-    value("command-config", "file", "Settings of the consumer").or(&["consumer.config"]),
+    value("topic", "name", "Topic to consume from"),
+    value("group-id", "name", "Consumer group to join"),
+    value("group-instance-id", "name", "Group instance ID, for static membership"),
+    value("group-protocol", "name", "Group protocol: classic (default) or consumer (server-side assignment)"),
+    value("group-remote-assignor", "name", "No effect: the coordinator chooses the assignor"),
+    value("max-messages", "n", "Exit after this number of records; -1 (default) for unlimited"),
+    value("session-timeout", "ms", "Session timeout, after which the coordinator removes an unresponsive member"),
+    switch("verbose", "Print every record"),
+    switch("enable-autocommit", "Commit offsets periodically instead of after each poll"),
+    value("reset-policy", "policy", "Offset reset policy: earliest (default), latest or none"),
+    value("assignment-strategy", "class", "Assignment strategy: RangeAssignor (default) or RoundRobinAssignor"),
+    value("command-config", "file", "Consumer properties file").or(&["consumer.config"]),
 ];
 
 const FACE: &str = "verifiable-consumer";
@@ -150,7 +150,7 @@ fn config(parsed: &Parsed, group_id: &str, topic: &str) -> Result<GroupConfig, F
         "none" => config.needs_position = true,
         other => {
             return Err(Failure::Input(format!(
-                "Invalid value {other} for configuration auto.offset.reset: earliest, latest or none"
+                "Invalid value {other} for configuration auto.offset.reset: expected earliest, latest or none"
             )));
         }
     }
@@ -160,7 +160,7 @@ fn config(parsed: &Parsed, group_id: &str, topic: &str) -> Result<GroupConfig, F
         Some("RoundRobinAssignor") => Assignor::RoundRobin,
         _ => {
             return Err(Failure::Input(format!(
-                "{strategy} is a Java class, which cannot be loaded here; there are RangeAssignor and RoundRobinAssignor"
+                "{strategy} is a Java class, which cannot be loaded; use RangeAssignor or RoundRobinAssignor"
             )));
         }
     };

@@ -19,14 +19,18 @@ use crate::interrupts::Interrupts;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
-    value("topic", "name", "Write to this topic"),
-    value("max-messages", "n", "End after so many records; -1, as without it, for never"),
-    value("throughput", "n", "About so many records a second; -1, as without it, for as many as possible"),
-    value("acks", "n", "-1, as without it, 0 or 1"),
-    value("message-create-time", "ms", "The timestamp of the first record; the others grow as time goes by"),
-    value("value-prefix", "n", "In front of each value, with a dot"),
-    value("repeating-keys", "n", "Keys from 0 to the one before this, over and over"),
-    value("command-config", "file", "Settings of the producer").or(&["producer.config"]),
+    value("topic", "name", "Topic to produce to"),
+    value("max-messages", "n", "Exit after this number of records; -1 (default) for unlimited"),
+    value("throughput", "n", "Approximate maximum records per second; -1 (default) for unlimited"),
+    value("acks", "n", "Required acknowledgements: -1 (default), 0 or 1"),
+    value(
+        "message-create-time",
+        "ms",
+        "Timestamp of the first record; later timestamps increase with the elapsed time",
+    ),
+    value("value-prefix", "n", "Prefix for each value, followed by a dot"),
+    value("repeating-keys", "n", "Use keys that cycle from 0 up to, but not including, this number"),
+    value("command-config", "file", "Producer properties file").or(&["producer.config"]),
 ];
 
 const FACE: &str = "verifiable-producer";
@@ -81,8 +85,9 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
         }
     };
     let codec = settings.take("compression.type").unwrap_or_else(|| "none".into());
-    let codec = Codec::from_name(&codec)
-        .ok_or_else(|| Failure::Input(format!("compression.type={codec}: none, gzip, snappy, lz4 or zstd")))?;
+    let codec = Codec::from_name(&codec).ok_or_else(|| {
+        Failure::Input(format!("invalid compression.type={codec}: expected none, gzip, snappy, lz4 or zstd"))
+    })?;
     let Some(bootstrap) = parsed.value("bootstrap-server")? else {
         return Err(argument_error(FACE, "one of the arguments --bootstrap-server is required"));
     };

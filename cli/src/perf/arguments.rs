@@ -18,25 +18,61 @@ const WARMUP: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PerfVerb {
-    /// Write records, and measure how fast they are acknowledged
+    /// Measure produce throughput and latency
     ///
-    /// With --rate, each record is due at a moment of its own, and its latency counts from then: a broker that stalls shows
-    /// it in every percentile that the records of the stall reach. Without it, as much as possible is written, and latency
-    /// counts from when a request is made.
+    /// With --rate, each record has a scheduled send time and its latency is measured from that time, so a broker
+    /// stall shows in the percentiles (no coordinated omission). Without --rate, records are sent as fast as possible
+    /// and latency is measured from the start of each request.
+    #[command(after_help = "\
+Examples:
+  # Measure maximum throughput on a temporary topic
+  ottla perf produce
+
+  # Measure latency at 50,000 records per second for one minute
+  ottla perf produce --rate 50000 --record-size 100 --duration 1m")]
     Produce(PerfProduceArgs),
-    /// Read records, and measure how fast they come
+    /// Measure consume throughput
     ///
-    /// Without --topic, a topic is made and filled first, read from its beginning to its end, and deleted.
+    /// Without --topic, the command creates and fills a temporary topic, reads it from start to end, and deletes it.
+    #[command(after_help = "\
+Examples:
+  # Fill a temporary topic with 1 GiB and read it back
+  ottla perf consume --fill 1GiB
+
+  # Read an existing topic with four consumers
+  ottla perf consume --topic orders --consumers 4")]
     Consume(PerfConsumeArgs),
-    /// Write and read at once, and measure how long each record takes from when it is due until a consumer has it
+    /// Measure end-to-end latency, from each record's scheduled send time until a consumer receives it
+    #[command(after_help = "\
+Examples:
+  # Measure latency at 10,000 records per second
+  ottla perf end-to-end --rate 10000
+
+  # Use three consumer groups that join and commit offsets
+  ottla perf end-to-end --rate 10000 --groups 3 --join")]
     EndToEnd(PerfEndToEndArgs),
-    /// Do what a workload file of the OpenMessaging Benchmark says
+    /// Run an OpenMessaging Benchmark workload file
     ///
-    /// The file says how many topics, clients and records there are; how clients behave is said here.
+    /// The file sets the number of topics, clients and records. The flags of this command configure the clients.
+    #[command(after_help = "\
+Examples:
+  # Run a workload for one minute after a 10-second warm-up
+  ottla perf run --file workload.yaml --duration 1m --warmup 10s")]
     Run(PerfRunArgs),
-    /// Measure how long a consumer group takes to settle: all members at once, one more, one less
+    /// Measure consumer group rebalance time when all members join, one member joins, and one member leaves
+    #[command(after_help = "\
+Examples:
+  # Measure a group of 50 members on 100 partitions
+  ottla perf rebalance --members 50 --partitions 100")]
     Rebalance(PerfRebalanceArgs),
-    /// Write transactions, and measure how many are committed and how long each takes from its begin to its commit
+    /// Measure transaction throughput and latency from begin to commit
+    #[command(after_help = "\
+Examples:
+  # Commit every 1,000 records, with eight producers
+  ottla perf transactions --producers 8 --transaction-records 1000
+
+  # Commit every 100 ms
+  ottla perf transactions --transaction-duration 100ms")]
     Transactions(PerfTransactionsArgs),
 }
 
@@ -58,24 +94,24 @@ pub(crate) struct PerfProduceArgs {
 pub(crate) struct PerfConsumeArgs {
     #[command(flatten)]
     pub(crate) topic: TopicArgs,
-    /// Fill a topic that is made with so much
+    /// Amount of data to write to the temporary topic
     #[arg(long, value_name = "BYTES", default_value = "256MiB", value_parser = bytes, conflicts_with = "topic")]
     pub(crate) fill: usize,
-    /// Size of each record that fills it
+    /// Size of each record in the temporary topic
     #[arg(long, value_name = "BYTES", default_value = "1KiB", value_parser = bytes, conflicts_with = "topic")]
     pub(crate) record_size: usize,
-    /// Read what is written from now on, instead of what is there; needs --topic, and --duration or --records
+    /// Consume only new records; requires --topic, and --duration or --records
     #[arg(long, requires = "topic")]
     pub(crate) tail: bool,
     #[command(flatten)]
     pub(crate) readers: ReaderArgs,
-    /// End after this time [default: when everything is read that was there]
+    /// Stop after this duration [default: when all existing records are consumed]
     #[arg(short, long, value_name = "TIME", value_parser = duration, conflicts_with = "records")]
     pub(crate) duration: Option<Duration>,
-    /// End when so many records were read
+    /// Stop after consuming this number of records
     #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) records: Option<u64>,
-    /// Do not count what is read in so much time at the beginning
+    /// Warm-up period to exclude from the results
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = duration)]
     pub(crate) warmup: Duration,
     #[command(flatten)]
@@ -88,25 +124,25 @@ pub(crate) struct PerfEndToEndArgs {
     pub(crate) write: PerfProduceArgs,
     #[command(flatten)]
     pub(crate) readers: ReaderArgs,
-    /// Let consumers begin when so much is there for them
+    /// Start the consumers once this much data has been produced
     #[arg(long, value_name = "BYTES", default_value = "0", value_parser = bytes, conflicts_with = "join")]
     pub(crate) backlog: usize,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct PerfRunArgs {
-    /// The workload file
+    /// Path to the workload file
     #[arg(short, long, value_name = "FILE")]
     pub(crate) file: PathBuf,
     #[command(flatten)]
     pub(crate) batches: BatchArgs,
-    /// Take this time instead of the file's testDurationMinutes
+    /// Override the file's testDurationMinutes
     #[arg(short, long, value_name = "TIME", value_parser = duration)]
     pub(crate) duration: Option<Duration>,
-    /// Take this time instead of the file's warmupDurationMinutes
+    /// Override the file's warmupDurationMinutes
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) warmup: Option<Duration>,
-    /// Leave the topics there
+    /// Keep the topics after the test
     #[arg(long)]
     pub(crate) keep: bool,
     #[command(flatten)]
@@ -117,13 +153,13 @@ pub(crate) struct PerfRunArgs {
 pub(crate) struct PerfRebalanceArgs {
     #[command(flatten)]
     pub(crate) topic: TopicArgs,
-    /// Members of the group at first; classic ones, with the range assignor
+    /// Initial number of group members; they use the classic protocol and the range assignor
     #[arg(short, long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) members: u32,
-    /// How often all of it happens, each time with a new group
+    /// Number of rounds; each round uses a new group
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) rounds: u32,
-    /// How often members ask whether they have to join again: they cannot know sooner
+    /// Heartbeat interval; members detect a rebalance on their next heartbeat
     #[arg(long, value_name = "TIME", default_value = "3s", value_parser = duration)]
     pub(crate) heartbeat: Duration,
     #[command(flatten)]
@@ -134,34 +170,35 @@ pub(crate) struct PerfRebalanceArgs {
 pub(crate) struct PerfTransactionsArgs {
     #[command(flatten)]
     pub(crate) topic: TopicArgs,
-    /// What the transactional ids begin with; each producer's number follows [default: the topic's name]
+    /// Transactional ID prefix; each producer appends its number [default: the topic name]
     #[arg(long, value_name = "ID")]
     pub(crate) transactional_id: Option<String>,
-    /// Commit a transaction when it has so many records
+    /// Number of records per transaction
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) transaction_records: u32,
-    /// Commit a transaction when it is so old
+    /// Commit each transaction after this duration
     #[arg(long, value_name = "TIME", value_parser = duration, conflicts_with = "transaction_records")]
     pub(crate) transaction_duration: Option<Duration>,
-    /// Records of each request; a producer waits for its answer before the next
+    /// Number of records per request; each producer has one request in flight
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) batch_records: u32,
-    /// Records a second, over all producers; a request is sent when its last record is due [default: as many as possible]
+    /// Target records per second across all producers; a request is sent at the scheduled time of its last record
+    /// [default: unlimited]
     #[arg(long, value_name = "N", value_parser = rate)]
     pub(crate) rate: Option<f64>,
     /// Size of each record's value
     #[arg(short = 's', long, value_name = "BYTES", default_value = "1KiB", value_parser = bytes)]
     pub(crate) record_size: usize,
-    /// none, gzip, snappy, lz4 or zstd
+    /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(short = 'z', long, value_name = "CODEC", default_value = "none", value_parser = codec)]
     pub(crate) compression: Codec,
-    /// Producers that write at the same time, each with a connection and a transactional id of its own
+    /// Number of concurrent producers, each with its own connection and transactional ID
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) producers: u32,
-    /// Measure for so long
+    /// Duration of the measurement
     #[arg(short, long, value_name = "TIME", default_value = "10s", value_parser = duration)]
     pub(crate) duration: Duration,
-    /// Before, for so long, without counting
+    /// Warm-up period to exclude from the results
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = duration)]
     pub(crate) warmup: Duration,
     #[command(flatten)]
@@ -171,19 +208,19 @@ pub(crate) struct PerfTransactionsArgs {
 /// Where records go and come from.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct TopicArgs {
-    /// Use this topic; one that is there already stays, with what is written to it [default: a new one]
+    /// Topic to use; an existing topic is kept, along with any records produced to it [default: a temporary topic]
     #[arg(short, long, value_name = "NAME")]
     pub(crate) topic: Option<String>,
-    /// Partitions of a topic that is made
+    /// Number of partitions, if the topic is created
     #[arg(short, long, value_name = "N", default_value_t = 12, value_parser = clap::value_parser!(i32).range(1..))]
     pub(crate) partitions: i32,
-    /// Replicas of a topic that is made [default: the broker's default.replication.factor]
+    /// Replication factor, if the topic is created [default: the broker's default.replication.factor]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     pub(crate) replication_factor: Option<i16>,
-    /// Set one setting of a topic that is made, such as flush.messages=1; may be repeated
+    /// Topic setting such as flush.messages=1, if the topic is created; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
     pub(crate) config: Vec<String>,
-    /// Leave a topic there that was made
+    /// Keep the created topic after the test
     #[arg(long)]
     pub(crate) keep: bool,
 }
@@ -194,19 +231,19 @@ pub(crate) struct RecordArgs {
     /// Size of each record's value
     #[arg(short = 's', long, value_name = "BYTES", default_value = "1KiB", value_parser = bytes)]
     pub(crate) record_size: usize,
-    /// Write the contents of this file as each record's value
+    /// Use the contents of this file as each record's value
     #[arg(long, value_name = "FILE", conflicts_with_all = ["record_size", "random_share"])]
     pub(crate) payload_file: Option<PathBuf>,
-    /// How much of a value is random, from 0 to 1: the rest compresses to nothing
+    /// Fraction of each value that is random, from 0 to 1; the rest is highly compressible
     #[arg(long, value_name = "SHARE", default_value_t = 1.0, value_parser = share)]
     pub(crate) random_share: f64,
-    /// Give records keys, so many different ones, and put each where its key belongs
+    /// Number of distinct record keys; records are partitioned by key (0 for no keys)
     #[arg(short, long, value_name = "N", default_value_t = 0)]
     pub(crate) keys: u32,
-    /// Records a second, over all connections [default: as many as possible]
+    /// Target records per second across all connections [default: unlimited]
     #[arg(long, value_name = "N", value_parser = rate)]
     pub(crate) rate: Option<f64>,
-    /// Connections that write; each has a share of the rate, and takes all partitions in turn
+    /// Number of producer connections; they share the rate, and each writes to all partitions round-robin
     #[arg(short, long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) connections: u32,
 }
@@ -214,25 +251,25 @@ pub(crate) struct RecordArgs {
 /// How clients write.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct BatchArgs {
-    /// Send a batch when it has so many bytes; 1 makes each record a request
+    /// Batch size; 1 sends each record in its own request
     #[arg(long, value_name = "BYTES", default_value = "64KiB", value_parser = bytes)]
     pub(crate) batch_size: usize,
-    /// Send a batch that is not full when its first record is so old; without --rate all batches are full
+    /// Maximum time to wait for a batch to fill; without --rate, batches are always full
     #[arg(long, value_name = "TIME", default_value = "0ms", value_parser = duration)]
     pub(crate) linger: Duration,
-    /// Who must have a record before it counts: all, 1 (the leader) or 0 (nobody)
-    #[arg(short, long, value_name = "WHO", default_value = "all", value_parser = acks)]
+    /// Required acknowledgements: all, 1 (leader only) or 0 (none)
+    #[arg(short, long, value_name = "ACKS", default_value = "all", value_parser = acks)]
     pub(crate) acks: Acks,
-    /// none, gzip, snappy, lz4 or zstd
+    /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(short = 'z', long, value_name = "CODEC", default_value = "none", value_parser = codec)]
     pub(crate) compression: Codec,
-    /// Number the batches, so that the broker drops repetitions; needs --acks all
+    /// Enable idempotence, so that the broker discards duplicates; requires --acks all
     #[arg(long)]
     pub(crate) idempotent: bool,
-    /// Requests that a connection may have without an answer
+    /// Maximum number of in-flight requests per connection
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) in_flight: u32,
-    /// Encode a batch once and send it over and over, with what must differ patched: the client costs nearly nothing
+    /// Encode one batch and resend it repeatedly, to minimize client CPU usage
     #[arg(long)]
     pub(crate) pre_encoded: bool,
 }
@@ -240,26 +277,26 @@ pub(crate) struct BatchArgs {
 /// How clients read.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ReaderArgs {
-    /// Groups of consumers, each of which reads everything
+    /// Number of consumer groups; each group reads all records
     #[arg(short, long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) groups: u32,
-    /// Consumers of each group; they share the partitions
+    /// Number of consumers per group; they share the partitions
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) consumers: u32,
-    /// Be real members of groups, with heartbeats and commits, and unpack each record; it costs the client more, and
-    /// fetches as Ottla's own client does
+    /// Join the groups, send heartbeats, commit offsets and decode every record; this uses more client CPU and the
+    /// fetch settings of Ottla's own client
     #[arg(long, conflicts_with_all = ["fetch_max_size", "fetch_partition_size", "fetch_min_size", "fetch_wait"])]
     pub(crate) join: bool,
-    /// Bytes that one answer to a fetch may have
+    /// Maximum size of a fetch response (fetch.max.bytes)
     #[arg(long, value_name = "BYTES", default_value = "8MiB", value_parser = bytes)]
     pub(crate) fetch_max_size: usize,
-    /// Bytes of one partition in it
+    /// Maximum data per partition in a fetch response (max.partition.fetch.bytes)
     #[arg(long, value_name = "BYTES", default_value = "1MiB", value_parser = bytes)]
     pub(crate) fetch_partition_size: usize,
-    /// Bytes for which the broker waits
+    /// Minimum data that the broker waits for before responding to a fetch (fetch.min.bytes)
     #[arg(long, value_name = "BYTES", default_value = "1", value_parser = bytes)]
     pub(crate) fetch_min_size: usize,
-    /// How long it waits for them
+    /// Maximum time that the broker waits for --fetch-min-size (fetch.max.wait.ms)
     #[arg(long, value_name = "TIME", default_value = "500ms", value_parser = duration)]
     pub(crate) fetch_wait: Duration,
 }
@@ -267,23 +304,23 @@ pub(crate) struct ReaderArgs {
 /// How long it takes.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct LengthArgs {
-    /// Measure for so long [default: 10s]
+    /// Duration of the measurement [default: 10s]
     #[arg(short, long, value_name = "TIME", value_parser = duration, conflicts_with = "records")]
     pub(crate) duration: Option<Duration>,
-    /// Measure so many records
+    /// Number of records to measure
     #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) records: Option<u64>,
-    /// Before, for so long, without counting [default: 2s, and none with --records]
+    /// Warm-up period to exclude from the results [default: 2s, or none with --records]
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) warmup: Option<Duration>,
 }
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct CommonArgs {
-    /// Threads of the client [default: as many as there are processors]
+    /// Number of client threads [default: the number of CPUs]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(crate) threads: Option<u16>,
-    /// Do not say how it goes meanwhile
+    /// Do not print progress
     #[arg(short, long)]
     pub(crate) quiet: bool,
     #[command(flatten)]
@@ -387,10 +424,15 @@ impl LengthArgs {
 }
 
 fn share(text: &str) -> Result<f64, String> {
-    text.parse().ok().filter(|share| (0.0..=1.0).contains(share)).ok_or_else(|| "a share is from 0 to 1".into())
+    text.parse()
+        .ok()
+        .filter(|share| (0.0..=1.0).contains(share))
+        .ok_or_else(|| "expected a fraction from 0 to 1".into())
 }
 
 fn rate(text: &str) -> Result<f64, String> {
     let rate = text.parse().ok().filter(|rate: &f64| rate.is_finite() && *rate > 0.0);
-    rate.ok_or_else(|| "records a second, more than 0; without --rate it is as many as possible".into())
+    rate.ok_or_else(|| {
+        "expected a number of records per second greater than 0; omit --rate for maximum throughput".into()
+    })
 }

@@ -73,7 +73,7 @@ async fn consume(target: &Target, args: &PerfConsumeArgs) -> Result<Summary, Fai
         (Some(duration), _) => Length::Time(duration),
         (None, Some(records)) => Length::Records(records),
         (None, None) if args.tail => {
-            return Err(Failure::Input("--tail has no end of its own: add --duration or --records".into()));
+            return Err(Failure::Input("--tail requires --duration or --records".into()));
         }
         (None, None) => Length::Everything,
     };
@@ -173,7 +173,8 @@ fn name(given: Option<&str>) -> Result<String, Failure> {
 }
 
 fn random_word() -> Result<String, Failure> {
-    let number = getrandom::u32().map_err(|error| Failure::Input(format!("no random name: {error}")))?;
+    let number =
+        getrandom::u32().map_err(|error| Failure::Input(format!("failed to generate a random name: {error}")))?;
     Ok(format!("{number:08x}"))
 }
 

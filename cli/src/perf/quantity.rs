@@ -19,13 +19,13 @@ const SECONDS_MAX: f64 = 31_536_000.0;
 pub(super) fn bytes(text: &str) -> Result<usize, String> {
     let bytes = read(text, &SIZES).or_else(|| text.parse().ok());
     let bytes = bytes.filter(|bytes| (0.0..=(1_u64 << 53) as f64).contains(bytes));
-    bytes.map(|bytes| bytes as usize).ok_or_else(|| "a size is written as 65536, 64KiB or 1.5MB".into())
+    bytes.map(|bytes| bytes as usize).ok_or_else(|| "expected a size such as 65536, 64KiB or 1.5MB".into())
 }
 
 /// A time: 500ms, 10s, 5m.
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
     let seconds = read(text, &TIMES).filter(|seconds| (0.0..=SECONDS_MAX).contains(seconds));
-    seconds.map(Duration::from_secs_f64).ok_or_else(|| "a time is written as 500ms, 10s or 5m".into())
+    seconds.map(Duration::from_secs_f64).ok_or_else(|| "expected a duration such as 500ms, 10s or 5m".into())
 }
 
 fn read(text: &str, units: &[(&str, f64)]) -> Option<f64> {

@@ -28,15 +28,17 @@ pub(super) async fn run(target: &Target, args: &PerfRebalanceArgs) -> Outcome {
 }
 
 fn text(rebalanced: &Rebalanced) -> String {
-    let mut table = Table::new(&["MS UNTIL THE GROUP HAS SETTLED", "ROUNDS", "MEDIAN", "MIN", "MAX"]);
+    let mut table = Table::new(&["REBALANCE TIME (MS)", "ROUNDS", "MEDIAN", "MIN", "MAX"]);
     let Rebalanced { members, partitions, all_join, one_joins, one_leaves, interrupted } = rebalanced;
-    for (what, times) in [("all join at once", all_join), ("one more joins", one_joins), ("one leaves", one_leaves)] {
+    for (what, times) in
+        [("all members join", all_join), ("one member joins", one_joins), ("one member leaves", one_leaves)]
+    {
         let mut sorted = times.clone();
         sorted.sort_by(f64::total_cmp);
         let at = |place: usize| sorted.get(place).map(|ms| format!("{ms:.1}")).unwrap_or_default();
         let (middle, last) = (sorted.len() / 2, sorted.len().saturating_sub(1));
         table.row([what.into(), sorted.len().to_string(), at(middle), at(0), at(last)]);
     }
-    let note = if *interrupted { "interrupted before its end\n" } else { "" };
+    let note = if *interrupted { "interrupted; the results are partial\n" } else { "" };
     format!("{members} members, {partitions} partitions\n{table}{note}")
 }

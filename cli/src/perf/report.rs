@@ -17,13 +17,11 @@ pub(super) fn verdict(summary: &Summary) -> Outcome {
     let sides = [("produced", &summary.produced), ("consumed", &summary.consumed)];
     for (name, side) in sides {
         let Some(side) = side.as_ref().filter(|side| side.error_count() > 0) else { continue };
-        return Err(Failure::Input(format!("not everything was {name}: {}", errors(side))));
+        return Err(Failure::Input(format!("not all records were {name}: {}", errors(side))));
     }
     match summary.missing {
         0 => Ok(()),
-        missing => {
-            Err(Failure::Input(format!("{} records were written and never came to the consumers", grouped(missing))))
-        }
+        missing => Err(Failure::Input(format!("{} records were produced but never consumed", grouped(missing)))),
     }
 }
 
@@ -31,9 +29,10 @@ fn text(summary: &Summary) -> String {
     let mut text = String::new();
     let unit = "ms";
     // Writing to a string cannot fail.
-    for (name, what, side) in
-        [("produced", "from due to acknowledged", &summary.produced), ("consumed", "of a fetch", &summary.consumed)]
-    {
+    for (name, what, side) in [
+        ("produced", "from scheduled send to acknowledgement", &summary.produced),
+        ("consumed", "per fetch", &summary.consumed),
+    ] {
         let Some(side) = side else { continue };
         let _ = writeln!(
             text,
@@ -51,11 +50,12 @@ fn text(summary: &Summary) -> String {
             let _ = writeln!(text, "{:<11} errors: {}", "", errors(side));
         }
         if side.moved > 0 {
-            let _ = writeln!(text, "{:<11} sent again, as their leader had moved: {}", "", grouped(side.moved));
+            let _ = writeln!(text, "{:<11} retried after a leader change: {}", "", grouped(side.moved));
         }
     }
     if let Some(end_to_end) = &summary.end_to_end {
-        let _ = writeln!(text, "{:<11} {}   from due to read", "end to end", latency(end_to_end, unit));
+        let _ =
+            writeln!(text, "{:<11} {}   from scheduled send to consumption", "end to end", latency(end_to_end, unit));
     }
     let _ = writeln!(text, "{:<11} {:.2} s of CPU", "client", summary.client_cpu_seconds);
     if let Some(rate) = summary.sustainable_rate {
@@ -64,15 +64,15 @@ fn text(summary: &Summary) -> String {
     if summary.unsent > 0 {
         let _ = writeln!(
             text,
-            "THE RATE WAS NOT HELD: {} records were due and could not be sent; their latencies are in no figure above",
+            "TARGET RATE NOT REACHED: {} scheduled records were not sent; the latencies above exclude them",
             grouped(summary.unsent)
         );
     }
     if summary.missing > 0 {
-        let _ = writeln!(text, "MISSING: {} records never came to the consumers", grouped(summary.missing));
+        let _ = writeln!(text, "MISSING: {} records were never consumed", grouped(summary.missing));
     }
     if summary.interrupted {
-        let _ = writeln!(text, "interrupted before its end");
+        let _ = writeln!(text, "interrupted; the results are partial");
     }
     text
 }

@@ -37,14 +37,14 @@ fn text(transacted: &Transacted) -> String {
     let mut notes = String::new();
     if transacted.unsent > 0 {
         let unsent = grouped(transacted.unsent);
-        notes.push_str(&format!("THE RATE WAS NOT HELD: {unsent} records were due and could not be sent\n"));
+        notes.push_str(&format!("TARGET RATE NOT REACHED: {unsent} scheduled records were not sent\n"));
     }
     if transacted.interrupted {
-        notes.push_str("interrupted before its end\n");
+        notes.push_str("interrupted; the results are partial\n");
     }
     format!(
-        "committed   {} transactions in {:.2} s by {} producers: {:.1} transactions/s, {} records/s\n\
-         {:<11} {}   from begin to commit\n{:<11} {}   of a commit\n{notes}",
+        "committed   {} transactions in {:.2} s by {} producers: {:.1} transactions/s, {} records/s\n{:<11} {}   \
+         from begin to commit\n{:<11} {}   per commit\n{notes}",
         grouped(transacted.transactions),
         transacted.seconds,
         transacted.producers,

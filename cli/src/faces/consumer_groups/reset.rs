@@ -29,7 +29,8 @@ pub(super) async fn run(cluster: &Cluster, parsed: &Parsed) -> Outcome {
     }
     if !parsed.has("dry-run") && !parsed.has("execute") {
         eprintln!(
-            "WARN: No action will be performed as the --execute option is missing; say --dry-run if that is what you want"
+            "WARN: No action will be performed as the --execute option is missing; add --dry-run to suppress this \
+             warning"
         );
     }
     let only_group = parsed.values("group").next().filter(|_| parsed.values("group").count() == 1);

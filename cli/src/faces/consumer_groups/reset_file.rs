@@ -28,12 +28,12 @@ pub(super) fn read(text: &str, only_group: Option<&str>) -> Result<BTreeMap<Stri
         }
         let invalid = |cause: &str| format!("line {}: {cause}: {line}", index + 1);
         let separator = *separator.get_or_insert_with(|| separator_of(line));
-        let cells = cells(line, separator).ok_or_else(|| invalid("a quote is not closed at the end of its cell"))?;
+        let cells = cells(line, separator).ok_or_else(|| invalid("a quoted field is missing its closing quote"))?;
         let is_first = columns.is_none();
         let columns = *columns.get_or_insert(cells.len());
         let (group, topic, partition, offset) = match (&cells[..], only_group) {
             _ if cells.len() != columns => {
-                return Err(invalid(&format!("it has {} columns, and the first row has {columns}", cells.len())));
+                return Err(invalid(&format!("the row has {} columns, but the first row has {columns}", cells.len())));
             }
             ([topic, partition, offset], Some(group)) => (group, topic, partition, offset),
             ([group, topic, partition, offset], _) => (group.as_str(), topic, partition, offset),
@@ -45,11 +45,11 @@ pub(super) fn read(text: &str, only_group: Option<&str>) -> Result<BTreeMap<Stri
         if is_first && is_header && is_called(offset, &["offset", "new-offset"]) {
             continue;
         }
-        let no_number = |what: &str| invalid(&format!("the {what} is not a whole number without separators"));
+        let no_number = |what: &str| invalid(&format!("the {what} must be an integer without separators"));
         let place = TopicPartition::new(topic.as_str(), partition.parse().map_err(|_| no_number("partition"))?);
         let offset = offset.parse().map_err(|_| no_number("offset"))?;
         if plans.entry(group.into()).or_default().insert(place, offset).is_some_and(|earlier| earlier != offset) {
-            return Err(invalid("an earlier row has another offset for this partition"));
+            return Err(invalid("an earlier row sets a different offset for this partition"));
         }
     }
     Ok(plans)
@@ -139,14 +139,14 @@ mod tests {
     #[test]
     fn one_bad_row_refuses_the_file() {
         for (text, cause) in [
-            ("orders,0,\"1,200\"\norders,1,3\n", "line 1: the offset is not a whole number"),
-            ("t,1,3\nt,0,1,200\n", "line 2: it has 4 columns"),
-            ("t,0,1,200\nt,1,3\n", "line 2: it has 3 columns"),
-            ("t;0;1,200,000\n", "line 1: the offset is not"),
-            ("t,0,1.2E+03\n", "line 1: the offset is not"),
+            ("orders,0,\"1,200\"\norders,1,3\n", "line 1: the offset must be an integer"),
+            ("t,1,3\nt,0,1,200\n", "line 2: the row has 4 columns"),
+            ("t,0,1,200\nt,1,3\n", "line 2: the row has 3 columns"),
+            ("t;0;1,200,000\n", "line 1: the offset must be"),
+            ("t,0,1.2E+03\n", "line 1: the offset must be"),
             ("t,0,\"1\"2\n", "line 1: a quote"),
             ("t,0,1\n\nt,0,2\n", "line 3: an earlier row"),
-            ("topic,offset,partition\nt,5,0\n", "line 1: the partition is not"),
+            ("topic,offset,partition\nt,5,0\n", "line 1: the partition must be"),
             ("t,0\n", "line 1: expected topic,partition,offset"),
         ] {
             let error = read(text, Some("g")).unwrap_err();

@@ -12,11 +12,11 @@ use crate::failure::Failure;
 const ABSENT: [(&str, &str); 3] = [
     (
         "cluster-metadata-decoder",
-        "the metadata of this cluster is in a log of its own kind (openraft), not in one of Kafka's; kafka-topics and \
-         kafka-configs show what is in it, and Kafka's own tool reads the metadata log of a Kafka",
+        "Ottla stores its metadata log in its own format (openraft); use kafka-topics and kafka-configs to view \
+         the metadata, or Apache Kafka's tool to read a Kafka metadata log",
     ),
-    ("share-group-state-decoder", "there are no share groups yet; Kafka's own tool reads their log"),
-    ("remote-log-metadata-decoder", "there is no remote storage; Kafka's own tool reads its metadata"),
+    ("share-group-state-decoder", "Ottla has no share groups; use Apache Kafka's tool to read their log"),
+    ("remote-log-metadata-decoder", "Ottla has no remote storage; use Apache Kafka's tool to read its metadata"),
 ];
 
 /// How records are shown.
@@ -38,7 +38,7 @@ impl Decoder {
     /// When one is asked for that is not here.
     pub(super) fn new(parsed: &Parsed) -> Result<Decoder, Failure> {
         if let Some((flag, reason)) = ABSENT.iter().find(|(flag, _)| parsed.has(flag)) {
-            return Err(Failure::Input(format!("--{flag} is not possible: {reason}")));
+            return Err(Failure::Input(format!("--{flag} is not supported: {reason}")));
         }
         if parsed.has("offsets-decoder") {
             return Ok(Decoder::Of(Coordinator::Group));
@@ -104,14 +104,13 @@ impl Class {
             "IntegerDecoder" => Ok(Class::Integer),
             "LongDecoder" => Ok(Class::Long),
             _ => Err(Failure::Input(format!(
-                "{name} is a Java class, which cannot be loaded here; there are StringDecoder, IntegerDecoder and \
-                 LongDecoder"
+                "{name} is a Java class, which cannot be loaded; use StringDecoder, IntegerDecoder or LongDecoder"
             ))),
         }
     }
 
     fn show(self, bytes: &[u8]) -> Result<String, Failure> {
-        let short = || Failure::Input(format!("{} bytes are no {self:?}", bytes.len()));
+        let short = || Failure::Input(format!("cannot decode {} bytes as {self:?}", bytes.len()));
         Ok(match self {
             Class::Text => String::from_utf8_lossy(bytes).into_owned(),
             Class::Integer => i32::from_be_bytes(*bytes.first_chunk().ok_or_else(short)?).to_string(),

@@ -62,7 +62,7 @@ pub(super) fn dump_offsets(
         let found = Batches::open(&log, entry.position, check.max_message_bytes)?.next().map_err(unreadable(&log))?;
         let Some(batch) = found.as_deref().and_then(|bytes| Batch::parse(bytes).ok()) else {
             outcome = Err(Failure::Input(format!(
-                "{}: there is no batch of at most {} bytes at position {}, where the index has offset {}",
+                "{}: no batch of at most {} bytes found at position {}, where the index has offset {}",
                 log.display(),
                 check.max_message_bytes,
                 entry.position,
@@ -220,7 +220,7 @@ fn sibling(path: &Path, suffix: &str) -> PathBuf {
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     let length = std::fs::metadata(path).map_err(unreadable(path))?.len();
     if length > INDEX_MAX_BYTES {
-        return Err(Failure::Input(format!("{}: {length} bytes are too many for an index", path.display())));
+        return Err(Failure::Input(format!("{}: the file is too large for an index ({length} bytes)", path.display())));
     }
     std::fs::read(path).map_err(unreadable(path))
 }

@@ -16,21 +16,23 @@ use super::flags::{Flag, Parsed, switch, value};
 use crate::failure::{Failure, Outcome};
 
 pub(crate) const FLAGS: &[Flag] = &[
-    value("files", "a.log,b.index", "Files of partitions: .log, .index, .timeindex, .txnindex, .snapshot"),
-    switch("print-data-log", "Show keys and values too"),
-    switch("deep-iteration", "Show records, not only batches"),
-    switch("skip-record-metadata", "Of records, only keys and values"),
-    value("max-bytes", "n", "Stop after so many bytes of a segment"),
-    value("max-message-size", "bytes", "The largest batch that an index may point to: 5242880, without it"),
-    switch("verify-index-only", "Compare indexes with their segments, without showing them"),
-    switch("index-sanity-check", "Only look whether indexes would be rebuilt at start"),
-    switch("offsets-decoder", "Show records as those of __consumer_offsets"),
-    switch("transaction-log-decoder", "Show records as those of __transaction_state"),
-    switch("cluster-metadata-decoder", "Not possible: the metadata of a cluster is not in a log of Kafka's here"),
-    switch("share-group-state-decoder", "Not possible: there are no share groups"),
-    switch("remote-log-metadata-decoder", "Not possible: there is no remote storage"),
-    value("key-decoder-class", "class", "StringDecoder, as without it, IntegerDecoder or LongDecoder").optional(),
-    value("value-decoder-class", "class", "The same for values").optional(),
+    value("files", "a.log,b.index", "Partition files to dump: .log, .index, .timeindex, .txnindex or .snapshot"),
+    switch("print-data-log", "Also print keys and values"),
+    switch("deep-iteration", "Print individual records as well as batches"),
+    switch("skip-record-metadata", "Print only the key and value of each record"),
+    value("max-bytes", "n", "Maximum number of bytes to read from each segment"),
+    value("max-message-size", "bytes", "Size of the largest batch that an index can point to (default: 5242880)"),
+    switch("verify-index-only", "Verify indexes against their segments without printing them"),
+    switch("index-sanity-check", "Only check whether indexes would be rebuilt at startup"),
+    switch("offsets-decoder", "Decode records as __consumer_offsets entries"),
+    switch("transaction-log-decoder", "Decode records as __transaction_state entries"),
+    switch("cluster-metadata-decoder", "Not supported: Ottla's metadata log is not in Kafka's format"),
+    switch("share-group-state-decoder", "Not supported: Ottla has no share groups"),
+    switch("remote-log-metadata-decoder", "Not supported: Ottla has no remote storage"),
+    value("key-decoder-class", "class", "Decoder for keys: StringDecoder (default), IntegerDecoder or LongDecoder")
+        .optional(),
+    value("value-decoder-class", "class", "Decoder for values: StringDecoder (default), IntegerDecoder or LongDecoder")
+        .optional(),
 ];
 
 const DEFAULT_MESSAGE_BYTES: u64 = 5 << 20;
@@ -88,7 +90,7 @@ fn dump(out: &mut impl Write, file: &str, show: &Show, check: &IndexCheck, compl
 fn first_offset(path: &Path) -> Result<i64, Failure> {
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let digits = name.split('.').next().unwrap_or_default();
-    let invalid = || Failure::Input(format!("{}: the name begins with no offset", path.display()));
+    let invalid = || Failure::Input(format!("{}: the file name does not start with an offset", path.display()));
     digits.parse().map_err(|_| invalid())
 }
 

@@ -101,7 +101,8 @@ fn heading(out: &mut impl Write, path: &Path, name: &str) -> Outcome {
     }
     let parts = snapshot.split_once('-').and_then(|(offset, epoch)| Some((offset.parse::<i64>().ok()?, epoch)));
     let parts = parts.and_then(|(offset, epoch)| Some((offset, epoch.parse::<i32>().ok()?)));
-    let invalid = || Failure::Input(format!("{}: the name has no offset and epoch", path.display()));
+    let invalid =
+        || Failure::Input(format!("{}: the file name does not contain an offset and an epoch", path.display()));
     let (offset, epoch) = parts.ok_or_else(invalid)?;
     Ok(writeln!(out, "Snapshot end offset: {offset}, epoch: {epoch}")?)
 }

@@ -42,7 +42,7 @@ pub(super) fn dump_aborted_transactions(out: &mut impl Write, path: &Path) -> Ou
     }
     match rest {
         [] => Ok(()),
-        _ => Err(Failure::Input(format!("{}: ends in the middle of an entry", path.display()))),
+        _ => Err(Failure::Input(format!("{}: the file ends in the middle of an entry", path.display()))),
     }
 }
 
@@ -59,7 +59,7 @@ pub(super) fn dump_producers(out: &mut impl Write, path: &Path, complaints: &mut
 
 /// A line for each producer. Behind them there may be more, which Kafka does not read.
 fn producers(file: &[u8]) -> Result<String, String> {
-    let short = || "Snapshot failed schema validation: it is cut short".to_string();
+    let short = || "Snapshot failed schema validation: the file is truncated".to_string();
     let (header, rows) = file.split_first_chunk::<SNAPSHOT_HEADER_BYTES>().ok_or_else(short)?;
     let version = i16::from_be_bytes([header[0], header[1]]);
     if version != SNAPSHOT_VERSION {
@@ -112,7 +112,7 @@ pub(super) fn dump_epochs(out: &mut impl Write, path: &Path) -> Outcome {
     let text = String::from_utf8_lossy(&read(path)?).into_owned();
     for row in text.lines().skip(2) {
         let Some((epoch, start)) = row.split_once(' ') else {
-            return Err(Failure::Input(format!("{}: {row:?} is no epoch and offset", path.display())));
+            return Err(Failure::Input(format!("{}: expected an epoch and an offset, found {row:?}", path.display())));
         };
         writeln!(out, "epoch: {epoch} startOffset: {start}")?;
     }
@@ -122,7 +122,7 @@ pub(super) fn dump_epochs(out: &mut impl Write, path: &Path) -> Outcome {
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     let length = std::fs::metadata(path).map_err(unreadable(path))?.len();
     if length > FILE_MAX_BYTES {
-        return Err(Failure::Input(format!("{}: {length} bytes are more than such a file has", path.display())));
+        return Err(Failure::Input(format!("{}: the file is too large for its type ({length} bytes)", path.display())));
     }
     std::fs::read(path).map_err(unreadable(path))
 }

@@ -86,7 +86,8 @@ fn check_log_dirs(placed: &[Placed], dirs: &LogDirs) -> Outcome {
     match moved {
         None => Ok(()),
         Some((place, (broker, dir))) => Err(Failure::Input(format!(
-            "{place} cannot be moved to {dir} on broker {broker}: log directories cannot be chosen here; write \"any\""
+            "{place} cannot be moved to {dir} on broker {broker}: choosing a log directory is not supported; use \
+             \"any\""
         ))),
     }
 }

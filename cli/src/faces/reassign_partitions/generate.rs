@@ -21,7 +21,8 @@ pub(super) async fn run(parsed: &Parsed) -> Outcome {
     let mut there = nodes::describe(&cluster).await?.brokers;
     there.retain(|broker| wanted.contains(&broker.broker_id));
     if !parsed.has("disable-rack-aware") && there.iter().any(|broker| broker.rack != there[0].rack) {
-        let text = "the brokers are in several racks, of which this tool knows nothing: give --disable-rack-aware";
+        let text = "the brokers are in several racks, but this tool does not support rack-aware assignment; use \
+             --disable-rack-aware";
         return Err(Failure::Input(text.into()));
     }
     let ids: Vec<i32> = there.iter().map(|broker| broker.broker_id).collect();

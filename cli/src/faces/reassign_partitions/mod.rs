@@ -19,32 +19,36 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{commas, say};
 
 pub(crate) const FLAGS: &[Flag] = &[
-    value("bootstrap-server", "host:port", "Brokers to connect to, with commas between them"),
+    value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),
     BOOTSTRAP_CONTROLLER,
-    value("command-config", "file", "Properties of the client"),
-    switch("generate", "Propose where partitions could be"),
-    switch("execute", "Move partitions"),
-    switch("verify", "Show how far the moves are"),
-    switch("cancel", "Take back moves that are under way"),
-    switch("list", "Show what is on the move"),
-    value("reassignment-json-file", "file", "Which partition goes where, as --generate prints it"),
-    value("topics-to-move-json-file", "file", r#"{"topics":[{"topic":"t"}],"version":1}, for --generate"#),
-    value("broker-list", "1,2", "Brokers that get the partitions, for --generate"),
-    switch("disable-rack-aware", "--generate: do not look at racks"),
-    switch("additional", "--execute: also while other moves are under way"),
-    switch("disallow-replication-factor-change", "--execute: as many replicas as there are"),
-    switch("preserve-throttles", "--verify, --cancel: leave throttles as they are"),
+    value("command-config", "file", "Client properties file"),
+    switch("generate", "Generate a candidate partition reassignment"),
+    switch("execute", "Start the reassignment"),
+    switch("verify", "Check whether the reassignment has completed"),
+    switch("cancel", "Cancel an active reassignment"),
+    switch("list", "List active reassignments"),
+    value("reassignment-json-file", "file", "JSON file with the reassignment, in the format that --generate prints"),
+    value(
+        "topics-to-move-json-file",
+        "file",
+        r#"--generate: JSON file such as {"topics":[{"topic":"t"}],"version":1}"#,
+    ),
+    value("broker-list", "1,2", "--generate: the brokers to assign the partitions to"),
+    switch("disable-rack-aware", "--generate: disable rack-aware assignment"),
+    switch("additional", "--execute: proceed even if other reassignments are active"),
+    switch("disallow-replication-factor-change", "--execute: reject changes to the replication factor"),
+    switch("preserve-throttles", "--verify, --cancel: do not remove throttles"),
     value(
         "throttle",
         "bytes/s",
-        "--execute: the most that a broker copies of what moves, until --verify finds it there",
+        "--execute: replication throttle per broker, until --verify finds the reassignment complete",
     ),
     value(
         "replica-alter-log-dirs-throttle",
         "bytes/s",
-        "--execute: the same between directories; a broker has one, and so it changes nothing",
+        "--execute: throttle for moves between log directories; no effect, because a broker has one log directory",
     ),
-    value("timeout", "ms", "--execute, --cancel: for log directories, which are not changed here; no effect"),
+    value("timeout", "ms", "--execute, --cancel: timeout for log directory moves; no effect"),
 ];
 
 const ACTIONS: [&str; 5] = ["generate", "execute", "verify", "cancel", "list"];

@@ -77,8 +77,8 @@ pub(super) fn run(parsed: &Parsed, settings: BrokerSettings) -> Outcome {
     }
     match users {
         Some(_) => Err(Failure::Input(
-            "The users of --add-scram are not known: the metadata directory was formatted before. `ottla user create`, or \
-             kafka-configs, makes them."
+            "The --add-scram users were not created, because the metadata directory is already formatted. Create \
+             them with `ottla user create` or kafka-configs."
                 .into(),
         )),
         None => Ok(()),
@@ -90,7 +90,7 @@ fn initial_controllers(parsed: &Parsed, config: &Config) -> Result<Vec<(i32, Uui
     let Some(list) = parsed.value("initial-controllers")? else { return Ok(Vec::new()) };
     let mut controllers: Vec<(i32, Uuid)> = Vec::new();
     for entry in list.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
-        let malformed = || Failure::Input(format!("{entry} is not written as id@host:port:directory-id"));
+        let malformed = || Failure::Input(format!("{entry} is not in the format id@host:port:directory-id"));
         let (id, directory_id) = controller(entry).ok_or_else(malformed)?;
         if controllers.iter().any(|(known, _)| *known == id) {
             return Err(Failure::Input(format!("Node id {id} was specified more than once.")));
@@ -100,8 +100,8 @@ fn initial_controllers(parsed: &Parsed, config: &Config) -> Result<Vec<(i32, Uui
     let servers = config.text("controller.quorum.bootstrap.servers").unwrap_or_default();
     if controllers.len() > 1 && servers.split(',').filter(|server| !server.trim().is_empty()).count() < 2 {
         return Err(Failure::Input(format!(
-            "--initial-controllers names {} nodes, and a broker that is told of no other is alone: name all of them in \
-             controller.quorum.bootstrap.servers, the same list on every node.",
+            "--initial-controllers lists {} nodes, but without the addresses of the others this broker would run \
+             as a single node. List all of them in controller.quorum.bootstrap.servers, identically on every node.",
             controllers.len()
         )));
     }
@@ -157,8 +157,8 @@ fn check_cluster_id(config: &Config, cluster_id: &str) -> Outcome {
     match config.text("ottla.cluster.id").filter(|told| *told != cluster_id) {
         None => Ok(()),
         Some(told) => Err(Failure::Input(format!(
-            "The broker is told to be of cluster {told} (ottla.cluster.id, or CLUSTER_ID), and would not start on a \
-             directory of cluster {cluster_id}: give --cluster-id {told}, or take the setting out."
+            "The broker is configured for cluster {told} (ottla.cluster.id or CLUSTER_ID) and would not start \
+             with a directory formatted for cluster {cluster_id}. Use --cluster-id {told}, or remove the setting."
         ))),
     }
 }
@@ -167,7 +167,7 @@ fn node_id(config: &Config) -> Result<i32, Failure> {
     let parsed = |key: &str| {
         let text = config.text(key)?;
         let wrong =
-            || Failure::Input(format!("Invalid value {text} for configuration {key}: it is a number from 0 on"));
+            || Failure::Input(format!("Invalid value {text} for configuration {key}: expected a non-negative integer"));
         Some(text.parse::<i32>().ok().filter(|id| *id >= 0).ok_or_else(wrong))
     };
     // The older name, where -1 leaves the choice to the other.

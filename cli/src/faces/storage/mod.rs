@@ -23,23 +23,33 @@ const META_PROPERTIES: &str = "meta.properties";
 const TRIES: usize = 100;
 
 pub(crate) const FLAGS: &[Flag] = &[
-    value("config", "file", "The broker's properties").or(&["c"]),
-    value("cluster-id", "id", "format: the id of the cluster, which the broker keeps").or(&["t"]),
-    switch("ignore-formatted", "format: pass over directories that a broker has used").or(&["g"]),
+    value("config", "file", "Broker configuration file").or(&["c"]),
+    value("cluster-id", "id", "format: the cluster ID").or(&["t"]),
+    switch("ignore-formatted", "format: skip directories that are already formatted").or(&["g"]),
     switch(
         "standalone",
-        "format: where no controller.quorum.voters are set; the broker finds out whether it is the first",
+        "format: accepted if controller.quorum.voters is not set; the broker detects whether it is the first node",
     )
     .or(&["s"]),
-    switch("no-initial-controllers", "format: the same").or(&["N"]),
-    value("initial-controllers", "list", "format: the first nodes, id@host:port:directory-id of each").or(&["I"]),
-    value("release-version", "release", "format: checked, no effect; version-mapping: of this release of Kafka")
-        .or(&["r"]),
-    value("feature", "name=level", "format: checked, no effect; feature-dependencies: of this feature").or(&["f"]),
+    switch("no-initial-controllers", "format: same as --standalone").or(&["N"]),
+    value("initial-controllers", "list", "format: the initial controllers, each as id@host:port:directory-id")
+        .or(&["I"]),
+    value(
+        "release-version",
+        "release",
+        "format: validated, but has no effect; version-mapping: the Kafka release to look up",
+    )
+    .or(&["r"]),
+    value(
+        "feature",
+        "name=level",
+        "format: validated, but has no effect; feature-dependencies: the feature to look up",
+    )
+    .or(&["f"]),
     value(
         "add-scram",
         "credential",
-        "format: a user of the new cluster, SCRAM-SHA-512=[name=alice,password=secret]; may be repeated",
+        "format: add a SCRAM user, such as SCRAM-SHA-512=[name=alice,password=secret]; can be repeated",
     )
     .or(&["S"]),
 ];
@@ -57,12 +67,12 @@ pub(crate) fn run(parsed: &Parsed, settings: BrokerSettings) -> Outcome {
 pub(super) fn random_uuid() -> Result<Uuid, Failure> {
     for _ in 0..TRIES {
         let mut bytes = [0; 16];
-        getrandom::fill(&mut bytes).map_err(|error| Failure::Input(format!("no random numbers: {error}")))?;
+        getrandom::fill(&mut bytes).map_err(|error| Failure::Input(format!("failed to get random bytes: {error}")))?;
         if let Some(id) = Uuid::from_random(bytes) {
             return Ok(id);
         }
     }
-    Err(Failure::Input("the random numbers of this machine are not random".into()))
+    Err(Failure::Input("failed to generate a valid ID: the system's random number generator is faulty".into()))
 }
 
 fn given<'a>(parsed: &'a Parsed, flag: &'a str, letter: char) -> Result<&'a str, Failure> {

@@ -29,7 +29,11 @@ pub(super) fn user(argument: &str) -> Result<FirstUser, Failure> {
     let mut parts = BTreeMap::new();
     for part in text.split(',') {
         let (key, value) = part.split_once('=').ok_or_else(|| {
-            input("No equals sign found in SCRAM component; commas are between them, and no part of a password".into())
+            input(
+                "No equals sign found in SCRAM component; commas separate components and cannot be part of a \
+                 password"
+                    .into(),
+            )
         })?;
         let bare = value.strip_prefix('"').and_then(|value| value.strip_suffix('"'));
         parts.insert(key, bare.unwrap_or(value));
@@ -64,8 +68,8 @@ pub(super) fn user(argument: &str) -> Result<FirstUser, Failure> {
     };
     if !parts.is_empty() {
         // What is unknown may be the end of a password with a comma.
-        let known =
-            "name, password, saltedpassword, salt and iterations are known, and commas are no part of a password";
+        let known = "the valid keys are name, password, saltedpassword, salt and iterations, and a password cannot \
+             contain commas";
         return Err(input(format!("Unknown SCRAM configurations: {known}")));
     }
     Ok(FirstUser { name: name.into(), mechanism, credential })
@@ -73,7 +77,7 @@ pub(super) fn user(argument: &str) -> Result<FirstUser, Failure> {
 
 fn random_salt() -> Result<Vec<u8>, Failure> {
     let mut salt = vec![0; SALT_BYTES];
-    getrandom::fill(&mut salt).map_err(|error| Failure::Input(format!("no random salt: {error}")))?;
+    getrandom::fill(&mut salt).map_err(|error| Failure::Input(format!("failed to generate a random salt: {error}")))?;
     Ok(salt)
 }
 
@@ -105,7 +109,7 @@ mod tests {
             ("PLAIN=[name=a,password=hunter2]", "mechanism PLAIN is not supported"),
             ("SCRAM-SHA-256=name=a,password=hunter2", "start with ["),
             ("SCRAM-SHA-256=[name=a,password=hunter2", "end with ]"),
-            ("SCRAM-SHA-256=[name=a,password=x,hunter2]", "no part of a password"),
+            ("SCRAM-SHA-256=[name=a,password=x,hunter2]", "cannot be part of a password"),
             ("SCRAM-SHA-256=[password=hunter2]", "'name'"),
             ("SCRAM-SHA-256=[name=a]", "one of 'password'"),
             ("SCRAM-SHA-256=[name=a,saltedpassword=hunter2]", "You must supply 'salt'"),

@@ -19,20 +19,28 @@ use crate::failure::{Failure, Outcome};
 use crate::output::say;
 
 pub(crate) const FLAGS: &[Flag] = &[
-    value("bootstrap-server", "host:port", "Brokers to connect to, with commas between them"),
+    value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),
     COMMAND_CONFIG,
-    value("duration-filter", "ms", "list: what has run for longer; everything, when it is negative"),
-    value("transactional-id-pattern", "expression", "list: transactional ids that match as a whole"),
-    value("transactional-id", "id", "describe: this transactional id"),
-    value("topic", "name", "describe-producers, abort, find-hanging: this topic"),
-    value("partition", "n", "describe-producers, abort, find-hanging: this partition of it"),
-    value("broker-id", "n", "describe-producers, find-hanging: as this broker knows it, instead of the leaders"),
-    value("start-offset", "offset", "abort: what begins there"),
-    value("producer-id", "id", "abort: what this producer has open, with the two epochs and without --start-offset"),
+    value("duration-filter", "ms", "list: only transactions running longer than this; a negative value lists all"),
+    value(
+        "transactional-id-pattern",
+        "expression",
+        "list: only transactional IDs that fully match this regular expression",
+    ),
+    value("transactional-id", "id", "describe: the transactional ID"),
+    value("topic", "name", "describe-producers, abort, find-hanging: the topic"),
+    value("partition", "n", "describe-producers, abort, find-hanging: the partition"),
+    value("broker-id", "n", "describe-producers, find-hanging: query this broker instead of the partition leaders"),
+    value("start-offset", "offset", "abort: the start offset of the transaction"),
+    value("producer-id", "id", "abort: the producer ID; use it with both epochs instead of --start-offset"),
     value("producer-epoch", "n", "abort: the producer's epoch"),
     value("coordinator-epoch", "n", "abort: the coordinator's epoch"),
-    value("max-transaction-timeout", "minutes", "find-hanging: what is older than this; 15 minutes, without it"),
-    value("transactionalId", "id", "forceTerminateTransaction: this transactional id"),
+    value(
+        "max-transaction-timeout",
+        "minutes",
+        "find-hanging: the age after which a transaction counts as hanging (default: 15 minutes)",
+    ),
+    value("transactionalId", "id", "forceTerminateTransaction: the transactional ID"),
 ];
 
 /// Each sub-command, and what it takes besides the flags of all of them.
@@ -86,7 +94,7 @@ fn missing(name: &str) -> Failure {
 
 /// As [`Parsed::number`], in the words of tools with sub-commands.
 fn number<T: FromStr>(parsed: &Parsed, name: &str) -> Result<Option<T>, Failure> {
-    let wrong = |text| Failure::Usage(format!("error: argument --{name}: '{text}' is not a number that it can be"));
+    let wrong = |text| Failure::Usage(format!("error: argument --{name}: '{text}' is not a number in the valid range"));
     parsed.value(name)?.map(|text| text.parse().map_err(|_| wrong(text))).transpose()
 }
 
@@ -211,7 +219,7 @@ mod tests {
         for (words, wrong) in [
             ("--partition 3", "error: argument --topic is required"),
             ("--topic t", "error: argument --partition is required"),
-            ("--topic t --partition x", "error: argument --partition: 'x' is not a number that it can be"),
+            ("--topic t --partition x", "error: argument --partition: 'x' is not a number in the valid range"),
         ] {
             assert_eq!(place(&parsed(words)).unwrap_err().to_string(), wrong, "{words}");
         }
