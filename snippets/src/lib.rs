@@ -116,7 +116,7 @@ impl Access<'_> {
             match line.strip_suffix("{authority}") {
                 // A text of several lines has the indentation of its place.
                 Some(indentation) => {
-                    let authority = self.authority.unwrap_or("the text of ca.pem").lines();
+                    let authority = self.authority.unwrap_or("PASTE THE CONTENTS OF ca.pem").lines();
                     authority.for_each(|line| filled.extend([indentation, line, "\n"]));
                 }
                 None => filled.extend([&line, "\n"]),

@@ -1,7 +1,7 @@
 services:
   app:
     image: YOUR-IMAGE
-    environment: # as Quarkus and many others read them
+    environment: # the variable names that Quarkus and many other frameworks read
       KAFKA_BOOTSTRAP_SERVERS: "{brokers_of_containers}"
 @secured       KAFKA_SECURITY_PROTOCOL: {protocol}
 @password       KAFKA_SASL_MECHANISM: {mechanism}
@@ -13,6 +13,6 @@ services:
 @tls     volumes:
 @tls       - ./ca.pem:/ca.pem:ro
 @certificate       - ./client.pem:/client.pem:ro
-@local     # For that the broker has to listen on every address, as with --set listeners={protocol}://:{port}
+@local     # The broker must listen on all interfaces, for example with --set listeners={protocol}://:{port}
 @local     extra_hosts:
 @local       - host.docker.internal:host-gateway

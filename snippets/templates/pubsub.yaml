@@ -23,9 +23,9 @@ spec:
 @certificate     - name: authType
 @certificate       value: mtls
 @certificate     - name: clientCert
-@certificate       value: "the text of client.crt"
+@certificate       value: "PASTE THE CONTENTS OF client.crt"
 @certificate     - name: clientKey
-@certificate       value: "the text of client.key"
+@certificate       value: "PASTE THE CONTENTS OF client.key"
 @clear     - name: disableTls
 @clear       value: "true"
 @tls     - name: caCert

@@ -13,7 +13,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     let mut last = None;
     while let Some(family) = telemetry.family_after(last.as_deref()) {
         let kind = if family.is_counter { Counter } else { Gauge };
-        out.family(&family.name, kind, "Measured and pushed by clients.");
+        out.family(&family.name, kind, "Client metric pushed through the telemetry API (KIP-714).");
         for (client, labels, value) in &family.samples {
             out.pushed_sample(&family.name, [client, labels], *value);
         }
@@ -25,21 +25,21 @@ fn write_usage(view: &View<'_>, out: &mut Exposition<'_>) {
     let telemetry = view.broker.telemetry();
     let usage = telemetry.usage();
     let name = "kafka_server_client_metrics_instance_count";
-    out.single(name, Gauge, "Clients that ask what to measure of themselves, or push it.", usage.instances);
+    out.single(name, Gauge, "Client instances that request telemetry subscriptions or push metrics.", usage.instances);
     let name = "kafka_server_client_metrics_unknown_subscription_request_count";
     let unknown = telemetry.unknown_subscriptions.get();
-    out.single(name, Counter, "Pushes for a subscription that their client does not have, or no longer.", unknown);
+    out.single(name, Counter, "Telemetry pushes with an unknown or outdated subscription ID.", unknown);
     let name = "kafka_server_client_metrics_throttle_count";
     out.single(
         name,
         Counter,
-        "Requests of clients that came before their interval was over.",
+        "Telemetry requests throttled because they arrived before the push interval elapsed.",
         telemetry.throttled.get(),
     );
-    out.single("ottla_telemetry_clients", Gauge, "Clients whose pushed series are told.", usage.clients);
-    out.single("ottla_telemetry_series", Gauge, "Pushed series that are told.", usage.series);
+    out.single("ottla_telemetry_clients", Gauge, "Clients whose pushed series are exported.", usage.clients);
+    out.single("ottla_telemetry_series", Gauge, "Pushed series that are exported.", usage.series);
     let name = "ottla_telemetry_dropped_total";
-    out.family(name, Counter, "Pushed series that had to leave, and points that were left out.");
+    out.family(name, Counter, "Pushed series that were evicted and data points that were dropped.");
     for (reason, count) in [
         ("evicted", usage.dropped.evicted),
         ("limit", usage.dropped.limit),

@@ -19,14 +19,14 @@ const AGES_MAX: usize = 1000;
 type Value = fn(&PartitionView) -> i64;
 
 const PER_PARTITION: &[(&str, &str, Value)] = &[
-    ("kafka_topic_partition_current_offset", "The offset the next record will get.", |p| p.end_offset),
-    ("kafka_topic_partition_oldest_offset", "The first offset that can be read.", |p| p.start_offset),
+    ("kafka_topic_partition_current_offset", "Log end offset of the partition.", |p| p.end_offset),
+    ("kafka_topic_partition_oldest_offset", "Log start offset of the partition.", |p| p.start_offset),
     ("kafka_topic_partition_replicas", "Replicas of the partition.", |p| p.replicas as i64),
-    ("kafka_topic_partition_in_sync_replica", "Replicas in sync.", |p| p.isr as i64),
-    ("kafka_topic_partition_leader_is_preferred", "1 when the leader is the preferred one.", |p| {
+    ("kafka_topic_partition_in_sync_replica", "In-sync replicas of the partition.", |p| p.isr as i64),
+    ("kafka_topic_partition_leader_is_preferred", "1 if the partition is led by its preferred leader.", |p| {
         i64::from(p.is_preferred)
     }),
-    ("kafka_topic_partition_under_replicated_partition", "1 when replicas are not in sync.", |p| {
+    ("kafka_topic_partition_under_replicated_partition", "1 if the partition is under-replicated.", |p| {
         i64::from(p.isr < p.replicas)
     }),
 ];
@@ -36,7 +36,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     if view.is_controller {
         write_cluster(view, out);
     }
-    out.family("kafka_topic_partition_leader", Gauge, "The broker that leads the partition.");
+    out.family("kafka_topic_partition_leader", Gauge, "Broker ID of the partition leader.");
     let leader = view.broker.node_id();
     for partition in &view.partitions {
         out.sample("kafka_topic_partition_leader", &labels(partition), leader);
@@ -48,7 +48,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
         }
     }
     let name = "kafka_producer_request_latency_avg";
-    out.family(name, Gauge, "Mean time of a client id's produce requests over the last half minute, milliseconds.");
+    out.family(name, Gauge, "Mean produce request time per client ID over the last 30 seconds, in milliseconds.");
     for (client_id, mean_ms) in client_means_ms() {
         out.sample(name, &[("client_id", Text(&client_id))], mean_ms);
     }
@@ -59,8 +59,8 @@ pub(super) fn labels(partition: &PartitionView) -> [(&'static str, super::text::
 }
 
 fn write_cluster(view: &View<'_>, out: &mut Exposition<'_>) {
-    out.single("kafka_brokers", Gauge, "Brokers of the cluster.", view.image.brokers().filter(|b| !b.fenced).count());
-    out.family("kafka_broker_info", Gauge, "A broker and the address it advertises.");
+    out.single("kafka_brokers", Gauge, "Brokers in the cluster.", view.image.brokers().filter(|b| !b.fenced).count());
+    out.family("kafka_broker_info", Gauge, "Broker ID and advertised address.");
     for broker in view.image.brokers() {
         let Some(listener) = broker.listeners.first() else { continue };
         let address = format!("{}:{}", listener.host, listener.port);
@@ -99,19 +99,23 @@ impl Consumed<'_> {
 
 /// Groups, their offsets and how far they are behind.
 pub(super) fn write_groups(view: &View<'_>, out: &mut Exposition<'_>) {
-    out.family("kafka_consumergroup_members", Gauge, "Members of the group.");
+    out.family("kafka_consumergroup_members", Gauge, "Members of the consumer group.");
     for (group, of_group) in &view.groups.groups {
         out.sample("kafka_consumergroup_members", &[("consumergroup", Text(group))], of_group.members);
     }
     let limit = view.broker.config().metrics_partitions_max;
     let consumed: Vec<_> =
         view.groups.groups.iter().flat_map(|(id, group)| consumed(view, id, group)).take(limit).collect();
-    out.family("kafka_consumergroup_current_offset", Gauge, "The committed offset; -1 without one.");
+    out.family(
+        "kafka_consumergroup_current_offset",
+        Gauge,
+        "Committed offset of the consumer group; -1 if there is none.",
+    );
     for one in &consumed {
         one.write("kafka_consumergroup_current_offset", one.committed, out);
     }
     for name in ["kafka_consumergroup_lag", "kafka_consumergroup_uncommitted_offsets"] {
-        out.family(name, Gauge, "Records between the committed offset and the end of the log; -1 without a commit.");
+        out.family(name, Gauge, "Consumer lag in records; -1 if the group has no committed offset.");
         for one in &consumed {
             if let Some(lag) = one.lag {
                 one.write(name, lag, out);
@@ -149,11 +153,13 @@ fn write_sums(consumed: &[Consumed<'_>], out: &mut Exposition<'_>) {
     for (name, help, value) in [
         (
             "kafka_consumergroup_current_offset_sum",
-            "Committed offsets over the partitions of the topic.",
+            "Sum of the group's committed offsets over all partitions of the topic.",
             (|one| one.committed) as fn(&Consumed<'_>) -> i64,
         ),
         // A partition without a commit is -1 by itself and nothing in the sum.
-        ("kafka_consumergroup_lag_sum", "Lag over the partitions of the topic.", |one| one.lag.unwrap_or(0).max(0)),
+        ("kafka_consumergroup_lag_sum", "Sum of the consumer lag over all partitions of the topic.", |one| {
+            one.lag.unwrap_or(0).max(0)
+        }),
     ] {
         out.family(name, Gauge, help);
         for partitions in consumed.chunk_by(of_a_topic) {
@@ -180,8 +186,8 @@ fn write_ages(view: &View<'_>, consumed: &[Consumed<'_>], out: &mut Exposition<'
         ages.push(age_ms);
     }
     for (name, help, unit) in [
-        ("kafka_consumergroup_lag_seconds", "Age of the first record that is not consumed, seconds.", 1e3),
-        ("kafka_consumer_lag_millis", "Age of the first record that is not consumed, milliseconds.", 1.0),
+        ("kafka_consumergroup_lag_seconds", "Age of the oldest unconsumed record, in seconds.", 1e3),
+        ("kafka_consumer_lag_millis", "Age of the oldest unconsumed record, in milliseconds.", 1.0),
     ] {
         out.family(name, Gauge, help);
         for (one, age_ms) in consumed.iter().zip(&ages) {

@@ -12,7 +12,7 @@ use crate::partition::FLUSHES;
 
 /// What can be told before there is a broker.
 pub(super) fn write_state(phase: Phase, out: &mut Exposition<'_>) {
-    let help = "1 starting, 2 recovering, 3 running, 6 shutting down.";
+    let help = "Broker state: 1 starting, 2 recovering, 3 running, 6 shutting down.";
     out.single("kafka_server_kafkaserver_brokerstate", Gauge, help, phase as u8);
 }
 
@@ -20,10 +20,10 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     write_controller(view, out);
     write_idle(out);
     let name = "kafka_log_logflushstats_logflushrateandtimems";
-    out.family(name, Summary, "Flushes of a partition's files, milliseconds.");
+    out.family(name, Summary, "Log flush time, in milliseconds.");
     out.summary_ms(name, &[], &FLUSHES.latency);
     let failed = view.broker.partitions().log_dir().state().offline().is_some();
-    let help = "1 when the disk failed and logs take no more writes.";
+    let help = "1 if the disk has failed and logs reject writes.";
     out.single("kafka_log_logmanager_offlinelogdirectorycount", Gauge, help, u8::from(failed));
     write_sessions(view, out);
 }
@@ -31,10 +31,15 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
 fn write_sessions(view: &View<'_>, out: &mut Exposition<'_>) {
     let sessions = view.broker.sessions();
     let prefix = "kafka_server_fetchsessioncache";
-    out.single(&format!("{prefix}_numincrementalfetchsessions"), Gauge, "Fetch sessions.", sessions.count());
+    out.single(
+        &format!("{prefix}_numincrementalfetchsessions"),
+        Gauge,
+        "Incremental fetch sessions.",
+        sessions.count(),
+    );
     let name = format!("{prefix}_numincrementalfetchpartitionscached");
-    out.single(&name, Gauge, "Partitions of all fetch sessions.", sessions.partition_count());
-    let (help, evictions) = ("Fetch sessions that gave way to others.", sessions.evictions.get());
+    out.single(&name, Gauge, "Partitions cached in fetch sessions.", sessions.partition_count());
+    let (help, evictions) = ("Fetch sessions evicted from the cache.", sessions.evictions.get());
     out.single(&format!("{prefix}_incrementalfetchsessionevictions_total"), Counter, help, evictions);
     out.single(&format!("{prefix}_incrementalfetchsessionevictionspersec"), Untyped, help, evictions);
 }
@@ -45,24 +50,25 @@ fn write_controller(view: &View<'_>, out: &mut Exposition<'_>) {
     let partitions = || image.topics().flat_map(|topic| &topic.partitions);
     let unpreferred = || partitions().filter(|p| p.replicas.first() != Some(&p.leader)).count();
     for (what, help, value) in [
-        ("activecontrollercount", "1 on the broker that is the controller.", of_cluster(1)),
+        ("activecontrollercount", "1 if this broker is the active controller.", of_cluster(1)),
         (
             "offlinepartitionscount",
-            "Partitions without a leader, by the controller, and those whose leader cannot open the log, by that.",
+            "Offline partitions: the controller reports those without a leader, and each leader those whose log \
+             it cannot open.",
             of_cluster(partitions().filter(|p| p.leader == NO_LEADER).count()) + view.damaged,
         ),
-        ("preferredreplicaimbalancecount", "Partitions not led by the preferred broker.", of_cluster(unpreferred())),
-        ("globaltopiccount", "Topics of the cluster.", of_cluster(image.topic_count())),
-        ("globalpartitioncount", "Partitions of the cluster.", of_cluster(image.partition_count())),
-        ("activebrokercount", "Brokers that serve.", of_cluster(image.brokers().filter(|b| !b.fenced).count())),
-        ("fencedbrokercount", "Brokers that do not serve.", of_cluster(image.brokers().filter(|b| b.fenced).count())),
+        ("preferredreplicaimbalancecount", "Partitions not led by their preferred leader.", of_cluster(unpreferred())),
+        ("globaltopiccount", "Topics in the cluster.", of_cluster(image.topic_count())),
+        ("globalpartitioncount", "Partitions in the cluster.", of_cluster(image.partition_count())),
+        ("activebrokercount", "Active brokers.", of_cluster(image.brokers().filter(|b| !b.fenced).count())),
+        ("fencedbrokercount", "Fenced brokers.", of_cluster(image.brokers().filter(|b| b.fenced).count())),
     ] {
         out.single(&format!("kafka_controller_kafkacontroller_{what}"), Gauge, help, value);
     }
     let name = "kafka_controller_controllerstats_leaderelectionrateandtimems";
-    out.family(name, Summary, "Elections by this controller, and for how long nobody had led, milliseconds.");
+    out.family(name, Summary, "Leader elections by this controller, and the time without a leader, in milliseconds.");
     out.summary_ms(name, &[], &ELECTIONS);
-    let (help, unclean) = ("Elections of leaders that may lack committed records.", UNCLEAN_ELECTIONS.get());
+    let (help, unclean) = ("Unclean leader elections, which may lose committed records.", UNCLEAN_ELECTIONS.get());
     out.single("kafka_controller_controllerstats_uncleanleaderelections_total", Counter, help, unclean);
     out.single("kafka_controller_controllerstats_uncleanleaderelectionspersec", Untyped, help, unclean);
 }
@@ -71,14 +77,19 @@ fn write_controller(view: &View<'_>, out: &mut Exposition<'_>) {
 fn write_idle(out: &mut Exposition<'_>) {
     let [idle, minute] = windows::idle_shares();
     let name = "kafka_server_kafkarequesthandlerpool_requesthandleravgidlepercent_oneminuterate";
-    out.single(name, Gauge, "The share for which workers had nothing to do over the last minute, 0 to 1.", minute);
+    out.single(
+        name,
+        Gauge,
+        "Fraction of time that worker threads were idle over the last minute, from 0 to 1.",
+        minute,
+    );
     for name in [
         "kafka_network_socketserver_networkprocessoravgidle_percent",
         "kafka_network_socketserver_networkprocessoravgidlepercent",
         "kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent",
         "kafka_server_kafkarequesthandlerpool_requesthandleravgidlepercent",
     ] {
-        out.single(name, Gauge, "Share of their time for which workers had nothing to do, 0 to 1.", idle);
+        out.single(name, Gauge, "Fraction of time that worker threads were idle, from 0 to 1.", idle);
     }
 }
 

@@ -20,10 +20,10 @@ const CONSUMER_STATES: [&str; 5] = ["Empty", "Assigning", "Reconciling", "Stable
 /// What [`GroupCounts::totals`] are, in their order.
 const METERS: [(&str, &str); 5] = [
     ("offset_commit", "Offsets committed"),
-    ("offset_expiration", "Offsets that outlived their retention"),
+    ("offset_expiration", "Offsets expired by retention"),
     ("offset_deletion", "Offsets deleted by request, with their group or with their topic"),
-    ("group_completed_rebalance", "Rebalances that classic groups completed"),
-    ("consumer_group_rebalance", "Rebalances of groups of the consumer protocol"),
+    ("group_completed_rebalance", "Completed rebalances of classic groups"),
+    ("consumer_group_rebalance", "Rebalances of groups that use the consumer protocol"),
 ];
 
 static GROWTH: Growth<5> = Growth::new();
@@ -42,22 +42,32 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
 
 fn write_counts(counts: &GroupCounts, out: &mut Exposition<'_>) {
     let (classic, consumer) = (&counts.states, &counts.consumer_states);
-    out.single(&format!("{MANAGER}_numgroups"), Gauge, "Groups of this broker, of both protocols.", counts.count());
+    out.single(
+        &format!("{MANAGER}_numgroups"),
+        Gauge,
+        "Classic and consumer groups that this broker coordinates.",
+        counts.count(),
+    );
     for state in CLASSIC_STATES {
         let name = format!("{MANAGER}_numgroups{}", state.to_lowercase());
-        out.single(&name, Gauge, "Groups in this state, of both protocols.", of(classic, state) + of(consumer, state));
+        out.single(
+            &name,
+            Gauge,
+            "Classic and consumer groups in this state.",
+            of(classic, state) + of(consumer, state),
+        );
     }
     for name in [format!("{MANAGER}_numoffsets"), format!("{PREFIX}_offset_count")] {
-        out.single(&name, Gauge, "Offsets that are committed now.", counts.offsets);
+        out.single(&name, Gauge, "Committed offsets currently stored.", counts.offsets);
     }
     let name = format!("{PREFIX}_group_count");
-    out.family(&name, Gauge, "Groups of this protocol.");
+    out.family(&name, Gauge, "Groups that use this protocol.");
     for (protocol, states) in [("classic", classic), ("consumer", consumer)] {
         out.sample(&name, &[("protocol", Text(protocol))], states.values().sum::<usize>());
     }
     for (protocol, known, states) in [("classic", &CLASSIC_STATES, classic), ("consumer", &CONSUMER_STATES, consumer)] {
         let name = format!("{PREFIX}_{protocol}_group_count");
-        out.family(&name, Gauge, "Groups of this protocol in this state.");
+        out.family(&name, Gauge, "Groups that use this protocol and are in this state.");
         for state in known {
             out.sample(&name, &[("state", Text(state))], of(states, state));
         }

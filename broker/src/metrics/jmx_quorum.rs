@@ -24,26 +24,34 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     let [_, commits, commit_us] = grown.by;
     let (appended, fetched) = if is_leader { (grown.per_second(0), 0.0) } else { (0.0, grown.per_second(0)) };
     let mut numbers = vec![
-        ("current_leader", "The leader of the metadata quorum, or -1.", leader),
-        ("current_vote", "For whom this member voted, or -1.", if is_leader { leader } else { -1.0 }),
-        ("current_epoch", "The term of the metadata quorum.", status.term as f64),
-        ("high_watermark", "End of the committed metadata log.", next(status.last_applied_index)),
-        ("log_end_offset", "End of the metadata log.", next(status.last_log_index)),
-        ("number_of_voters", "Members that vote.", status.voters.len() as f64),
-        ("number_of_observers", "Members that only follow.", status.observers.len() as f64),
+        ("current_leader", "Node ID of the metadata quorum leader; -1 if unknown.", leader),
+        (
+            "current_vote",
+            "Node ID that this node voted for; -1 if it has not voted.",
+            if is_leader { leader } else { -1.0 },
+        ),
+        ("current_epoch", "Current epoch of the metadata quorum.", status.term as f64),
+        ("high_watermark", "High watermark of the metadata log.", next(status.last_applied_index)),
+        ("log_end_offset", "End offset of the metadata log.", next(status.last_log_index)),
+        ("number_of_voters", "Voters in the metadata quorum.", status.voters.len() as f64),
+        ("number_of_observers", "Observers of the metadata quorum.", status.observers.len() as f64),
         ("append_records_rate", "Entries appended to the metadata log by its leader, per second.", appended),
-        ("fetch_records_rate", "Entries that came from the leader, per second.", fetched),
+        ("fetch_records_rate", "Metadata log entries replicated from the leader, per second.", fetched),
         (
             "commit_latency_avg",
-            "Mean time to commit an entry lately, milliseconds; not a number when there was none.",
+            "Recent mean commit latency of metadata log entries, in milliseconds; NaN if there were no commits.",
             commit_us as f64 / commits as f64 / 1e3,
         ),
-        ("commit_latency_max", "Longest time to commit an entry, milliseconds.", totals.commit_max.as_secs_f64() * 1e3),
+        (
+            "commit_latency_max",
+            "Maximum commit latency of metadata log entries, in milliseconds.",
+            totals.commit_max.as_secs_f64() * 1e3,
+        ),
     ];
     if let Some(election) = totals.election {
         let ms = election.as_secs_f64() * 1e3;
-        numbers.push(("election_latency_avg", "How long it took to be elected, milliseconds.", ms));
-        numbers.push(("election_latency_max", "How long it took to be elected, milliseconds.", ms));
+        numbers.push(("election_latency_avg", "Quorum leader election latency, in milliseconds.", ms));
+        numbers.push(("election_latency_max", "Quorum leader election latency, in milliseconds.", ms));
     }
     let state = match leader_id {
         Some(_) if is_leader => "leader",
@@ -57,7 +65,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     ] {
         for what in states {
             let name = format!("{prefix}_{what}");
-            out.family(&name, Gauge, "1 for the state of this member of the metadata quorum.");
+            out.family(&name, Gauge, "1 for this node's current state in the metadata quorum.");
             out.sample(&name, &[("current_state", Text(state))], 1);
         }
         for (what, help, value) in &numbers {
@@ -70,16 +78,20 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     for (what, help, value) in [
         (
             "lastappliedrecordoffset",
-            "The last entry of the metadata log that is in force.",
+            "Offset of the last applied metadata log entry.",
             status.last_applied_index.unwrap_or(0) as i64,
         ),
         (
             "lastappliedrecordtimestamp",
-            "When an entry of the metadata log came in force last, milliseconds since 1970.",
+            "Time at which the last metadata log entry was applied, in milliseconds since the Unix epoch.",
             totals.applied_at_ms,
         ),
-        ("lastappliedrecordlagms", "How far behind the metadata log is what is in force, milliseconds.", lag_ms as i64),
-        ("metadataerrorcount", "How often metadata could not be put in force.", errors as i64),
+        (
+            "lastappliedrecordlagms",
+            "Lag of the applied metadata behind the metadata log, in milliseconds.",
+            lag_ms as i64,
+        ),
+        ("metadataerrorcount", "Errors while applying metadata.", errors as i64),
     ] {
         out.single(&format!("kafka_controller_kafkacontroller_{what}"), Gauge, help, value);
     }

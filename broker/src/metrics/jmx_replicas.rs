@@ -15,19 +15,31 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     let ours = view.image.topics().flat_map(|topic| &topic.partitions).filter(|p| p.replicas.contains(&node_id));
     for (what, help, value) in [
         ("leadercount", "Partitions that this broker leads.", view.led),
-        ("partitioncount", "Partitions of which this broker has a replica.", ours.count()),
-        ("underreplicatedpartitions", "Led partitions with replicas out of sync.", view.under_replicated),
-        ("underminisrpartitioncount", "Led partitions below min.insync.replicas.", view.under_min_isr),
-        ("atminisrpartitioncount", "Led partitions at min.insync.replicas.", view.at_min_isr),
-        ("offlinereplicacount", "Replicas whose log cannot be opened.", view.broker.partitions().offline_count()),
-        ("reassigningpartitions", "Led partitions on the move.", view.reassigning),
+        ("partitioncount", "Partitions with a replica on this broker.", ours.count()),
+        ("underreplicatedpartitions", "Under-replicated partitions that this broker leads.", view.under_replicated),
+        (
+            "underminisrpartitioncount",
+            "Partitions led by this broker whose ISR is smaller than min.insync.replicas.",
+            view.under_min_isr,
+        ),
+        (
+            "atminisrpartitioncount",
+            "Partitions led by this broker whose ISR size equals min.insync.replicas.",
+            view.at_min_isr,
+        ),
+        (
+            "offlinereplicacount",
+            "Offline replicas, whose log cannot be opened.",
+            view.broker.partitions().offline_count(),
+        ),
+        ("reassigningpartitions", "Partitions led by this broker that are being reassigned.", view.reassigning),
     ] {
         out.single(&format!("kafka_server_replicamanager_{what}"), Gauge, help, value);
     }
     for (what, help, count) in [
-        ("isrshrinks", "Led partitions of which a replica fell out of sync.", ISR_SHRINKS.get()),
-        ("isrexpands", "Led partitions of which a replica came back in sync.", ISR_EXPANDS.get()),
-        ("failedisrupdates", "Changes of in-sync replicas that the controller refused.", FAILED_ISR_UPDATES.get()),
+        ("isrshrinks", "ISR shrinks of partitions that this broker leads.", ISR_SHRINKS.get()),
+        ("isrexpands", "ISR expansions of partitions that this broker leads.", ISR_EXPANDS.get()),
+        ("failedisrupdates", "ISR updates that the controller rejected.", FAILED_ISR_UPDATES.get()),
     ] {
         write_count(&format!("kafka_server_replicamanager_{what}"), help, count, out);
     }
@@ -45,17 +57,21 @@ fn write_fetchers(view: &View<'_>, out: &mut Exposition<'_>) {
     let fetchers = FetcherTraffic::all();
     let fetched_bytes = fetchers.values().map(|fetcher| fetcher.bytes.get()).sum();
     let name = "kafka_server_brokertopicmetrics_replicationbytes";
-    write_count(&format!("{name}in"), "Bytes copied from other brokers.", fetched_bytes, out);
-    write_count(&format!("{name}out"), "Bytes copied by other brokers.", REPLICATED_OUT_BYTES.get(), out);
+    write_count(&format!("{name}in"), "Bytes replicated from other brokers.", fetched_bytes, out);
+    write_count(&format!("{name}out"), "Bytes replicated to other brokers.", REPLICATED_OUT_BYTES.get(), out);
 
     let fetchers: Vec<_> = fetchers.into_iter().filter(|(source, _)| view.sources.contains(source)).collect();
     let rate = |fetcher: &FetcherTraffic| fetcher.growth.until(now_ms, [fetcher.requests.get()]).per_second(0);
     let rates = fetchers.iter().map(|(_, fetcher)| rate(fetcher));
     let name = "kafka_server_replicafetchermanager_maxlag";
-    out.family(name, Gauge, "Committed records that a followed partition lacks, where it lacks most.");
+    out.family(name, Gauge, "Maximum lag of the follower replicas on this broker, in records.");
     out.sample(name, &ALL_FETCHERS, view.max_lag);
     let name = "kafka_server_replicafetchermanager_minfetchrate";
-    out.family(name, Gauge, "Fetches per second from the broker that answers fewest; 0 when nothing is followed.");
+    out.family(
+        name,
+        Gauge,
+        "Lowest replica fetch rate from any leader, per second; 0 if this broker has no follower replicas.",
+    );
     out.sample(name, &ALL_FETCHERS, rates.reduce(f64::min).unwrap_or(0.0));
 
     let fetchers: Vec<_> =
@@ -63,10 +79,10 @@ fn write_fetchers(view: &View<'_>, out: &mut Exposition<'_>) {
     for (what, help, count) in [
         (
             "requests",
-            "Fetches that another broker answered.",
+            "Replica fetch requests completed by the source broker.",
             (|fetcher| fetcher.requests.get()) as fn(&FetcherTraffic) -> u64,
         ),
-        ("bytes", "Bytes of batches that another broker sent.", |fetcher| fetcher.bytes.get()),
+        ("bytes", "Bytes of record batches fetched from the source broker.", |fetcher| fetcher.bytes.get()),
     ] {
         for (suffix, kind) in [("_total", Counter), ("persec", Untyped)] {
             let name = format!("kafka_server_fetcherstats_{what}{suffix}");
@@ -77,7 +93,7 @@ fn write_fetchers(view: &View<'_>, out: &mut Exposition<'_>) {
         }
     }
     let name = "kafka_server_fetcherlagmetrics_consumerlag";
-    out.family(name, Gauge, "Committed records that this replica lacks.");
+    out.family(name, Gauge, "Lag of this follower replica, in records.");
     for followed in &view.followed {
         let client_id = client_id(followed.leader);
         let labels = [

@@ -10,9 +10,13 @@ use crate::instruments::{ApiStats, Histogram};
 type Times = fn(&ApiStats) -> &Histogram;
 
 const TIMES: &[(&str, &str, Times)] = &[
-    ("totaltimems", "From the whole request to the whole answer, milliseconds.", |stats| &stats.total),
-    ("localtimems", "Until the request's effects were ordered, milliseconds.", |stats| &stats.local),
-    ("remotetimems", "For which requests waited for a flush, records or members, milliseconds.", |stats| &stats.remote),
+    ("totaltimems", "Total time from receiving a request to completing its response, in milliseconds.", |stats| {
+        &stats.total
+    }),
+    ("localtimems", "Local processing time of a request, in milliseconds.", |stats| &stats.local),
+    ("remotetimems", "Time that a request waited for a flush, records or group members, in milliseconds.", |stats| {
+        &stats.remote
+    }),
 ];
 
 /// Every API, and Fetch once more under the name that tells consumers from followers: there are no followers.
@@ -35,7 +39,11 @@ pub(super) fn write(_: &View<'_>, out: &mut Exposition<'_>) {
     }
     for (suffix, kind) in [("_total", Counter), ("persec", Untyped)] {
         let name = format!("kafka_network_requestmetrics_errors{suffix}");
-        out.family(&name, kind, "Error codes in answers by API, NONE too; an answer has one for each thing asked for.");
+        out.family(
+            &name,
+            kind,
+            "Error codes in responses by API, including NONE; a response counts once for each requested item.",
+        );
         for (api, stats) in apis() {
             for (code, count) in stats.errors().filter(|(_, count)| *count > 0) {
                 let error = code.name().unwrap_or_default();
@@ -52,12 +60,12 @@ pub(super) fn write(_: &View<'_>, out: &mut Exposition<'_>) {
         }
     }
     let name = "kafka_server_delayedoperationpurgatory_purgatorysize";
-    out.family(name, Gauge, "Requests that wait.");
+    out.family(name, Gauge, "Delayed requests waiting in the purgatory.");
     for (api, stats) in apis().filter(|(api, _)| ["Produce", "Fetch"].contains(api)) {
         out.sample(name, &[("delayedOperation", Text(api))], stats.waiting());
     }
     let waiting: i64 = ROUTES.iter().map(|route| route.stats.waiting()).sum();
-    out.single("kafka_network_requestchannel_responsequeuesize", Gauge, "Answers that wait for something.", waiting);
-    let help = "Requests that are read and not started: none, since they wait in their sockets.";
+    out.single("kafka_network_requestchannel_responsequeuesize", Gauge, "Pending responses.", waiting);
+    let help = "Requests read but not yet started; always 0, because requests wait in their sockets.";
     out.single("kafka_network_requestchannel_requestqueuesize", Gauge, help, 0);
 }

@@ -19,15 +19,15 @@ const CONVENTIONS: [(&str, &str, [&str; 2]); 2] = [
 
 /// What [`Told::totals`] are, in their order.
 const METERS: [(&str, &str); 9] = [
-    ("connection_creation", "Connections that began"),
-    ("connection_close", "Connections that ended"),
-    ("request", "Requests that get an answer"),
-    ("incoming_byte", "Bytes of requests"),
-    ("outgoing_byte", "Bytes of answers"),
-    ("successful_authentication", "Connections whose clients showed who they are"),
-    ("failed_authentication", "Connections whose clients could not show who they are"),
-    ("successful_reauthentication", "Sessions that clients renewed"),
-    ("failed_reauthentication", "Sessions that clients could not renew"),
+    ("connection_creation", "Connections established"),
+    ("connection_close", "Connections closed"),
+    ("request", "Requests that receive a response"),
+    ("incoming_byte", "Request bytes received"),
+    ("outgoing_byte", "Response bytes sent"),
+    ("successful_authentication", "Successful authentications"),
+    ("failed_authentication", "Failed authentications"),
+    ("successful_reauthentication", "Successful re-authentications"),
+    ("failed_reauthentication", "Failed re-authentications"),
 ];
 /// The first of those that are told of listeners with TLS or SASL only.
 const FIRST_OF_LOGINS: usize = 5;
@@ -79,7 +79,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     for (prefix, software, labels) in CONVENTIONS {
         let name = format!("{prefix}_connection_count");
         // Of all listeners together, as it always was; those of one are what began there less what ended.
-        out.family(&name, Gauge, "Connections of clients.");
+        out.family(&name, Gauge, "Open client connections.");
         out.sample(&name, &[], told.iter().map(Told::count).sum::<u64>());
         for (index, (what, help)) in METERS.iter().enumerate() {
             let told = || told.iter().filter(move |listener| index < FIRST_OF_LOGINS || listener.has_logins);
@@ -111,12 +111,12 @@ fn write_logins(told: &[Told], prefix: &str, out: &mut Exposition<'_>) {
     let families: [(&str, &str, Counted); 2] = [
         (
             "successful_authentication_no_reauth_total",
-            "Connections whose clients are too old to renew a session.",
+            "Authenticated connections from clients that do not support re-authentication.",
             |logins| &logins.without_renewal,
         ),
         (
             "expired_connections_killed_count",
-            "Connections that were closed because their clients did not renew the session.",
+            "Connections closed because their session expired without re-authentication.",
             |logins| &logins.expired,
         ),
     ];
@@ -130,7 +130,7 @@ fn write_logins(told: &[Told], prefix: &str, out: &mut Exposition<'_>) {
 }
 
 fn write_software(told: &[Told], name: &str, labels: [&'static str; 2], out: &mut Exposition<'_>) {
-    out.family(name, Gauge, "Connections by what their clients say that they are.");
+    out.family(name, Gauge, "Connections by client software name and version.");
     for listener in told {
         let software = listener.traffic.software();
         let silent = listener.count().saturating_sub(software.values().sum());

@@ -17,15 +17,19 @@ use crate::partition::{ALL_TRAFFIC, Flow};
 
 const FLOW_NAMES: &[(&str, Flow, &str)] = &[
     ("messagesin", Flow::MessagesIn, "Records appended."),
-    ("bytesin", Flow::BytesIn, "Bytes of batches appended."),
-    ("bytesout", Flow::BytesOut, "Bytes of batches that fetches were answered with."),
-    ("bytesrejected", Flow::BytesRejected, "Bytes of batches that were refused."),
-    ("totalproducerequests", Flow::ProduceRequests, "Partitions in produce requests."),
-    ("failedproducerequests", Flow::FailedProduceRequests, "Partitions in produce requests that were refused."),
-    ("totalfetchrequests", Flow::FetchRequests, "Partitions in fetch answers."),
-    ("failedfetchrequests", Flow::FailedFetchRequests, "Partitions in fetch answers with an error."),
-    ("producemessageconversions", Flow::ProduceConversions, "Records converted from old producers."),
-    ("fetchmessageconversions", Flow::FetchConversions, "Records converted for old consumers."),
+    ("bytesin", Flow::BytesIn, "Bytes of record batches appended."),
+    ("bytesout", Flow::BytesOut, "Bytes of record batches returned in fetch responses."),
+    ("bytesrejected", Flow::BytesRejected, "Bytes of record batches rejected."),
+    ("totalproducerequests", Flow::ProduceRequests, "Produce requests, counted once per partition."),
+    ("failedproducerequests", Flow::FailedProduceRequests, "Failed produce requests, counted once per partition."),
+    ("totalfetchrequests", Flow::FetchRequests, "Fetch requests, counted once per partition."),
+    ("failedfetchrequests", Flow::FailedFetchRequests, "Failed fetch requests, counted once per partition."),
+    (
+        "producemessageconversions",
+        Flow::ProduceConversions,
+        "Records up-converted from old message formats on produce.",
+    ),
+    ("fetchmessageconversions", Flow::FetchConversions, "Records down-converted to old message formats on fetch."),
 ];
 
 /// Those with a rate over 15 minutes, which kafbat UI shows.
@@ -38,19 +42,19 @@ static RATES: Mutex<(Fading, BTreeMap<Arc<str>, Fading>)> =
 type Value = fn(&PartitionView) -> u64;
 
 const LOG: &[(&str, &str, Value)] = &[
-    ("kafka_log_log_size", "Bytes of the partition's segments.", |p| p.size_bytes),
-    ("kafka_log_log_logstartoffset", "The first offset that can be read.", |p| p.start_offset.max(0) as u64),
-    ("kafka_log_log_logendoffset", "The offset the next record will get.", |p| p.end_offset.max(0) as u64),
-    ("kafka_log_log_numlogsegments", "Segments of the partition.", |p| p.segments as u64),
+    ("kafka_log_log_size", "Size of the partition's log segments, in bytes.", |p| p.size_bytes),
+    ("kafka_log_log_logstartoffset", "Log start offset of the partition.", |p| p.start_offset.max(0) as u64),
+    ("kafka_log_log_logendoffset", "Log end offset of the partition.", |p| p.end_offset.max(0) as u64),
+    ("kafka_log_log_numlogsegments", "Log segments of the partition.", |p| p.segments as u64),
     ("kafka_cluster_partition_replicascount", "Replicas of the partition.", |p| p.replicas as u64),
-    ("kafka_cluster_partition_insyncreplicascount", "Replicas in sync.", |p| p.isr as u64),
-    ("kafka_cluster_partition_underreplicated", "1 when replicas are not in sync.", |p| {
+    ("kafka_cluster_partition_insyncreplicascount", "In-sync replicas of the partition.", |p| p.isr as u64),
+    ("kafka_cluster_partition_underreplicated", "1 if the partition is under-replicated.", |p| {
         u64::from(p.is_under_replicated)
     }),
-    ("kafka_cluster_partition_underminisr", "1 when fewer than min.insync.replicas are in sync.", |p| {
+    ("kafka_cluster_partition_underminisr", "1 if the ISR is smaller than min.insync.replicas.", |p| {
         u64::from(p.isr < p.min_isr)
     }),
-    ("kafka_cluster_partition_atminisr", "1 when exactly min.insync.replicas are in sync.", |p| {
+    ("kafka_cluster_partition_atminisr", "1 if the ISR size equals min.insync.replicas.", |p| {
         u64::from(p.isr == p.min_isr)
     }),
 ];
@@ -97,7 +101,7 @@ fn write_rates(view: &View<'_>, out: &mut Exposition<'_>) {
         *before = now;
         (all, topics)
     };
-    out.family(NAME, Gauge, "Bytes per second, in which the last 15 minutes count most.");
+    out.family(NAME, Gauge, "Bytes per second, as a 15-minute exponentially weighted moving average.");
     for (index, (what, _)) in FADING.iter().enumerate() {
         out.sample(NAME, &[("name", Text(what))], all[index]);
         for (topic, rates) in view.topics.iter().zip(&topics) {

@@ -15,10 +15,10 @@ use crate::partition::{CLEANING, FLUSHES, SCRUBBING};
 use crate::server::TRAFFIC;
 
 pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
-    out.family("ottla_build_info", Gauge, "The release.");
+    out.family("ottla_build_info", Gauge, "Ottla version.");
     out.sample("ottla_build_info", &[("version", Text(env!("CARGO_PKG_VERSION")))], 1);
     let uptime = view.broker.clock().now().monotonic_ms as f64 / 1e3;
-    out.single("ottla_uptime_seconds", Gauge, "Since the broker started, seconds.", uptime);
+    out.single("ottla_uptime_seconds", Gauge, "Broker uptime, in seconds.", uptime);
     write_memory(view, out);
     write_connections(view, out);
     write_certificates(view, out);
@@ -27,34 +27,39 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     write_cleaner(out);
     write_scrubber(view, out);
     let name = "ottla_request_seconds";
-    out.family(name, Histogram, "From the whole request to the whole answer, seconds.");
+    out.family(name, Histogram, "Total time from receiving a request to completing its response, in seconds.");
     for route in ROUTES.iter().filter(|route| route.stats.requests().any(|(_, count)| count > 0)) {
         out.histogram_seconds(name, &[("request", Text(route.name))], &route.stats.total);
     }
-    out.family("ottla_topic_records", Gauge, "Offsets between the start and the end of the topic's logs.");
+    out.family(
+        "ottla_topic_records",
+        Gauge,
+        "Log end offset minus log start offset, summed over the topic's partitions.",
+    );
     for topic in &view.topics {
         out.sample("ottla_topic_records", &[("topic", Text(&topic.name))], topic.records);
     }
-    out.family("ottla_topic_bytes", Gauge, "Bytes of the topic's segments.");
+    out.family("ottla_topic_bytes", Gauge, "Size of the topic's log segments, in bytes.");
     for topic in &view.topics {
         out.sample("ottla_topic_bytes", &[("topic", Text(&topic.name))], topic.size_bytes);
     }
-    let help = "1 when there are too many to tell of one by one; raise ottla.metrics.partitions.max or .groups.max.";
+    let help = "1 if there are too many partitions or groups to export individually; raise ottla.metrics.partitions.max \
+         or ottla.metrics.groups.max.";
     out.family("ottla_metrics_cut", Gauge, help);
     out.sample("ottla_metrics_cut", &[("family", Text("partitions"))], u8::from(view.is_cut()));
     out.sample("ottla_metrics_cut", &[("family", Text("groups"))], u8::from(view.groups.left_out > 0));
-    let help = "Log lines that were left out because the same line came too often.";
+    let help = "Repeated log lines suppressed by rate limiting.";
     out.single("ottla_log_lines_left_out_total", Counter, help, LEFT_OUT.get());
-    let help = "Scrapes without some groups, because a coordinator did not answer.";
+    let help = "Scrapes that omitted some groups because a coordinator did not respond.";
     out.single("ottla_metrics_groups_unanswered_total", Counter, help, groups::UNANSWERED.get());
 }
 
 fn write_memory(view: &View<'_>, out: &mut Exposition<'_>) {
     let config = view.broker.config();
     let limits = &config.limits;
-    let help = "Memory that the budgets are cut from, bytes.";
+    let help = "Memory limit from which the memory budgets are allocated, in bytes.";
     out.single("ottla_memory_limit_bytes", Gauge, help, limits.memory_bytes);
-    out.family("ottla_memory_budget_bytes", Gauge, "A budget, bytes.");
+    out.family("ottla_memory_budget_bytes", Gauge, "Size of the memory budget, in bytes.");
     for (budget, bytes) in [
         ("requests", limits.request_bytes as u64),
         ("answers", limits.answer_bytes as u64),
@@ -69,7 +74,7 @@ fn write_memory(view: &View<'_>, out: &mut Exposition<'_>) {
     ] {
         out.sample("ottla_memory_budget_bytes", &[("budget", Text(budget))], bytes);
     }
-    out.family("ottla_memory_used_bytes", Gauge, "What is used of a budget, bytes.");
+    out.family("ottla_memory_used_bytes", Gauge, "Used part of the memory budget, in bytes.");
     let memory = view.broker.memory();
     for (budget, used_bytes) in [
         ("requests", memory.requests.used_bytes()),
@@ -86,22 +91,22 @@ fn write_memory(view: &View<'_>, out: &mut Exposition<'_>) {
 }
 
 fn write_connections(view: &View<'_>, out: &mut Exposition<'_>) {
-    out.single("ottla_connections", Gauge, "Connections of clients.", view.broker.connections().count());
-    let help = "Connections that may be open.";
+    out.single("ottla_connections", Gauge, "Open client connections.", view.broker.connections().count());
+    let help = "Maximum number of client connections.";
     out.single("ottla_connections_max", Gauge, help, view.broker.config().max_connections);
     let accepted = TRAFFIC.accepted.get();
-    out.single("ottla_connections_accepted_total", Counter, "Connections that were accepted.", accepted);
-    let help = "Connections refused by max.connections or max.connections.per.ip.";
+    out.single("ottla_connections_accepted_total", Counter, "Connections accepted.", accepted);
+    let help = "Connections rejected by max.connections or max.connections.per.ip.";
     out.single("ottla_connections_refused_total", Counter, help, TRAFFIC.refused.get());
-    let help = "Connections refused by the quota of their address.";
+    let help = "Connections rejected by the connection rate quota of their IP address.";
     out.single("ottla_connections_throttled_total", Counter, help, TRAFFIC.throttled.get());
     let name = "ottla_connections_foreign_total";
-    out.family(name, Counter, "Connections that spoke another protocol to a Kafka port.");
+    out.family(name, Counter, "Connections that used a different protocol on a Kafka listener.");
     out.sample(name, &[("protocol", Text("tls"))], TRAFFIC.tls.get());
     out.sample(name, &[("protocol", Text("http"))], TRAFFIC.http.get());
     out.sample(name, &[("protocol", Text("plaintext"))], TRAFFIC.plaintext.get());
-    out.single("ottla_fetch_sessions", Gauge, "Fetch sessions.", view.broker.sessions().count());
-    let help = "Fetch sessions there may be.";
+    out.single("ottla_fetch_sessions", Gauge, "Incremental fetch sessions.", view.broker.sessions().count());
+    let help = "Maximum number of incremental fetch sessions.";
     out.single("ottla_fetch_sessions_max", Gauge, help, view.broker.config().fetch_session_slots);
 }
 
@@ -111,7 +116,7 @@ fn write_certificates(view: &View<'_>, out: &mut Exposition<'_>) {
         return;
     }
     let (name, now) = ("ottla_certificate_expiry_seconds", wall_ms() / 1000);
-    out.family(name, Gauge, "Until a listener's certificate expires, seconds; below 0 when it has.");
+    out.family(name, Gauge, "Time until the listener's certificate expires, in seconds; negative if it has expired.");
     for of_listener in certificates {
         let (tls, mut soonest) = (of_listener.tls(), BTreeMap::new());
         // A listener may have one of RSA and one of ECDSA, for the same name.
@@ -133,16 +138,20 @@ fn write_disk(view: &View<'_>, out: &mut Exposition<'_>) {
         out.sample(name, &[("dir", Text(&dir))], value);
     };
     if let Ok((free, total)) = partitions.volume() {
-        gauge("ottla_log_dir_total_bytes", "Size of the volume, bytes.", total);
-        gauge("ottla_log_dir_free_bytes", "Free for this broker on the volume, bytes.", free);
-        gauge("ottla_log_dir_used_bytes", "Not free on the volume, bytes.", total.saturating_sub(free));
+        gauge("ottla_log_dir_total_bytes", "Size of the data volume, in bytes.", total);
+        gauge("ottla_log_dir_free_bytes", "Space available to the broker on the data volume, in bytes.", free);
+        gauge("ottla_log_dir_used_bytes", "Used space on the data volume, in bytes.", total.saturating_sub(free));
     }
-    gauge("ottla_log_dir_logs_bytes", "All segments of this broker, bytes.", view.logs_bytes);
+    gauge("ottla_log_dir_logs_bytes", "Total size of the log segments on this broker, in bytes.", view.logs_bytes);
     let (reserve, is_low) = partitions.disk_reserve();
-    gauge("ottla_log_dir_reserve_bytes", "Free bytes below which producers are refused.", reserve);
-    gauge("ottla_log_dir_nearly_full", "1 while producers are refused for want of space.", u64::from(is_low));
+    gauge("ottla_log_dir_reserve_bytes", "Free space below which produce requests are rejected, in bytes.", reserve);
+    gauge(
+        "ottla_log_dir_nearly_full",
+        "1 while produce requests are rejected because the disk is full.",
+        u64::from(is_low),
+    );
     let failed = partitions.log_dir().state().offline().is_some();
-    gauge("ottla_log_dir_offline", "1 when the disk failed and a restart is needed.", u64::from(failed));
+    gauge("ottla_log_dir_offline", "1 if the disk has failed and the broker must be restarted.", u64::from(failed));
     let is_stalled = partitions.disk_stall().is_some();
     gauge(
         "ottla_log_dir_stalled",
@@ -150,19 +159,19 @@ fn write_disk(view: &View<'_>, out: &mut Exposition<'_>) {
         u64::from(is_stalled),
     );
     let offline = partitions.offline_count() as u64;
-    gauge("ottla_partitions_offline", "Partitions whose log is damaged and could not be opened.", offline);
-    let help = "Damaged or lost replicas that were fetched again and have rejoined the ISR.";
+    gauge("ottla_partitions_offline", "Partitions whose log is corrupt and cannot be opened.", offline);
+    let help = "Corrupt or lost replicas that were re-replicated and have rejoined the ISR.";
     out.single("ottla_replicas_repaired_total", Counter, help, crate::instruments::REPAIRED_REPLICAS.get());
 }
 
 fn write_flushes(out: &mut Exposition<'_>) {
     let name = "ottla_flush_seconds";
-    out.family(name, Histogram, "Flushes of one partition's files, seconds.");
+    out.family(name, Histogram, "Time to flush one partition's log, in seconds.");
     out.histogram_seconds(name, &[], &FLUSHES.latency);
     let name = "ottla_flush_batch_partitions";
-    out.family(name, Histogram, "Partitions that were flushed in one round.");
+    out.family(name, Histogram, "Partitions flushed per flush round.");
     out.histogram_numbers(name, &[], &FLUSHES.batch);
-    out.single("ottla_flush_failures_total", Counter, "Flushes that the disk refused.", FLUSHES.failures.get());
+    out.single("ottla_flush_failures_total", Counter, "Flushes that failed with a disk error.", FLUSHES.failures.get());
 }
 
 fn write_cleaner(out: &mut Exposition<'_>) {
@@ -175,20 +184,20 @@ fn write_cleaner(out: &mut Exposition<'_>) {
         out.single(name, Counter, help, value);
     }
     let seconds = CLEANING.busy_ms.get() as f64 / 1e3;
-    out.single("ottla_cleaner_seconds_total", Counter, "Time spent on compaction, pauses included.", seconds);
+    out.single("ottla_cleaner_seconds_total", Counter, "Time spent on compaction, including pauses.", seconds);
 }
 
 fn write_scrubber(view: &View<'_>, out: &mut Exposition<'_>) {
     for (name, help, value) in [
         ("ottla_scrub_bytes_total", "Bytes of segments that the scrubber has verified.", SCRUBBING.bytes.get()),
-        ("ottla_scrub_passes_total", "Completed passes over all logs.", SCRUBBING.passes.get()),
+        ("ottla_scrub_passes_total", "Completed scrubber passes over all logs.", SCRUBBING.passes.get()),
         ("ottla_scrub_corruptions_total", "Corrupt ranges found in segments.", SCRUBBING.corruptions.get()),
     ] {
         out.single(name, Counter, help, value);
     }
-    let help = "When the last pass was completed, seconds since 1970; 0 before the first.";
+    let help = "Time of the last completed scrubber pass, in seconds since the Unix epoch; 0 before the first pass.";
     let completed = SCRUBBING.completed_ms.load(Ordering::Relaxed) / 1_000;
     out.single("ottla_scrub_last_pass_timestamp_seconds", Gauge, help, completed);
     let corrupt = view.broker.partitions().corrupt_count() as u64;
-    out.single("ottla_partitions_corrupt", Gauge, "Partitions with corrupt records that are not repaired.", corrupt);
+    out.single("ottla_partitions_corrupt", Gauge, "Partitions with unrepaired corrupt records.", corrupt);
 }

@@ -15,28 +15,33 @@ pub(super) fn write(out: &mut Exposition<'_>) {
         let fields: Vec<f64> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().map(number).collect();
         let field = |number: usize| fields.get(number - 3).copied().unwrap_or_default();
         let cpu_seconds = (field(14) + field(15)) / TICKS_PER_SECOND;
-        out.single("process_cpu_seconds_total", Counter, "Processor time used, seconds.", cpu_seconds);
-        out.single("process_threads", Gauge, "Threads.", field(20));
-        out.single("process_virtual_memory_bytes", Gauge, "Address space, bytes.", field(23));
+        out.single("process_cpu_seconds_total", Counter, "Total user and system CPU time, in seconds.", cpu_seconds);
+        out.single("process_threads", Gauge, "Number of OS threads.", field(20));
+        out.single("process_virtual_memory_bytes", Gauge, "Virtual memory size, in bytes.", field(23));
         let started = boot_seconds() + field(22) / TICKS_PER_SECOND;
-        out.single("process_start_time_seconds", Gauge, "When it started, seconds since 1970.", started);
+        out.single(
+            "process_start_time_seconds",
+            Gauge,
+            "Start time of the process, in seconds since the Unix epoch.",
+            started,
+        );
     }
     if let Some(bytes) = resident_bytes() {
-        out.single("process_resident_memory_bytes", Gauge, "Resident memory, bytes.", bytes);
+        out.single("process_resident_memory_bytes", Gauge, "Resident memory size, in bytes.", bytes);
     }
     if let Ok(entries) = fs::read_dir("/proc/self/fd") {
         // The listing itself has one open.
-        out.single("process_open_fds", Gauge, "Open files and sockets.", entries.count().saturating_sub(1));
+        out.single("process_open_fds", Gauge, "Open file descriptors.", entries.count().saturating_sub(1));
     }
     if let Some(limit) = value_of("/proc/self/limits", "Max open files") {
-        out.single("process_max_fds", Gauge, "Files and sockets that may be open.", limit);
+        out.single("process_max_fds", Gauge, "Maximum number of open file descriptors.", limit);
     }
     for (name, key) in [
         ("kafka_server_kafkaserver_linux_disk_read_bytes", "read_bytes:"),
         ("kafka_server_kafkaserver_linux_disk_write_bytes", "write_bytes:"),
     ] {
         if let Some(bytes) = value_of("/proc/self/io", key) {
-            out.single(name, Gauge, "Bytes that went to or came from a disk for this process.", bytes);
+            out.single(name, Gauge, "Bytes that this process read from or wrote to disk.", bytes);
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::quota::{RESOURCES, Resource, Usage};
 type Family = (&'static str, &'static str, fn(&Usage) -> Option<f64>);
 
 const THROTTLE_TIME: Family =
-    ("throttle_time", "Mean of the delays that clients were told, milliseconds.", |usage| Some(usage.mean_delay_ms));
+    ("throttle_time", "Mean throttle time, in milliseconds.", |usage| Some(usage.mean_delay_ms));
 
 pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     let now_ms = view.broker.clock().now().monotonic_ms;
@@ -38,19 +38,23 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
 
 fn families(resource: Resource) -> (&'static str, &'static [Family]) {
     const BYTE_RATE: &[Family] =
-        &[("byte_rate", "Bytes per second of clients that have a quota.", |usage| Some(usage.rate))];
+        &[("byte_rate", "Byte rate of clients that have a quota, per second.", |usage| Some(usage.rate))];
     match resource {
         Resource::Produce => ("produce", BYTE_RATE),
         Resource::Fetch => ("fetch", BYTE_RATE),
         Resource::Request => (
             "request",
-            &[("request_time", "Percent of a processor used by clients that have a quota.", |usage| Some(usage.rate))],
+            &[("request_time", "Percentage of one CPU used by clients that have a quota.", |usage| Some(usage.rate))],
         ),
         Resource::ControllerMutation => (
             "controllermutation",
             &[
                 ("mutation_rate", "Partitions created and deleted per second.", |usage| Some(usage.rate)),
-                ("tokens", "Partitions that may be created or deleted at once.", |usage| usage.tokens),
+                (
+                    "tokens",
+                    "Remaining burst of partitions that can be created or deleted without throttling.",
+                    |usage| usage.tokens,
+                ),
             ],
         ),
     }

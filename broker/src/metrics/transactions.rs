@@ -54,11 +54,11 @@ pub(super) fn write(view: Option<&TransactionView>, out: &mut Exposition<'_>) {
     write_loads("kafka_server_transaction_coordinator_metrics", &TRANSACTION_LOADS, out);
     // There is one broker: a marker's destination is known, and what its log refuses is ordered again.
     let prefix = "kafka_coordinator_transaction_transactionmarkerchannelmanager";
-    let help = "Markers for partitions whose leader is not known.";
+    let help = "Transaction markers queued for partitions whose leader is unknown.";
     out.single(&format!("{prefix}_unknowndestinationqueuesize"), Gauge, help, 0);
-    let help = "Transactions whose completion could not be logged yet.";
+    let help = "Transactions whose completion is waiting to be appended to the transaction log.";
     out.single(&format!("{prefix}_logappendretryqueuesize"), Gauge, help, 0);
-    let help = "Scrapes without transactions, because a coordinator did not answer.";
+    let help = "Scrapes that omitted transactions because a coordinator did not respond.";
     out.single("ottla_metrics_transactions_unanswered_total", Counter, help, UNANSWERED.get());
     if let Some(view) = view {
         write_known(view, out);
@@ -67,25 +67,25 @@ pub(super) fn write(view: Option<&TransactionView>, out: &mut Exposition<'_>) {
 
 fn write_known(TransactionView { counts, totals }: &TransactionView, out: &mut Exposition<'_>) {
     for (name, help, value) in [
-        ("ottla_transactional_ids", "Transactional ids that are known.", counts.transactional_ids),
-        ("ottla_transactions_ongoing", "Transactions that are open.", counts.ongoing),
-        ("ottla_transactions_ending", "Transactions whose partitions are being told how they ended.", counts.prepared),
+        ("ottla_transactional_ids", "Known transactional IDs.", counts.transactional_ids),
+        ("ottla_transactions_ongoing", "Open transactions.", counts.ongoing),
+        ("ottla_transactions_ending", "Transactions whose commit or abort markers are being written.", counts.prepared),
     ] {
         out.single(name, Gauge, help, value);
     }
     for (name, help, value) in [
-        ("ottla_transactions_committed_total", "Transactions decided to commit.", totals.commits),
-        ("ottla_transactions_aborted_total", "Transactions decided to abort, for whatever reason.", totals.aborts),
-        ("ottla_transactions_timed_out_total", "Of the aborted ones, those that ran too long.", totals.timeouts),
-        ("ottla_transaction_marker_orders_total", "Orders to write a transaction's markers.", totals.marker_orders),
+        ("ottla_transactions_committed_total", "Transactions committed.", totals.commits),
+        ("ottla_transactions_aborted_total", "Transactions aborted for any reason.", totals.aborts),
+        ("ottla_transactions_timed_out_total", "Transactions aborted because they timed out.", totals.timeouts),
+        ("ottla_transaction_marker_orders_total", "Attempts to write a transaction's markers.", totals.marker_orders),
         (
             "ottla_transaction_marker_retries_total",
-            "Of these, those that were given because some partition did not take its marker before.",
+            "Marker writes retried because a partition did not accept its marker.",
             totals.marker_retries,
         ),
         (
             "ottla_transactional_ids_expired_total",
-            "Transactional ids forgotten because nobody used them.",
+            "Transactional IDs that expired because they were unused.",
             totals.expirations,
         ),
     ] {
@@ -95,9 +95,9 @@ fn write_known(TransactionView { counts, totals }: &TransactionView, out: &mut E
 
 /// How long coordinators took to load.
 pub(super) fn write_loads(prefix: &str, loads: &LoadTimes, out: &mut Exposition<'_>) {
-    let help = "The longest that a coordinator took to load its partition, milliseconds.";
+    let help = "Maximum time that a coordinator took to load its partition, in milliseconds.";
     out.single(&format!("{prefix}_partition_load_time_max"), Gauge, help, loads.max_ms());
-    let help = "How long a coordinator took to load its partition, milliseconds, the mean since the start.";
+    let help = "Mean time that a coordinator took to load its partition since startup, in milliseconds.";
     out.single(&format!("{prefix}_partition_load_time_avg"), Gauge, help, loads.mean_ms());
 }
 
