@@ -27,7 +27,7 @@ pub(crate) fn unknown(key: &str, known: &[&str], homes: Homes) -> String {
         (None, None) if key.contains('.') && !key.contains('/') => "; topic settings belong under config".to_owned(),
         (None, None) => String::new(),
     };
-    format!("{key}: not known here (expected {}){hint}", known.join(", "))
+    format!("{key}: unknown key (expected {}){hint}", known.join(", "))
 }
 
 /// The entries of a map; none for null.
@@ -35,7 +35,7 @@ pub(crate) fn entries(node: &Node) -> Result<&[(String, Node)], Mistake> {
     match &node.value {
         Value::Null => Ok(&[]),
         Value::Map(entries) => Ok(entries),
-        Value::Text(_) | Value::List(_) => Err((node.line, "not a map of settings".into())),
+        Value::Text(_) | Value::List(_) => Err((node.line, "expected a map of settings".into())),
     }
 }
 

@@ -58,13 +58,13 @@ impl Resource {
         match kind {
             None => return Err((node.line, "the object has no kind".into())),
             Some(kind) if kind != self.kind => {
-                return Err((line_of("kind"), format!("kind {kind} is not known; did you mean {}?", self.kind)));
+                return Err((line_of("kind"), format!("unknown kind {kind}; did you mean {}?", self.kind)));
             }
             Some(_) => {}
         }
         if group != STRIMZI_GROUP || !self.versions.contains(&version) {
             let known: Vec<_> = self.versions.iter().map(|version| format!("{STRIMZI_GROUP}/{version}")).collect();
-            let problem = api_version.map_or("is missing".into(), |text| format!("{text} is not known"));
+            let problem = api_version.map_or("is missing".into(), |text| format!("{text} is not supported"));
             return Err((line_of("apiVersion"), format!("apiVersion {problem}; expected {}", known.join(" or "))));
         }
         if let Some(metadata) = get(node, "metadata") {
@@ -79,7 +79,7 @@ impl Resource {
         for (part, map) in ["labels", "annotations"].into_iter().filter_map(|part| Some((part, get(metadata, part)?))) {
             let is_nested = |(_, value): &&(String, Node)| matches!(value.value, Value::Map(_) | Value::List(_));
             if let Some((key, value)) = keys::entries(map)?.iter().find(is_nested) {
-                return Err((value.key_line, format!("{key}: {part} hold only text; check its indentation")));
+                return Err((value.key_line, format!("{key}: {part} must be strings; check its indentation")));
             }
         }
         Ok(())
@@ -90,7 +90,7 @@ impl Resource {
         for (key, value) in keys::entries(status)? {
             let home = self.homes.iter().find(|(_, keys)| keys.contains(&key.as_str()));
             if let Some((home, _)) = home.filter(|_| key != "topicName") {
-                return Err((value.key_line, format!("{key}: not known in status; it belongs {home}")));
+                return Err((value.key_line, format!("{key}: unknown key in status; it belongs {home}")));
             }
         }
         Ok(())
@@ -104,11 +104,11 @@ impl Resource {
             keys::check(node, &LIST_KEYS, self.homes)?;
         }
         match get(node, "items").map(|items| &items.value) {
-            Some(Value::List(_)) if depth == LIST_DEPTH_MAX => Err((node.line, "lists in lists in lists".into())),
+            Some(Value::List(_)) if depth == LIST_DEPTH_MAX => Err((node.line, "lists are nested too deeply".into())),
             Some(Value::List(items)) => Ok(Some(items)),
             _ if !may_hold_ours => Ok(None),
             None | Some(Value::Null) => Ok(Some(&[])),
-            Some(_) => Err((node.line, "items: a list is needed".into())),
+            Some(_) => Err((node.line, "items: expected a list".into())),
         }
     }
 }

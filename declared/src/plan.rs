@@ -54,8 +54,8 @@ pub fn plan(declared: &Declared, existing: Option<&Existing>) -> Plan {
         let from = existing.partitions;
         if partitions < from {
             return Plan::Refuse(format!(
-                "it has {from} partitions and {partitions} are declared: Kafka cannot remove partitions, because their \
-                 records would be lost; declare {from}, or create a new topic and copy what you need"
+                "the topic has {from} partitions but the file declares {partitions}, and the partition count \
+                 cannot be reduced; declare {from}, or create a new topic and copy the records to it"
             ));
         }
         if partitions > from {
@@ -70,8 +70,8 @@ pub fn plan(declared: &Declared, existing: Option<&Existing>) -> Plan {
         && replicas != existing.replicas
     {
         return Plan::Refuse(format!(
-            "it has {} replicas and {replicas} are declared: replicas of a topic that exists are not moved from here; \
-             declare {}, or leave replicas out",
+            "the topic has {} replicas but the file declares {replicas}, and a topic file cannot change the \
+             replication factor of an existing topic; declare {}, or omit replicas",
             existing.replicas, existing.replicas
         ));
     }

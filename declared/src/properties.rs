@@ -85,7 +85,7 @@ fn property(Line { number: line, text, is_utf8 }: Line) -> Result<Property, Stri
     let (key, rest) = text.split_at(end.unwrap_or(text.len()));
     let rest = rest.trim_start_matches(is_space);
     let rest = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(is_space);
-    let unescaped = |text| unescape(text).ok_or_else(|| format!("line {line}: a \\u escape needs four hex digits"));
+    let unescaped = |text| unescape(text).ok_or_else(|| format!("line {line}: a \\u escape requires four hex digits"));
     Ok(Property { key: unescaped(key)?, value: unescaped(rest)?, line, is_utf8 })
 }
 
@@ -165,7 +165,7 @@ mod tests {
         check(r"a\:b:c", &[("a:b", "c")]);
         check(r"path=C:\\data\tx\q", &[("path", "C:\\data\txq")]);
         check(r"a=\u0041\u00e9\uD83D\uDE00", &[("a", "Aé😀")]);
-        assert_eq!(parse(b"x=1\na=\\u00g1").unwrap_err(), "line 2: a \\u escape needs four hex digits");
+        assert_eq!(parse(b"x=1\na=\\u00g1").unwrap_err(), "line 2: a \\u escape requires four hex digits");
         assert!(parse("a=\\u00é".as_bytes()).is_err());
     }
 

@@ -84,14 +84,14 @@ impl<'a> Providers<'a> {
             };
             let provider = self.by_name.get(name).ok_or_else(|| {
                 format!(
-                    "has a reference that nothing fills in: {PROVIDERS} does not list {name}; add it there and set \
-                     {PROVIDERS}.{name}.class"
+                    "references a config provider that is not configured: {PROVIDERS} does not list {name}; add \
+                     it and set {PROVIDERS}.{name}.class"
                 )
             })?;
             let (path, key) = location.split_once(':').unwrap_or(("", location));
             let text = provider
                 .get(path, key, self.environment)
-                .map_err(|problem| format!("has {reference}, which cannot be resolved: {problem}"))?;
+                .map_err(|problem| format!("contains {reference}, which cannot be resolved: {problem}"))?;
             if text::is_blank(&text) {
                 resolved.blank_reference.get_or_insert(reference);
             }
@@ -129,8 +129,8 @@ impl Provider {
     fn new(settings: &BTreeMap<&str, &str>) -> Result<Provider, String> {
         let Some(class) = settings.get("class").copied().filter(|class| !class.is_empty()) else {
             return Err(format!(
-                "class is not set: name one of {PACKAGE}{CLASSES}, or remove the provider and write values in place of their \
-                 ${{...}}"
+                "class is not set; set it to one of {PACKAGE}{CLASSES}, or remove the provider and replace its \
+                 ${{...}} references with values"
             ));
         };
         let (paths, pattern) = ("param.allowed.paths", "param.allowlist.pattern");
@@ -148,14 +148,14 @@ impl Provider {
             }
             _ => {
                 return Err(format!(
-                    "class: {class} is a Java plug-in, which cannot be loaded; {PACKAGE}{CLASSES} are built in, and read \
-                     Secrets that are mounted or passed as variables"
+                    "class: {class} is a Java plug-in, which cannot be loaded; use the built-in \
+                     {PACKAGE}{CLASSES}, which read Secrets from mounted files or environment variables"
                 ));
             }
         };
         // A misspelt restriction would allow everything.
         match settings.keys().find(|key| !["class", parameter].contains(*key)) {
-            Some(key) => Err(format!("{key} is not known; the only parameter of this provider is {parameter}")),
+            Some(key) => Err(format!("{key} is not a known parameter; this provider accepts only {parameter}")),
             None => Ok(provider),
         }
     }
@@ -203,7 +203,7 @@ impl AllowedPaths {
     /// The path to open. Links and `..` are resolved before the comparison, so neither leads outside.
     fn check(&self, path: &str) -> Result<PathBuf, String> {
         if path.is_empty() {
-            return Err("this provider needs a path and a key, as in ${NAME:path:key}".into());
+            return Err("this provider requires a path and a key, as in ${NAME:path:key}".into());
         }
         let Some(allowed) = &self.0 else { return Ok(path.into()) };
         let path = fs::canonicalize(path).map_err(|error| error.to_string())?;
@@ -264,7 +264,7 @@ mod tests {
         for (more, value, cause) in [
             ("", "${env:A}${file:DIR/in/p:nope}", "has no key nope"),
             ("", "${file:DIR/nope:a}", "No such file"),
-            ("", "${file:a}", "needs a path"),
+            ("", "${file:a}", "requires a path"),
             ("", "${env:NOPE}", "is not set"),
             ("", "${env:A:default}", "takes no path"),
             ("", "${vault:a:b}", "does not list vault"),
@@ -276,7 +276,7 @@ mod tests {
             (paths, "${dir:DIR/in:../inner/word}", "directly in the directory"),
             ("config.providers.file.param.allowed.paths=/no/such", "${file:DIR/in/p:a}", "outside param.allowed.paths"),
             ("config.providers.file.param.allowed.paths=in", "", "not an absolute path"),
-            ("config.providers.file.param.allowed.path=/", "", "file.param.allowed.path is not known"),
+            ("config.providers.file.param.allowed.path=/", "", "file.param.allowed.path is not a known parameter"),
             ("config.providers.env.param.allowlist.pattern=A", "${env:AB}", "does not match"),
             ("config.providers.env.param.allowlist.pattern=A)|(B", "", "env.param.allowlist.pattern: "),
             ("config.providers.env.class=com.example.Vault", "", "env.class: com.example.Vault is a Java plug-in"),

@@ -61,7 +61,7 @@ pub fn read_stream(name: &str, from: impl Read, bytes_max: u64) -> Result<Source
 fn read(name: &str, from: impl Read, bytes_max: u64) -> Result<(Source, u64), SourceError> {
     let problem = |what: &dyn fmt::Display| SourceError(format!("{name}: {what}"));
     let Some(bytes) = read_small(from, bytes_max).map_err(|error| problem(&error))? else {
-        return Err(problem(&format_args!("there are more than the {bytes_max} bytes that are left for it")));
+        return Err(problem(&format_args!("the file exceeds the remaining size limit of {bytes_max} bytes")));
     };
     let text = text::decode(&bytes).map_err(|reason| problem(&reason))?;
     Ok((Source { name: name.into(), text }, bytes.len() as u64))
@@ -84,7 +84,7 @@ pub fn read_small(from: impl Read, bytes_max: u64) -> io::Result<Option<Vec<u8>>
 /// The cause, without the path.
 pub fn read_file(path: &Path, bytes_max: u64) -> Result<Vec<u8>, String> {
     let bytes = File::open(path).and_then(|file| read_small(file, bytes_max)).map_err(|error| error.to_string())?;
-    bytes.ok_or_else(|| format!("is longer than {bytes_max} bytes"))
+    bytes.ok_or_else(|| format!("is larger than {bytes_max} bytes"))
 }
 
 fn files(directory: &Path) -> Result<Vec<PathBuf>, SourceError> {
@@ -99,7 +99,10 @@ fn files(directory: &Path) -> Result<Vec<PathBuf>, SourceError> {
         }
     }
     if files.is_empty() {
-        return Err(SourceError(format!("{}: no file here ends in .yaml, .yml or .json", directory.display())));
+        return Err(SourceError(format!(
+            "{}: the directory contains no .yaml, .yml or .json files",
+            directory.display()
+        )));
     }
     files.sort();
     Ok(files)
@@ -131,13 +134,15 @@ mod tests {
         fs::write(directory.path().join("b.yaml"), "- bb").unwrap();
         assert_eq!(read_path(directory.path(), 7).unwrap().len(), 2);
         let error = read_path(directory.path(), 6).unwrap_err().to_string();
-        assert!(error.contains("b.yaml: there are more than the 3 bytes"), "{error}");
+        assert!(error.contains("b.yaml: the file exceeds the remaining size limit of 3 bytes"), "{error}");
     }
 
     #[test]
     fn what_is_not_there_is_named() {
         let directory = tempfile::tempdir().unwrap();
-        assert!(read_path(directory.path(), 9).unwrap_err().to_string().contains("no file here ends in"));
+        assert!(
+            read_path(directory.path(), 9).unwrap_err().to_string().contains("contains no .yaml, .yml or .json files")
+        );
         let missing = directory.path().join("missing.yaml");
         assert!(read_path(&missing, 9).unwrap_err().to_string().contains("missing.yaml: "));
     }

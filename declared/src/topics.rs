@@ -94,7 +94,7 @@ pub fn read(sources: &[Source]) -> Vec<Found> {
                 first.insert(name.clone(), place.clone());
             }
             Some(first) => {
-                let reason = format!("it is declared at {first} already, and that is what counts");
+                let reason = format!("already declared at {first}; the first declaration is used");
                 *found = Found::Bad { what: name.clone(), place: place.clone(), reason };
             }
         }
@@ -110,7 +110,7 @@ fn read_file(file: &str, text: &str) -> Vec<Found> {
         Err(error) => {
             let place = Place { file: file.into(), line: error.line };
             let hint = if text.contains("{{") {
-                "; if this is a template of Helm, give what `helm template` makes of it"
+                "; if this is a Helm template, pass the output of `helm template` instead"
             } else {
                 ""
             };
@@ -141,7 +141,7 @@ impl Reader<'_> {
                     return vec![self.mistake("the list", beside_topics(key, node))];
                 }
                 let others = others.map(|(key, node)| Found::Skipped {
-                    what: format!("{key}, which is no list of topics"),
+                    what: format!("{key}, which is not a list of topics"),
                     place: self.at(node),
                 });
                 others.chain(self.list(node)).collect()
@@ -152,20 +152,20 @@ impl Reader<'_> {
                 let mut provisionings = charts.filter_map(|chart| get(chart, "provisioning"));
                 match provisionings.find(|provisioning| get(provisioning, "topics").is_some()) {
                     Some(off) if scalar(off, "enabled").and_then(values::flag) == Some(false) => vec![Found::Skipped {
-                        what: "the topics of provisioning, whose enabled is false".into(),
+                        what: "provisioning.topics, because provisioning.enabled is false".into(),
                         place: self.at(off),
                     }],
                     Some(provisioning) => self.provisioning(provisioning),
                     None => {
                         let meant = |(key, _): &(String, Node)| nearest(key, &["kind", "topics"]);
                         let hint = entries.iter().find_map(meant).map(|meant| format!("; did you mean {meant}?"));
-                        let reason = "neither an object with a kind nor a list under topics";
+                        let reason = "expected an object with a kind, or a list under topics";
                         vec![self.bad(node, "the document", &format!("{reason}{}", hint.unwrap_or_default()))]
                     }
                 }
             }
             Value::Text(_) => {
-                vec![self.bad(node, "the document", "neither an object with a kind nor a list of topics")]
+                vec![self.bad(node, "the document", "expected an object with a kind, or a list of topics")]
             }
         }
     }
@@ -182,7 +182,7 @@ impl Reader<'_> {
         match KAFKA_TOPIC.matches(node) {
             Ok(true) => {}
             Ok(false) => {
-                let what = format!("{what}, which is no KafkaTopic of Strimzi");
+                let what = format!("{what}, which is not a Strimzi KafkaTopic");
                 return vec![Found::Skipped { what, place: self.at(node) }];
             }
             Err(mistake) => return vec![self.mistake(&what, mistake)],
@@ -190,11 +190,13 @@ impl Reader<'_> {
         let annotations = get(node, "metadata").and_then(|metadata| get(metadata, "annotations"));
         let says = |name| annotations.and_then(|annotations| scalar(annotations, name)).and_then(values::flag);
         if let Some((name, value)) = UNMANAGED.into_iter().find(|(name, value)| says(name) == Some(*value)) {
-            return vec![Found::Skipped { what: format!("{what}, whose {name} is {value}"), place: self.at(node) }];
+            return vec![Found::Skipped { what: format!("{what}, because {name} is {value}"), place: self.at(node) }];
         }
         for (key, value) in annotations.and_then(|annotations| keys::entries(annotations).ok()).unwrap_or_default() {
             if let Some(meant) = nearest(key, &UNMANAGED.map(|(name, _)| name)).filter(|meant| meant != key) {
-                return vec![self.mistake(&what, (value.key_line, format!("{key}: not known; did you mean {meant}?")))];
+                return vec![
+                    self.mistake(&what, (value.key_line, format!("{key}: unknown key; did you mean {meant}?"))),
+                ];
             }
         }
         let empty = Node::new(node.line, Value::Map(Vec::new()));
@@ -220,12 +222,12 @@ impl Reader<'_> {
             None | Some(Value::Null) => Vec::new(),
             Some(Value::List(items)) => self.own_list(items),
             Some(Value::Map(topics)) => self.own_map(topics),
-            Some(Value::Text(_)) => return vec![self.bad(holder, "topics", "neither a list nor a map of topics")],
+            Some(Value::Text(_)) => return vec![self.bad(holder, "topics", "expected a list or a map of topics")],
         };
         let Value::Map(entries) = &holder.value else { return found };
         for (key, node) in entries {
             let Some(meant) = shared(key).filter(|_| node.value != Value::Null) else { continue };
-            let number: i16 = match text_of(node).map_or(Err("a number is needed".into()), count) {
+            let number: i16 = match text_of(node).map_or(Err("expected a number".into()), count) {
                 Ok(number) => number,
                 Err(reason) => return vec![self.bad(node, key, &reason)],
             };
@@ -248,7 +250,11 @@ impl Reader<'_> {
             // A dash too many splits the settings from their topic, which would then be reset to the defaults.
             match found.last_mut() {
                 Some(last @ Found::Topic(_)) if is_stray_config => {
-                    *last = self.bad(item, "the topic before it", "config: it has no name; remove the dash before it");
+                    *last = self.bad(
+                        item,
+                        "the previous topic",
+                        "config: this list item has no name; remove the dash before it",
+                    );
                 }
                 _ => found.push(self.own(item, "")),
             }
@@ -264,7 +270,7 @@ impl Reader<'_> {
             let is_number = text_of(node).and_then(values::whole).is_some();
             if is_number || (as_ours(name) == "config" && matches!(topic, Found::Bad { .. })) {
                 let reason =
-                    format!("{name}: not a topic with its partitions, replicas and config; check its indentation");
+                    format!("{name}: expected a topic with partitions, replicas and config; check its indentation");
                 return vec![self.mistake("the list", (node.key_line, reason))];
             }
             found.push(topic);
@@ -291,7 +297,7 @@ impl Reader<'_> {
     }
 
     fn topic(&self, spec: &Node, name: &str, name_key: &str) -> Result<Declared, Mistake> {
-        let Value::Map(entries) = &spec.value else { return Err((spec.line, "not a map of settings".into())) };
+        let Value::Map(entries) = &spec.value else { return Err((spec.line, "expected a map of settings".into())) };
         let mut topic = Declared {
             name: name.into(),
             place: self.at(spec),
@@ -307,14 +313,14 @@ impl Reader<'_> {
             if !known.contains(&meant) {
                 let homes = if name_key == "name" { &[] } else { KAFKA_TOPIC.homes };
                 let reason = match as_ours(key) {
-                    "name" if key != "name" => format!("{key}: not known here; did you mean {name_key}?"),
-                    ours if ours != key => format!("{key}: not known here; did you mean {ours}?"),
+                    "name" if key != "name" => format!("{key}: unknown key; did you mean {name_key}?"),
+                    ours if ours != key => format!("{key}: unknown key; did you mean {ours}?"),
                     _ => keys::unknown(key, &known, homes),
                 };
                 return Err((node.key_line, reason));
             }
             if node.value != Value::Null && !seen.insert(meant) {
-                return Err(problem(format!("{meant} is already given under another spelling")));
+                return Err(problem(format!("{meant} is already set under another spelling")));
             }
             match (meant, &node.value) {
                 (_, Value::Null) => {}
@@ -323,17 +329,18 @@ impl Reader<'_> {
                 ("config", Value::Map(settings)) => topic.config = config(settings)?,
                 ("config", Value::List(settings)) if name_key == "name" => {
                     let pairs: Option<Vec<_>> = settings.iter().map(pair).collect();
-                    let pairs =
-                        pairs.ok_or_else(|| problem("a list of name and value, or of name=value, is needed".into()))?;
+                    let pairs = pairs.ok_or_else(|| {
+                        problem("expected a list of name and value pairs, or of name=value strings".into())
+                    })?;
                     topic.config = config(&pairs)?;
                 }
                 (key, Value::Text(text)) if key == name_key => topic.name = text.clone(),
-                _ => return Err(problem("of the wrong kind".into())),
+                _ => return Err(problem("the value has the wrong type".into())),
             }
         }
         topic.name = topic.name.trim().into();
         if topic.name.is_empty() {
-            return Err((spec.line, "it has no name".into()));
+            return Err((spec.line, "the name is missing".into()));
         }
         Ok(topic)
     }
@@ -357,7 +364,7 @@ fn config(settings: &[(String, Node)]) -> Result<BTreeMap<String, String>, Mista
     for (key, node) in settings {
         let problem = |reason: &str| (node.key_line, format!("{key}: {reason}"));
         if OWN_KEYS.contains(&as_ours(key)) {
-            return Err(problem("not a topic setting; it belongs beside config, check its indentation"));
+            return Err(problem("not a topic setting; it belongs at the same level as config, check its indentation"));
         }
         let text = match &node.value {
             Value::Null => continue,
@@ -365,10 +372,10 @@ fn config(settings: &[(String, Node)]) -> Result<BTreeMap<String, String>, Mista
             Value::List(items) => items.iter().map(text_of).collect::<Option<Vec<_>>>().map(|texts| texts.join(",")),
             Value::Map(_) => None,
         };
-        let text = text.ok_or_else(|| problem("a number, a text or a list of them is needed"))?;
+        let text = text.ok_or_else(|| problem("expected a number, a string or a list of them"))?;
         let value = values::canonical(key, &text).map_err(|reason| problem(&reason))?;
         if config.insert(key.clone(), value).is_some() {
-            return Err(problem("it is set twice"));
+            return Err(problem("set more than once"));
         }
     }
     Ok(config)
@@ -419,7 +426,9 @@ fn pair(node: &Node) -> Option<(String, Node)> {
 
 fn count<T: TryFrom<i64>>(text: &str) -> Result<T, String> {
     let number = values::whole(text).filter(|number| *number >= 1);
-    number.and_then(|number| number.try_into().ok()).ok_or_else(|| format!("{text} is no number from 1"))
+    number
+        .and_then(|number| number.try_into().ok())
+        .ok_or_else(|| format!("{text} is not a positive integer in the allowed range"))
 }
 
 #[cfg(test)]
@@ -538,12 +547,12 @@ metadata: {name: web}
     #[test]
     fn mistakes_are_named_with_their_line_and_spoil_nothing_else() {
         for (text, line, words) in [
-            ("- {name: a, partition: 3}\n- b\n", 1, "partition: not known"),
-            ("- name: a\n  partitions: 0\n- b\n", 2, "0 is no number"),
-            ("- name: a\n  replicas: 40000\n- b\n", 2, "40000 is no number"),
-            ("- {partitions: 3}\n- b\n", 1, "no name"),
-            ("- name: a\n  config:\n    x: {y: z}\n- b\n", 3, "x: a number"),
-            ("- name: a\n  config: 3\n- b\n", 2, "config: of the wrong kind"),
+            ("- {name: a, partition: 3}\n- b\n", 1, "partition: unknown key"),
+            ("- name: a\n  partitions: 0\n- b\n", 2, "0 is not a positive integer in the allowed range"),
+            ("- name: a\n  replicas: 40000\n- b\n", 2, "40000 is not a positive integer in the allowed range"),
+            ("- {partitions: 3}\n- b\n", 1, "the name is missing"),
+            ("- name: a\n  config:\n    x: {y: z}\n- b\n", 3, "x: expected a number"),
+            ("- name: a\n  config: 3\n- b\n", 2, "config: the value has the wrong type"),
         ] {
             let found = read_file("f", text);
             let [Found::Bad { place, reason, .. }, Found::Topic(b)] = found.as_slice() else {
@@ -552,7 +561,9 @@ metadata: {name: web}
             assert!(place.line == line && reason.contains(words) && b.name == "b", "{text}{found:?}");
         }
         let old = "apiVersion: kafka.strimzi.io/v1alpha1\nkind: KafkaTopic\n";
-        for (text, words) in [(old, "v1alpha1 is not known"), ("a: 1\n", "neither"), ("text\n", "neither"), ("[", "")] {
+        for (text, words) in
+            [(old, "v1alpha1 is not supported"), ("a: 1\n", "neither"), ("text\n", "neither"), ("[", "")]
+        {
             let found = read_file("f", text);
             assert!(
                 matches!(found.as_slice(), [Found::Bad { reason, .. }] if reason.contains(words)),
@@ -581,27 +592,27 @@ metadata: {name: web}
             (object("sepc:\n  partitions: 1\n"), 5, "did you mean spec?"),
             (object("  spec:\n    partitions: 1\n"), 5, "it belongs at the top level"),
             (object("  lables: {a: b}\n"), 5, "did you mean labels?"),
-            (object("  labels:\n    spec:\n      partitions: 1\n"), 6, "labels hold only text"),
+            (object("  labels:\n    spec:\n      partitions: 1\n"), 6, "labels must be strings"),
             (object("  annotations: {strimzi.io/manged: 'false'}\n"), 5, "did you mean strimzi.io/managed?"),
             (object("status:\n  config: {retention.ms: -1}\n"), 6, "it belongs under spec"),
             (object("spec:\n  confg:\n"), 6, "did you mean config?"),
             (object("spec:\n  replicationFactor: 1\n"), 6, "did you mean replicas?"),
             (object("spec:\n  config:\n  retention.ms: -1\n"), 7, "belong under config"),
-            (object("spec:\n  config:\n    partitions: 3\n"), 7, "belongs beside config"),
+            (object("spec:\n  config:\n    partitions: 3\n"), 7, "belongs at the same level as config"),
             (HEAD.replace("KafkaTopic", "Kafkatopic"), 2, "did you mean KafkaTopic?"),
-            (HEAD.replace("strimzi", "strimiz"), 1, "is not known"),
+            (HEAD.replace("strimzi", "strimiz"), 1, "is not supported"),
             (HEAD.replace("apiVersion", "apiversion"), 1, "did you mean apiVersion?"),
             (HEAD.replace("kind", "Kind"), 1, "did you mean kind?"),
             ("kind: List\nitem: []\n".into(), 2, "did you mean items?"),
             ("topics:\n- name: a\nconfig:\n  retention.ms: -1\n".into(), 3, "it belongs in a topic"),
             ("partitons: 3\ntopics: [a]\n".into(), 1, "did you mean partitions?"),
-            ("partitions: [3]\ntopics: [a]\n".into(), 1, "a number is needed"),
+            ("partitions: [3]\ntopics: [a]\n".into(), 1, "expected a number"),
             ("provisioning:\n  numPartition: 3\n  topics: [a]\n".into(), 2, "did you mean numPartitions?"),
             ("topics:\n  a:\n  partitions: 3\n".into(), 3, "check its indentation"),
             ("topics:\n  a:\n  config: {retention.ms: -1}\n".into(), 3, "check its indentation"),
             ("- name: a\n- config: {retention.ms: -1}\n".into(), 2, "remove the dash"),
-            ("- name: a\n  config: {retention.ms: -1}\n  configs: {}\n".into(), 3, "already given"),
-            ("- name: a\n  config: [retention.ms=-1, retention.ms=1]\n".into(), 2, "set twice"),
+            ("- name: a\n  config: {retention.ms: -1}\n  configs: {}\n".into(), 3, "already set"),
+            ("- name: a\n  config: [retention.ms=-1, retention.ms=1]\n".into(), 2, "set more than once"),
         ] {
             let found = read_file("f", &text);
             let [Found::Bad { place, reason, .. }] = found.as_slice() else { panic!("{text}{found:?}") };

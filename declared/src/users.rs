@@ -19,7 +19,7 @@ const KAFKA_USER: Resource = Resource {
         ("under spec", &SPEC_KEYS),
         ("under authentication", &["password"]),
         ("under authorization", &["acls"]),
-        ("in a rule of acls", &["resource", "operation", "operations", "host"]),
+        ("in an entry of acls", &["resource", "operation", "operations", "host"]),
         ("under resource", &["patternType"]),
         ("under quotas", &QUOTA_KEYS),
     ],
@@ -161,7 +161,7 @@ impl Reader<'_> {
     fn user(&self, node: &Node) -> Result<DeclaredUser, Mistake> {
         let name = name_of(node).trim();
         if name.is_empty() {
-            return Err(problem(node, "it has no name"));
+            return Err(problem(node, "the name is missing"));
         }
         let mut user = DeclaredUser {
             name: name.into(),
@@ -192,15 +192,15 @@ impl Reader<'_> {
             (Some("scram-sha-512"), Some(password)) => self.password(password),
             (Some("tls" | "tls-external"), None) => Ok(DeclaredLogin::Certificate),
             (Some("tls" | "tls-external"), Some(password)) => {
-                Err(problem(password, "password: only scram-sha-512 has one"))
+                Err(problem(password, "password: allowed only with type scram-sha-512"))
             }
-            _ => Err(problem(node, "authentication: its type is scram-sha-512, tls or tls-external")),
+            _ => Err(problem(node, "authentication: type must be scram-sha-512, tls or tls-external")),
         }
     }
 
     fn password(&self, node: &Node) -> Result<DeclaredLogin, Mistake> {
         let incomplete =
-            || problem(node, "password: valueFrom.secretKeyRef with the name and key of a Secret is needed");
+            || problem(node, "password: expected valueFrom.secretKeyRef with the name and key of a Secret");
         if text_of(node).is_some() {
             return Err(incomplete());
         }
@@ -215,7 +215,7 @@ impl Reader<'_> {
         keys::check(secret, &SECRET_KEYS, &[]).map_err(|(line, _)| {
             problem(
                 node,
-                &format!("the Secret {name} has a key in line {line} that is none of {}", SECRET_KEYS.join(", ")),
+                &format!("the Secret {name} has an unknown key on line {line} (expected {})", SECRET_KEYS.join(", ")),
             )
         })?;
         let of = |part| get(secret, part).and_then(|values| scalar(values, key)).map(str::to_owned);
@@ -226,48 +226,48 @@ impl Reader<'_> {
     fn rules(&self, node: &Node) -> Result<Vec<DeclaredRule>, Mistake> {
         check(node, &["type", "acls"])?;
         if scalar(node, "type") != Some("simple") {
-            return Err(problem(node, "authorization: its type is simple"));
+            return Err(problem(node, "authorization: type must be simple"));
         }
         match get(node, "acls").map(|acls| &acls.value) {
             None | Some(Value::Null) => Ok(Vec::new()),
             Some(Value::List(items)) => items.iter().map(|item| self.rule(item)).collect(),
-            Some(_) => Err(problem(node, "acls: a list of rules is needed")),
+            Some(_) => Err(problem(node, "acls: expected a list of ACL rules")),
         }
     }
 
     fn rule(&self, node: &Node) -> Result<DeclaredRule, Mistake> {
         check(node, &["resource", "operation", "operations", "host", "type"])?;
-        let resource = get(node, "resource").ok_or_else(|| problem(node, "a rule has a resource"))?;
+        let resource = get(node, "resource").ok_or_else(|| problem(node, "an ACL rule requires a resource"))?;
         check(resource, &["type", "name", "patternType"])?;
         let kind = text(resource, "type")?.unwrap_or_default();
         let name = text(resource, "name")?.unwrap_or_default();
         if !["topic", "group", "cluster", "transactionalId"].contains(&kind) {
-            return Err(problem(resource, "resource: its type is topic, group, cluster or transactionalId"));
+            return Err(problem(resource, "resource: type must be topic, group, cluster or transactionalId"));
         }
         if name.is_empty() && kind != "cluster" {
-            return Err(problem(resource, "resource: it has no name"));
+            return Err(problem(resource, "resource: the name is missing"));
         }
         let is_prefix = match text(resource, "patternType")? {
             None | Some("literal") => false,
             Some("prefix") => true,
             Some(other) => {
-                return Err(problem(resource, &format!("patternType: {other} is neither literal nor prefix")));
+                return Err(problem(resource, &format!("patternType: expected literal or prefix, not {other}")));
             }
         };
         let denies = match text(node, "type")? {
             None | Some("allow") => false,
             Some("deny") => true,
-            Some(other) => return Err(problem(node, &format!("type: {other} is neither allow nor deny"))),
+            Some(other) => return Err(problem(node, &format!("type: expected allow or deny, not {other}"))),
         };
         let listed = match get(node, "operations").map(|operations| &operations.value) {
             None | Some(Value::Null) => Some(Vec::new()),
             Some(Value::List(items)) => items.iter().map(text_of).collect(),
             Some(_) => None,
         };
-        let listed = listed.ok_or_else(|| problem(node, "operations: a list of names is needed"))?;
+        let listed = listed.ok_or_else(|| problem(node, "operations: expected a list of operation names"))?;
         let operations: Vec<String> = text(node, "operation")?.into_iter().chain(listed).map(str::to_owned).collect();
         if operations.is_empty() {
-            return Err(problem(node, "a rule has operations"));
+            return Err(problem(node, "an ACL rule requires operations"));
         }
         let (place, host) = (self.at(node.line), text(node, "host")?.unwrap_or("*").into());
         Ok(DeclaredRule { place, kind: kind.into(), name: name.into(), is_prefix, operations, host, denies })
@@ -285,7 +285,7 @@ fn quotas(node: &Node) -> Result<BTreeMap<&'static str, f64>, Mistake> {
         let Some(node) = get(node, key) else { continue };
         let limit = text_of(node).and_then(|text| text.parse().ok());
         let limit = limit.filter(|limit: &f64| limit.is_finite() && *limit > 0.0);
-        quotas.insert(name, limit.ok_or_else(|| problem(node, &format!("{key}: a number above 0 is needed")))?);
+        quotas.insert(name, limit.ok_or_else(|| problem(node, &format!("{key}: expected a number greater than 0")))?);
     }
     Ok(quotas)
 }
@@ -303,7 +303,7 @@ fn only<'n>(node: Option<&'n Node>, key: &str) -> Result<Option<&'n Node>, Mista
 fn text<'n>(node: &'n Node, key: &str) -> Result<Option<&'n str>, Mistake> {
     match get(node, key) {
         Some(value) if matches!(value.value, Value::List(_) | Value::Map(_)) => {
-            Err((value.key_line, format!("{key}: a single value is needed")))
+            Err((value.key_line, format!("{key}: expected a single value")))
         }
         value => Ok(value.and_then(text_of)),
     }
@@ -392,18 +392,18 @@ items:
     #[test]
     fn mistakes_are_told_with_their_line() {
         for (spec, line, reason) in [
-            ("spec:\n  authentification: {type: tls}\n", 6, "not known here"),
-            ("spec:\n  authentication: {type: plain}\n", 6, "its type is"),
-            ("spec:\n  quotas: {producerByteRate: fast}\n", 6, "a number above 0"),
+            ("spec:\n  authentification: {type: tls}\n", 6, "unknown key"),
+            ("spec:\n  authentication: {type: plain}\n", 6, "type must be"),
+            ("spec:\n  quotas: {producerByteRate: fast}\n", 6, "a number greater than 0"),
             (
                 "spec:\n  authorization: {type: simple, acls: [{resource: {type: topic}, operations: [Read]}]}\n",
                 6,
-                "no name",
+                "the name is missing",
             ),
             (
                 "spec:\n  authorization:\n    type: simple\n    acls:\n      - resource: {type: cluster}\n",
                 9,
-                "has operations",
+                "requires operations",
             ),
         ] {
             let found = read(&format!("{HEAD}{spec}"));
@@ -430,10 +430,10 @@ items:
             (login(&reference.replace("key:", "kye:")), 8, "did you mean key?"),
             (login(&format!("{reference}\n---\nkind: Secret\nmetadata: {{name: s}}\nhunter2: k")), 8, "line 12"),
             (rule("resource: {type: topic, name: t, patterntype: prefix}, operation: Read"), 8, "mean patternType?"),
-            (rule("resource: {type: cluster, host: a}, operation: Alter"), 8, "it belongs in a rule"),
-            (rule("resource: {type: cluster}, operation: Alter, host: [a]"), 8, "host: a single value"),
-            (rule("resource: {type: cluster}, operation: Alter, type: [deny]"), 8, "type: a single value"),
-            (rule("resource: {type: cluster}, operations: [Alter, {type: deny}]"), 8, "a list of names"),
+            (rule("resource: {type: cluster, host: a}, operation: Alter"), 8, "it belongs in an entry of acls"),
+            (rule("resource: {type: cluster}, operation: Alter, host: [a]"), 8, "host: expected a single value"),
+            (rule("resource: {type: cluster}, operation: Alter, type: [deny]"), 8, "type: expected a single value"),
+            (rule("resource: {type: cluster}, operations: [Alter, {type: deny}]"), 8, "a list of operation names"),
             (format!("---\n{HEAD}"), 6, "already declared at f:1"),
             (format!("---\n{}", HEAD.replace("KafkaUser", "KafkaUsers")), 7, "did you mean KafkaUser?"),
             (format!("---\n{}", HEAD.replace("kind", "Kind")), 7, "did you mean kind?"),

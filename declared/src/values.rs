@@ -48,7 +48,7 @@ impl Kind {
 ///
 /// # Errors
 /// One sentence, when it can be understood in two ways.
-pub(crate) fn canonical(name: &str, text: &str) -> Result<String, String> {
+pub fn canonical(name: &str, text: &str) -> Result<String, String> {
     let text = text.trim();
     let number = |number: Option<i64>| number.map(|number| number.to_string());
     let value = match Kind::of(name) {
@@ -143,7 +143,8 @@ fn bytes(text: &str) -> Result<Option<i64>, String> {
         "" | "b" => {
             let binary = letter.to_ascii_uppercase();
             Err(format!(
-                "{text} has a unit of 1000s to some and of 1024s to others: write {number}{binary}iB, or bytes"
+                "{text} has an ambiguous unit (powers of 1000 or of 1024); write {number}{binary}iB, or a number \
+                 of bytes"
             ))
         }
         _ => Ok(None),
@@ -264,7 +265,7 @@ mod tests {
         }
         for text in ["1GB", "64m", "10 K"] {
             let refused = canonical("retention.bytes", text).unwrap_err();
-            assert!(refused.contains("1000s to some"), "{refused}");
+            assert!(refused.contains("ambiguous unit"), "{refused}");
         }
     }
 

@@ -149,7 +149,7 @@ impl Open {
         let maps = if let Value::List(maps) = merged.value { maps } else { vec![merged] };
         for map in maps {
             let Value::Map(more) = map.value else {
-                return Err(unreadable(map.line, "<<: a map is needed, or a list of maps"));
+                return Err(unreadable(map.line, "<<: expected a map or a list of maps"));
             };
             entries.extend(more.into_iter().filter(|(key, _)| self.keys.insert(key.clone())));
         }
@@ -175,7 +175,7 @@ impl Builder {
                     let anchor = open.anchor;
                     self.add(open.whole()?, anchor)
                 }
-                None => Err(unreadable(line, "something ends that has not begun")),
+                None => Err(unreadable(line, "unexpected end of a list or map")),
             },
             Event::Alias(anchor) => match self.anchors.get(&anchor).cloned() {
                 Some(node) if self.open.len() + depth(&node) > DEPTH_MAX => {
@@ -185,7 +185,7 @@ impl Builder {
                     self.weigh(count(&node), line)?;
                     self.add(Node::new(line, node.value), 0)
                 }
-                None => Err(unreadable(line, "an alias stands inside what it names")),
+                None => Err(unreadable(line, "an alias refers to an anchor that contains it")),
             },
             Event::DocumentStart(_) => {
                 self.anchors.clear();
@@ -198,7 +198,7 @@ impl Builder {
     fn begin(&mut self, node: Node, anchor: usize) -> Result<(), Unreadable> {
         self.weigh(1, node.line)?;
         if self.open.len() == DEPTH_MAX {
-            return Err(unreadable(node.line, format!("more than {DEPTH_MAX} lists and maps in one another")));
+            return Err(unreadable(node.line, format!("lists and maps are nested more than {DEPTH_MAX} levels deep")));
         }
         self.open.push(Open { anchor, node, key: None, key_line: 0, keys: HashSet::new() });
         Ok(())
@@ -207,7 +207,11 @@ impl Builder {
     fn weigh(&mut self, nodes: usize, line: usize) -> Result<(), Unreadable> {
         self.nodes += nodes;
         let is_too_much = self.nodes > NODES_MAX;
-        if is_too_much { Err(unreadable(line, format!("more than {NODES_MAX} values in one file"))) } else { Ok(()) }
+        if is_too_much {
+            Err(unreadable(line, format!("the file contains more than {NODES_MAX} values")))
+        } else {
+            Ok(())
+        }
     }
 
     /// Puts a whole node where it belongs.
@@ -223,14 +227,14 @@ impl Builder {
         match (&mut open.node.value, open.key.take()) {
             (Value::Map(entries), Some(key)) => entries.push((key, Node { key_line: open.key_line, ..node })),
             (Value::Map(_), None) => {
-                let Value::Text(key) = node.value else { return Err(unreadable(node.line, "a key that is no text")) };
+                let Value::Text(key) = node.value else { return Err(unreadable(node.line, "a key must be a string")) };
                 if !open.keys.insert(key.clone()) {
-                    return Err(unreadable(node.line, format!("{key} is here twice")));
+                    return Err(unreadable(node.line, format!("duplicate key {key}")));
                 }
                 (open.key, open.key_line) = (Some(key), node.line);
             }
             (Value::List(items), _) => items.push(node),
-            (Value::Null | Value::Text(_), _) => return Err(unreadable(node.line, "a value inside a scalar")),
+            (Value::Null | Value::Text(_), _) => return Err(unreadable(node.line, "unexpected value inside a scalar")),
         }
         Ok(())
     }
@@ -329,9 +333,9 @@ mod tests {
 
     #[test]
     fn what_makes_no_sense_is_refused_with_its_line() {
-        assert_eq!(documents("a: 1\na: 2\n").unwrap_err(), unreadable(2, "a is here twice"));
+        assert_eq!(documents("a: 1\na: 2\n").unwrap_err(), unreadable(2, "duplicate key a"));
         assert_eq!(documents("a: [1\nb: 2\n").unwrap_err().line, 2);
-        assert!(documents(&"[".repeat(65)).unwrap_err().reason.contains("64 lists"));
+        assert!(documents(&"[".repeat(65)).unwrap_err().reason.contains("more than 64 levels deep"));
         assert!(documents(&"[".repeat(100_000)).is_err());
         assert_eq!(documents("").unwrap(), []);
     }
@@ -341,8 +345,8 @@ mod tests {
         let long = "x".repeat(100_000);
         let times = |times: usize| documents(&format!("- &a {long}\n{}", "- *a\n".repeat(times)));
         times(100).unwrap();
-        assert!(times(1000).unwrap_err().reason.contains("values in one file"));
+        assert!(times(1000).unwrap_err().reason.contains("more than 200000 values"));
         let keys = format!("- &a {{? {long} : 1}}\n{}", "- *a\n".repeat(1000));
-        assert!(documents(&keys).unwrap_err().reason.contains("values in one file"));
+        assert!(documents(&keys).unwrap_err().reason.contains("more than 200000 values"));
     }
 }

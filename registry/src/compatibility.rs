@@ -109,10 +109,7 @@ impl Registry {
             return Ok(vec![OTHER_TYPE.to_owned()]);
         }
         let old = self.schemas.schema(&self.store, subject, definition).map_err(|why| {
-            Error::invalid_schema(&format!(
-                "Version {} of subject {subject} cannot be understood: {why}",
-                version.number
-            ))
+            Error::invalid_schema(&format!("Version {} of subject {subject} cannot be parsed: {why}", version.number))
         })?;
         let compare = |reader: &schemas::Schema, writer: &schemas::Schema| match config.policy {
             Some(Policy::Lenient) => reader.lenient_differences(writer),

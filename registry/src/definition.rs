@@ -87,7 +87,7 @@ impl Reference {
         let fields = Fields::of(value, "a reference")?;
         match (fields.text("name")?, fields.text("subject")?, fields.number("version")?) {
             (Some(name), Some(subject), Some(version)) => Ok(Reference { subject, version, name }),
-            _ => Err(Error::invalid_schema("Invalid reference: it needs a name, a subject and a version")),
+            _ => Err(Error::invalid_schema("Invalid reference: name, subject and version are required")),
         }
     }
 }

@@ -56,7 +56,7 @@ impl Error {
     }
 
     pub(crate) fn no_body() -> Error {
-        Error::new(422, "The request has no body, where a JSON object was expected".to_owned())
+        Error::new(422, "The request body is empty; expected a JSON object".to_owned())
     }
 
     pub(crate) fn subject_not_found(subject: &str) -> Error {
@@ -155,8 +155,8 @@ impl Error {
 
     pub(crate) fn over_memory_limit(needed_bytes: usize, available_bytes: usize) -> Error {
         let message = format!(
-            "The Schema Registry has used its share of ottla.memory.limit: this change needs {needed_bytes} bytes and \
-             {available_bytes} are available. Delete subjects permanently, or raise ottla.memory.limit"
+            "The Schema Registry has used its share of ottla.memory.limit: this change needs {needed_bytes} bytes \
+             and {available_bytes} are available. Delete subjects permanently, or raise ottla.memory.limit"
         );
         Error::new(OVER_MEMORY_LIMIT, message)
     }

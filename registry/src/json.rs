@@ -77,7 +77,7 @@ impl<'a> Fields<'a> {
         if let Value::Object(_) = value {
             Ok(Fields(value))
         } else {
-            Err(Error::malformed(&format!("{what} has to be an object")))
+            Err(Error::malformed(&format!("{what} must be an object")))
         }
     }
 
@@ -95,7 +95,7 @@ impl<'a> Fields<'a> {
     }
 
     pub(crate) fn flag(self, name: &str) -> Result<Option<bool>, Error> {
-        let wrong = || Error::malformed(&format!("{name} has to be true or false"));
+        let wrong = || Error::malformed(&format!("{name} must be true or false"));
         match self.get(name) {
             None => Ok(None),
             Some(Value::Bool(flag)) => Ok(Some(*flag)),
@@ -111,7 +111,7 @@ impl<'a> Fields<'a> {
     }
 
     pub(crate) fn number(self, name: &str) -> Result<Option<i32>, Error> {
-        let wrong = || Error::malformed(&format!("{name} has to be a whole number of 32 bits"));
+        let wrong = || Error::malformed(&format!("{name} must be a 32-bit integer"));
         match self.get(name) {
             None => Ok(None),
             Some(Value::Number(digits)) => digits.parse().map(Some).map_err(|_| wrong()),
@@ -139,7 +139,7 @@ pub(crate) fn items<'a>(value: &'a Value, name: &str) -> Result<&'a [Value], Err
     match value {
         Value::Null => Ok(&[]),
         Value::Array(items) => Ok(items),
-        _ => Err(Error::malformed(&format!("{name} has to be a list"))),
+        _ => Err(Error::malformed(&format!("{name} must be an array"))),
     }
 }
 
@@ -149,7 +149,7 @@ pub(crate) fn text(value: &Value, name: &str) -> Result<String, Error> {
         Value::String(text) => Ok(text.clone()),
         Value::Number(digits) => Ok(digits.clone()),
         Value::Bool(flag) => Ok(flag.to_string()),
-        _ => Err(Error::malformed(&format!("{name} has to be a text"))),
+        _ => Err(Error::malformed(&format!("{name} must be a string"))),
     }
 }
 

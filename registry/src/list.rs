@@ -94,7 +94,8 @@ impl Registry {
         if bytes > max_bytes && versions.len() > 1 {
             let limit = (versions.len() * max_bytes / bytes).max(1);
             return Err(Error::malformed(&format!(
-                "These schemas have {bytes} bytes: ask for some {limit} at a time, with limit and offset"
+                "The response would be too large ({bytes} bytes); use limit and offset to request about {limit} \
+                 schemas at a time"
             )));
         }
         let schemas = versions.into_iter().map(|(name, version)| {

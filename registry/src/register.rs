@@ -144,7 +144,7 @@ impl Registry {
             Ok(_) => return Err(Error::invalid_schema("Version is not one more than previous version")),
         };
         if version > NUMBER_MAX {
-            return Err(Error::not_permitted(format!("Subject {subject} has used up its version numbers")));
+            return Err(Error::not_permitted(format!("Subject {subject} has reached the maximum version number")));
         }
         let is_new_id = id.is_none();
         let id = self.id_for(subject, id, &candidate.definition)?;
@@ -196,7 +196,8 @@ impl Registry {
         let context = self.store.context(subject);
         let Some(id) = id else {
             let next = context.map_or(Some(1), Context::next_id);
-            return next.ok_or_else(|| Error::not_permitted("This context has used up its ids".to_owned()));
+            return next
+                .ok_or_else(|| Error::not_permitted("This context has reached the maximum schema ID".to_owned()));
         };
         let other = self.store.holders(subject, id).find(|holder| **holder.definition != *definition);
         let Some(other) = other else { return Ok(id) };

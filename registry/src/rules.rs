@@ -47,7 +47,7 @@ pub(crate) struct RuleSet {
 fn word(fields: Fields<'_>, name: &str, words: &[&'static str]) -> Result<Option<&'static str>, Error> {
     let Some(text) = fields.text(name)? else { return Ok(None) };
     let known = words.iter().find(|word| **word == text).copied();
-    known.map(Some).ok_or_else(|| Error::malformed(&format!("{name} has to be one of {}", words.join(", "))))
+    known.map(Some).ok_or_else(|| Error::malformed(&format!("{name} must be one of {}", words.join(", "))))
 }
 
 impl Rule {

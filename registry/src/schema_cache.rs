@@ -144,7 +144,7 @@ pub(crate) fn imports(
         names_bytes += reference.name.len();
         if names.len() > REFERENCES_MAX || bytes.max(names_bytes) > TEXT_MAX_BYTES {
             let limits = format!("{REFERENCES_MAX} schemas and {TEXT_MAX_BYTES} bytes");
-            return Err(Invalid(format!("the schema refers to more than {limits}, all in all")));
+            return Err(Invalid(format!("the schema's references exceed the total limit of {limits}")));
         }
         let import = Import { name: reference.name.clone(), text: version.definition.text.to_string() };
         open.push((target, &version.definition.references, Some(import)));

@@ -177,7 +177,7 @@ impl Registry {
         imports(&self.store, subject, references, Strictness::Known)
             .and_then(|imports| parse(schema_type, text, &imports, Strictness::Known))
             .map(drop)
-            .map_err(|why| schema_type.invalid(&Invalid(format!("its canonical text cannot be read: {why}"))))
+            .map_err(|why| schema_type.invalid(&Invalid(format!("its canonical form cannot be parsed: {why}"))))
     }
 }
 

@@ -40,7 +40,7 @@ fn read_tagged(value: &Value) -> Result<Tagged, Error> {
     let fields = Fields::of(value, "a change of tags")?;
     let entity = fields.object("schemaEntity")?.ok_or_else(|| Error::malformed("schemaEntity is missing"))?;
     let path = entity.text("entityPath")?.ok_or_else(|| Error::malformed("entityPath is missing"))?;
-    let unknown = || Error::malformed("entityType has to be sr_record or sr_field");
+    let unknown = || Error::malformed("entityType must be sr_record or sr_field");
     let entity = match entity.text("entityType")? {
         Some(name) => Entity::named(&name).ok_or_else(unknown)?,
         None => Entity::Field,

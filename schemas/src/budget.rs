@@ -50,7 +50,10 @@ impl Budget {
         if self.spent_bytes.get() <= self.limit_bytes {
             return Ok(());
         }
-        Err(Invalid(format!("it is too complex: parsing it takes more than {} bytes of memory", self.limit_bytes)))
+        Err(Invalid(format!(
+            "the schema is too complex: parsing it takes more than {} bytes of memory",
+            self.limit_bytes
+        )))
     }
 }
 

@@ -183,7 +183,11 @@ impl fmt::Display for Quoted<'_> {
 fn read(mut reader: Reader<'_>) -> Result<Value, SyntaxError> {
     let read = reader.value(0).and_then(|value| {
         reader.skip_space()?;
-        if reader.at == reader.text.len() { Ok(value) } else { Err("nothing may follow the value".to_owned()) }
+        if reader.at == reader.text.len() {
+            Ok(value)
+        } else {
+            Err("unexpected characters after the JSON value".to_owned())
+        }
     });
     read.map_err(|why| reader.error(why))
 }
@@ -226,9 +230,9 @@ impl Reader<'_> {
         let length = if rest.starts_with("//") {
             rest.find(['\n', '\r']).unwrap_or(rest.len())
         } else if rest.starts_with("/*") {
-            rest.find("*/").ok_or("a comment has no end")? + 2
+            rest.find("*/").ok_or("unterminated comment")? + 2
         } else {
-            return Err("a value was expected, not /".to_owned());
+            return Err("expected a value, found /".to_owned());
         };
         self.at += length;
         Ok(())
@@ -236,7 +240,7 @@ impl Reader<'_> {
 
     fn value(&mut self, depth: usize) -> Result<Value, String> {
         if depth > DEPTH_MAX {
-            return Err(format!("it is nested more than {DEPTH_MAX} levels deep"));
+            return Err(format!("the JSON is nested more than {DEPTH_MAX} levels deep"));
         }
         self.skip_space()?;
         match self.peek() {
@@ -245,7 +249,7 @@ impl Reader<'_> {
             Some(b'"') => Ok(Value::String(self.string()?)),
             Some(b'-' | b'0'..=b'9') => self.number(),
             Some(_) => self.word(),
-            None => Err("the text ends where a value was expected".to_owned()),
+            None => Err("expected a value, found the end of the input".to_owned()),
         }
     }
 
@@ -258,7 +262,7 @@ impl Reader<'_> {
                 return Ok(value);
             }
         }
-        Err("this is no JSON value".to_owned())
+        Err("invalid JSON value".to_owned())
     }
 
     fn array(&mut self, depth: usize) -> Result<Value, String> {
@@ -280,7 +284,7 @@ impl Reader<'_> {
                     items.shrink_to_fit();
                     return Ok(Value::Array(items));
                 }
-                _ => return Err("a comma or ] was expected".to_owned()),
+                _ => return Err("expected a comma or ]".to_owned()),
             }
         }
     }
@@ -296,12 +300,12 @@ impl Reader<'_> {
         loop {
             self.skip_space()?;
             if self.peek() != Some(b'"') {
-                return Err("a name in quotes was expected".to_owned());
+                return Err("expected a quoted property name".to_owned());
             }
             let name = self.string()?;
             self.skip_space()?;
             if self.peek() != Some(b':') {
-                return Err("a colon was expected".to_owned());
+                return Err("expected a colon".to_owned());
             }
             self.at += 1;
             self.spend(size_of::<(String, Value)>())?;
@@ -313,7 +317,7 @@ impl Reader<'_> {
                     self.at += 1;
                     return Ok(Value::Object(last_of_each(members)));
                 }
-                _ => return Err("a comma or } was expected".to_owned()),
+                _ => return Err("expected a comma or }".to_owned()),
             }
         }
     }
@@ -326,12 +330,12 @@ impl Reader<'_> {
         let leading_zero = self.peek() == Some(b'0');
         let whole = self.digits();
         if whole == 0 || leading_zero && whole > 1 {
-            return Err("this is no number".to_owned());
+            return Err("invalid number".to_owned());
         }
         if self.peek() == Some(b'.') {
             self.at += 1;
             if self.digits() == 0 {
-                return Err("digits were expected after the point".to_owned());
+                return Err("expected digits after the decimal point".to_owned());
             }
         }
         if let Some(b'e' | b'E') = self.peek() {
@@ -340,7 +344,7 @@ impl Reader<'_> {
                 self.at += 1;
             }
             if self.digits() == 0 {
-                return Err("digits were expected in the exponent".to_owned());
+                return Err("expected digits in the exponent".to_owned());
             }
         }
         self.spend(allocation_bytes(self.at - start))?;
@@ -361,7 +365,7 @@ impl Reader<'_> {
         loop {
             let rest = &self.text[self.at..];
             let end = rest.bytes().position(|byte| byte < 0x20 || matches!(byte, b'"' | b'\\'));
-            let end = end.ok_or("a text has no closing quote")?;
+            let end = end.ok_or("unterminated string")?;
             text.push_str(&rest[..end]);
             self.at += end;
             match self.peek() {
@@ -372,7 +376,7 @@ impl Reader<'_> {
                     return Ok(text);
                 }
                 Some(b'\\') => text.push(self.escape()?),
-                _ => return Err("control characters in a text are written with a backslash".to_owned()),
+                _ => return Err("control characters in a string must be escaped".to_owned()),
             }
         }
     }
@@ -394,13 +398,13 @@ impl Reader<'_> {
                     self.at += 2;
                     let second = self.unit()?;
                     let pair = char::decode_utf16([unit, second]).next().and_then(Result::ok);
-                    return pair.ok_or_else(|| "half a character was escaped".to_owned());
+                    return pair.ok_or_else(|| "unpaired surrogate in a Unicode escape".to_owned());
                 }
-                char::from_u32(u32::from(unit)).ok_or("half a character was escaped")?
+                char::from_u32(u32::from(unit)).ok_or("unpaired surrogate in a Unicode escape")?
             }
             _ => {
                 self.at -= 1;
-                return Err("no such escape".to_owned());
+                return Err("invalid escape sequence".to_owned());
             }
         })
     }
@@ -410,7 +414,7 @@ impl Reader<'_> {
         let digits = digits.filter(|digits| digits.iter().all(u8::is_ascii_hexdigit));
         let digits = digits.and_then(|digits| std::str::from_utf8(digits).ok());
         let unit = digits.and_then(|digits| u16::from_str_radix(digits, 16).ok());
-        let unit = unit.ok_or("four hexadecimal digits were expected")?;
+        let unit = unit.ok_or("expected four hexadecimal digits")?;
         self.at += 4;
         Ok(unit)
     }

@@ -79,7 +79,7 @@ impl Found {
         let path = path.to_string();
         self.bytes += path.len() + tags.iter().map(String::len).sum::<usize>();
         if self.bytes > PATHS_MAX_BYTES {
-            return Err(Invalid(format!("the paths of all that has tags are longer than {PATHS_MAX_BYTES} bytes")));
+            return Err(Invalid(format!("the paths of the tagged elements exceed {PATHS_MAX_BYTES} bytes in total")));
         }
         self.tagged.push(Tagged { entity, path, tags });
         Ok(())
@@ -116,7 +116,7 @@ impl Change {
         let earlier = match place.map(|place| &members[place].1) {
             None => &[][..],
             Some(Value::Array(tags)) => tags,
-            Some(_) => return Err(Invalid(format!("{PROPERTY} of '{}' has to be a list", self.path))),
+            Some(_) => return Err(Invalid(format!("{PROPERTY} of '{}' must be an array", self.path))),
         };
         let tags = self.apply(earlier.iter().map(scalar));
         let has_tags = !tags.is_empty();
@@ -143,7 +143,9 @@ pub(crate) fn changes(add: &[Tagged], remove: &[Tagged]) -> Result<Vec<Change>, 
         let key = (one.entity, one.path.strip_prefix('.').unwrap_or(&one.path));
         let place = *places.entry(key).or_insert(changes.len());
         if place == CHANGES_MAX {
-            return Err(Invalid(format!("tags of more than {CHANGES_MAX} records and fields cannot change at once")));
+            return Err(Invalid(format!(
+                "cannot change the tags of more than {CHANGES_MAX} records and fields at once"
+            )));
         }
         if place == changes.len() {
             let (entity, path) = (one.entity, one.path.clone());

@@ -76,12 +76,21 @@ fn who_adds_a_property_to_an_open_schema_is_told_how_it_passes() {
 #[test]
 fn a_schema_that_is_refused_says_where_and_what_helps() {
     let cases = [
-        (r#"{"properties":{"a":{"type":"strnig"}}}"#, "#/properties/a/type: there is no type strnig"),
-        (r#"{"properties":{"a":{"type":"string","required":true}}}"#, "#/properties/a/required: this is a list"),
-        (r##"{"properties":{"a":{"$ref":"#/definitions/b"}}}"##, "#/properties/a/$ref: #/definitions/b leads nowhere"),
+        (r#"{"properties":{"a":{"type":"strnig"}}}"#, "#/properties/a/type: unknown type strnig"),
+        (
+            r#"{"properties":{"a":{"type":"string","required":true}}}"#,
+            "#/properties/a/required: since draft 4, this must be an array",
+        ),
+        (
+            r##"{"properties":{"a":{"$ref":"#/definitions/b"}}}"##,
+            "#/properties/a/$ref: #/definitions/b cannot be resolved",
+        ),
         (r#"{"properties":{"a":{"$ref":"http://example.com/b.json"}}}"#, "not among the references; register that"),
-        (r#"{"minimum":1,"exclusiveMinimum":true}"#, "#/exclusiveMinimum: this is the bound itself since draft 6"),
-        (r#"[1]"#, "#: a schema, which is an object, true or false, was expected, not a list"),
+        (
+            r#"{"minimum":1,"exclusiveMinimum":true}"#,
+            "#/exclusiveMinimum: since draft 6, this must be the numeric bound",
+        ),
+        (r#"[1]"#, "#: expected a schema (an object, true or false), found an array"),
         (r#"{"a":1,}"#, "line 1, column 8"),
     ];
     for (text, expected) in cases {
@@ -106,13 +115,13 @@ fn payloads_are_checked_and_keep_their_digits() {
     assert_eq!(encoded, br#"{"id":1.0,"price":1.10}"#);
     let cases = [
         (r#"{"price":1}"#, "#: the property id is missing"),
-        (r#"{"id":0}"#, "#/id: a number from 1 was expected, not 0"),
-        (r#"{"id":1,"price":0.005}"#, "#/price: a multiple of 0.01 was expected, not 0.005"),
-        (r#"{"id":1,"next":{"id":"1"}}"#, "#/next/id: a number was expected, not \"1\""),
-        (r#"{"id":1,"kind":"c"}"#, "#/kind: one of \"a\", \"b\" was expected, not \"c\""),
-        (r#"{"id":1,"name":"c"}"#, "#/name: a text with the pattern ^[A-Z] was expected"),
-        (r#"{"id":1,"other":1}"#, "#/other: no further property was expected, not 1"),
-        (r#"{"id":1"#, "this is no JSON: line 1"),
+        (r#"{"id":0}"#, "#/id: expected a number of at least 1, found 0"),
+        (r#"{"id":1,"price":0.005}"#, "#/price: expected a multiple of 0.01, found 0.005"),
+        (r#"{"id":1,"next":{"id":"1"}}"#, "#/next/id: expected a number, found \"1\""),
+        (r#"{"id":1,"kind":"c"}"#, "#/kind: expected one of \"a\", \"b\", found \"c\""),
+        (r#"{"id":1,"name":"c"}"#, "#/name: expected a string that matches the pattern ^[A-Z]"),
+        (r#"{"id":1,"other":1}"#, "#/other: additional properties are not allowed, found 1"),
+        (r#"{"id":1"#, "not valid JSON: line 1"),
     ];
     for (json, expected) in cases {
         let error = order.encode(&[], json).unwrap_err().0;
@@ -171,7 +180,7 @@ fn hostile_schemas_take_neither_long_nor_the_stack() {
     schema(&nested);
     let doubled =
         format!("{}{{}}{}", r#"{"type":["object","object"],"properties":{"a":"#.repeat(100), "}}".repeat(100));
-    assert!(parse(&doubled, &[]).unwrap_err().0.contains("more than 250000 schemas"));
+    assert!(parse(&doubled, &[]).unwrap_err().0.contains("more than 250000 subschemas"));
     let cycle = schema(
         r##"{"$ref":"#/definitions/a","definitions":{"a":{"anyOf":[{"$ref":"#"},{"$ref":"#/definitions/a"}]}}}"##,
     );
@@ -218,6 +227,6 @@ fn expressions_cost_as_much_as_they_take() {
     }
     let text = format!("\"{}\"", "a".repeat(1_000_000));
     let slow = schema(r#"{"type":"string","pattern":"^[a-z]{1000}x"}"#);
-    assert!(slow.encode(&[], &text).unwrap_err().0.contains("too long"));
+    assert!(slow.encode(&[], &text).unwrap_err().0.contains("too expensive"));
     schema(r#"{"type":"string","pattern":"^[a-z]+$"}"#).encode(&[], &text).unwrap();
 }

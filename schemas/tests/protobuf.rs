@@ -151,10 +151,10 @@ fn refusals_name_the_place_and_what_is_missing() {
         ("syntax = \"proto3\";\nmessage M {\n  int32 a 1;\n}", "line 3, column 11: expected '=', found '1'"),
         (
             "message M {\n  string a = 1;\n}",
-            "line 2, column 3: string needs optional, required or repeated before it, or syntax = \"proto3\" at the top",
+            "line 2, column 3: string must be preceded by optional, required or repeated, unless the file declares syntax = \"proto3\"",
         ),
-        ("message M {", "line 1, column 12: the text ends too early"),
-        ("option a = \"b;", "line 1, column 12: this text has no closing quote"),
+        ("message M {", "line 1, column 12: unexpected end of input"),
+        ("option a = \"b;", "line 1, column 12: unterminated string"),
         (
             "syntax = \"proto3\"; message M { Gone g = 1; }",
             "Gone, which is used in M, is neither in the schema nor in its references",

@@ -100,5 +100,5 @@ fn large_lists_within_lists_are_read_a_few_times() {
     };
     let tagged = Schema::parse(Kind::Json, &nested(3).unwrap(), &[], Strictness::New).unwrap();
     assert_eq!(printed(&tagged.tags().unwrap()), ["sr_field oneof.0.oneof.0.oneof.0.object.p7 T"]);
-    assert!(nested(100).unwrap_err().0.contains("lists within lists"));
+    assert!(nested(100).unwrap_err().0.contains("too many large nested arrays"));
 }

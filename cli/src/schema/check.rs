@@ -96,10 +96,10 @@ impl Verdict {
 /// What a level asks for.
 fn meaning(level: &str) -> &'static str {
     match level {
-        "BACKWARD" | "BACKWARD_TRANSITIVE" => "the new schema has to read what was written with old ones",
-        "FORWARD" | "FORWARD_TRANSITIVE" => "old schemas have to read what is written with the new one",
-        "FULL" | "FULL_TRANSITIVE" => "old and new schemas have to read what is written with each other",
-        _ => "it is the level of this subject",
+        "BACKWARD" | "BACKWARD_TRANSITIVE" => "the new schema must be able to read data written with earlier schemas",
+        "FORWARD" | "FORWARD_TRANSITIVE" => "earlier schemas must be able to read data written with the new schema",
+        "FULL" | "FULL_TRANSITIVE" => "the new and earlier schemas must be able to read each other's data",
+        _ => "the subject's compatibility rules apply",
     }
 }
 
@@ -107,17 +107,17 @@ impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = &self.subject;
         if self.first {
-            return write!(f, "{subject} has no versions yet, so this schema may be its first");
+            return write!(f, "{subject} has no versions yet, so this schema can be registered as its first version");
         }
         if self.compatible {
-            return write!(f, "{subject} may have this schema as its next version");
+            return write!(f, "the schema is compatible with {subject}");
         }
-        write!(f, "{subject} must not have this schema")?;
+        write!(f, "the schema is incompatible with {subject}")?;
         if let Some(version) = self.version {
-            write!(f, " after version {version}")?;
+            write!(f, " version {version}")?;
         }
         if let Some(level) = &self.level {
-            write!(f, ": under {level} {}", meaning(level))?;
+            write!(f, ": with {level} compatibility, {}", meaning(level))?;
         }
         for Problem { rule, what } in &self.problems {
             write!(f, "\n  {what}")?;
@@ -126,7 +126,7 @@ impl fmt::Display for Verdict {
             }
         }
         if let Some(advice) = &self.advice {
-            write!(f, "\n  what would pass: {advice}")?;
+            write!(f, "\n  to fix: {advice}")?;
         }
         Ok(())
     }
@@ -150,9 +150,8 @@ mod tests {
         ] {
             verdict.read(message);
         }
-        let expected = "s must not have this schema after version 4: under BACKWARD the new schema has to read what was written \
-                        with old ones\n  There is no default for 'x' (READER_FIELD_MISSING_DEFAULT_VALUE)\n  The schema is \
-                        closed (PROPERTY_ADDED)\n  Incompatible because of different schema type\n  what would pass: give 'x' \
+        let expected = "the schema is incompatible with s version 4: with BACKWARD compatibility, the new schema must be able to read data written with earlier schemas\n  There is no default for 'x' (READER_FIELD_MISSING_DEFAULT_VALUE)\n  The schema is \
+                        closed (PROPERTY_ADDED)\n  Incompatible because of different schema type\n  to fix: give 'x' \
                         a default";
         assert_eq!(verdict.to_string(), expected);
     }

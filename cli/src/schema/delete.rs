@@ -33,6 +33,6 @@ pub(super) fn run(registry: &Registry, args: &SchemaDeleteArgs) -> Outcome {
         Deleted::All(numbers) => numbers,
     };
     let plural = if numbers.len() == 1 { "" } else { "s" };
-    let how = if args.permanent { " for good" } else { "" };
+    let how = if args.permanent { " permanently" } else { "" };
     say(&format!("deleted {} version{plural} {}{how}\n", args.subject, ranges(&numbers)))
 }

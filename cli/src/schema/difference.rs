@@ -27,7 +27,7 @@ pub(super) fn run(registry: &Registry, args: &SchemaDiffArgs) -> Outcome {
             (named(first)?, named(&second.map_or_else(|| "latest".to_owned(), |version| version.to_string()))?)
         }
         (Err(_), Some(_)) => {
-            return Err(Failure::Input(format!("{first} is no version: give two versions, or a file")));
+            return Err(Failure::Input(format!("{first} is not a version number; specify two versions, or a file")));
         }
         (Err(_), None) => {
             let old = named("latest")?;
@@ -41,7 +41,7 @@ pub(super) fn run(registry: &Registry, args: &SchemaDiffArgs) -> Outcome {
     let (old_schema, new_schema) = (understood(&old)?, understood(&new)?);
     let changed = changed(&readable(&old_schema.text()), &readable(&new_schema.text()));
     if changed.is_empty() {
-        return say(&format!("{} and {} are the same\n", old.0, new.0));
+        return say(&format!("{} and {} are identical\n", old.0, new.0));
     }
     let verdicts =
         verdict(&new.0, &new_schema, &old.0, &old_schema) + &verdict(&old.0, &old_schema, &new.0, &new_schema);
@@ -52,13 +52,13 @@ pub(super) fn run(registry: &Registry, args: &SchemaDiffArgs) -> Outcome {
 fn verdict(reader_name: &str, reader: &Schema, writer_name: &str, writer: &Schema) -> String {
     let differences = reader.differences(writer);
     if differences.is_empty() {
-        return format!("{reader_name} reads what {writer_name} has written\n");
+        return format!("{reader_name} can read data written with {writer_name}\n");
     }
-    let mut text = format!("{reader_name} does not read what {writer_name} has written\n");
+    let mut text = format!("{reader_name} cannot read data written with {writer_name}\n");
     for Difference { error_type, description, advice, .. } in differences.iter().take(DIFFERENCES_SHOWN) {
         let description = description.replacen("%s", "reader's", 1).replacen("%s", "writer's", 1);
         text.push_str(&format!("  {description} ({error_type})\n"));
-        text.push_str(&advice.as_ref().map(|advice| format!("    what would pass: {advice}\n")).unwrap_or_default());
+        text.push_str(&advice.as_ref().map(|advice| format!("    to fix: {advice}\n")).unwrap_or_default());
     }
     text
 }

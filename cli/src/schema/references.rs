@@ -33,7 +33,7 @@ pub(crate) fn imports(registry: &Registry, subject: &str, references: &[Referenc
         bytes += schema.len();
         if names.len() > REFERENCES_MAX || bytes > TEXT_MAX_BYTES {
             let limits = format!("{REFERENCES_MAX} schemas and {TEXT_MAX_BYTES} bytes");
-            return Err(Failure::Input(format!("the schema refers to more than {limits}, all in all")));
+            return Err(Failure::Input(format!("the schema's references exceed the total limit of {limits}")));
         }
         open.push((target, rest(&references), Some(Import { name: reference.name, text: schema })));
     }

@@ -27,7 +27,7 @@ struct Told {
 impl Refusal {
     /// Nobody answers.
     pub(crate) fn silent(why: String) -> Refusal {
-        Refusal { code: 0, what: format!("no Schema Registry answers: {why}") }
+        Refusal { code: 0, what: format!("cannot reach the Schema Registry: {why}") }
     }
 
     /// Reads an answer.
@@ -37,7 +37,7 @@ impl Refusal {
         let stranger = |why: String| Refusal::silent(format!("{url}: {why}"));
         if (200..300).contains(&status) {
             return serde_json::from_slice(body)
-                .map_err(|error| stranger(format!("its answer is no registry's: {error}")));
+                .map_err(|error| stranger(format!("the response is not from a Schema Registry: {error}")));
         }
         match serde_json::from_slice(body) {
             Ok(Told { error_code: code, message }) => {
@@ -72,17 +72,19 @@ impl Refusal {
     pub(crate) fn cure(&self) -> Option<&'static str> {
         Some(match self.code {
             0 => {
-                "a broker serves it on port 8081; name another with --registry or $OTTLA_REGISTRY_URL, or none to read records as they are"
+                "brokers serve the registry on port 8081 by default; set its URL with --registry or \
+                 $OTTLA_REGISTRY_URL, or use --registry none to read records without decoding them"
             }
-            401 | 40101 => "set basic.auth.user.info=NAME:PASSWORD in the file of --command-config",
+            401 | 40101 => "set basic.auth.user.info=NAME:PASSWORD in the --command-config file",
             403 | 40301 => {
-                "`ottla acl check` says which rule decides: a subject has the rights of the topic that it is named after"
+                "run `ottla acl check` to see which ACL applies; a subject uses the ACLs of the topic that it is \
+                 named after"
             }
-            40401..=40403 => "`ottla schema list` shows the subjects there are, with their versions",
-            40404 | 40406 => "it is deleted already; --permanent takes it away for good",
-            42203 => "`ottla schema config --help` shows the levels",
-            42205 => "`ottla schema mode` shows and sets what may be done",
-            42206 => "delete the schemas first that refer to it",
+            40401..=40403 => "run `ottla schema list` to see the subjects and their versions",
+            40404 | 40406 => "it is already soft-deleted; use --permanent to delete it permanently",
+            42203 => "run `ottla schema config --help` to see the compatibility levels",
+            42205 => "run `ottla schema mode` to view or change the mode",
+            42206 => "delete the schemas that reference it first",
             _ => return None,
         })
     }

@@ -83,19 +83,19 @@ impl Setting {
 pub(super) fn run(registry: &Registry, setting: Setting, args: &SchemaSettingArgs) -> Outcome {
     let scope = args.subject.as_deref().unwrap_or_default();
     let whose = if scope.is_empty() { "all subjects" } else { scope };
-    let what = if setting == Setting::Level { "level" } else { "mode" };
+    let what = if setting == Setting::Level { "compatibility level" } else { "mode" };
     if args.unset {
         match setting.unset(registry, scope) {
             // Where nothing was set, it is as wanted.
             Err(refusal) if !refusal.is_unknown() => return Err(refusal.into()),
             _ => {}
         }
-        return say(&format!("{whose}: the {what} is the usual one again\n"));
+        return say(&format!("{whose}: {what} reset to the default\n"));
     }
     if let Some(value) = &args.set {
         let value = value.to_ascii_uppercase().replace('-', "_");
         setting.set(registry, scope, &value)?;
-        return say(&format!("{whose}: the {what} is {value}\n"));
+        return say(&format!("{whose}: {what} set to {value}\n"));
     }
     let own = setting.of_scope(registry, scope)?;
     let found = match &own {
@@ -104,7 +104,7 @@ pub(super) fn run(registry: &Registry, setting: Setting, args: &SchemaSettingArg
     };
     let shown = Shown { subject: args.subject.clone(), value: setting.value(&found).to_owned(), own: own.is_some() };
     print_as(args.output, &shown, |shown| {
-        let note = if shown.own { "" } else { ", as for all subjects" };
+        let note = if shown.own { "" } else { " (global default)" };
         format!("{whose}: {}{note}\n", shown.value)
     })
 }

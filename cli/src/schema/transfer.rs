@@ -93,7 +93,11 @@ fn write_files(directory: &Path, scopes: &[Scope]) -> Outcome {
         written.insert(path);
     }
     for path in files(directory)?.iter().filter(|path| !written.contains(*path)) {
-        eprintln!("{}: nothing of this registry; an import would read it, too", path.display());
+        eprintln!(
+            "{}: this file is not from this registry, but an import would read it too; remove it, or export to \
+             another directory",
+            path.display()
+        );
     }
     Ok(())
 }
@@ -123,7 +127,7 @@ fn read(from: &str) -> Result<Vec<Scope>, Failure> {
 /// PowerShell's `>` saves an export as UTF-16, and editors add byte-order marks.
 fn parse<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<T, Failure> {
     let text = declared::decode(bytes).map_err(|cause| Failure::Input(format!("{name}: {cause}")))?;
-    serde_json::from_str(&text).map_err(|error| Failure::Input(format!("{name}: no export of schemas: {error}")))
+    serde_json::from_str(&text).map_err(|error| Failure::Input(format!("{name}: not a valid schema export: {error}")))
 }
 
 pub(super) fn import(registry: &Registry, from: &str) -> Outcome {
@@ -152,7 +156,9 @@ pub(super) fn import(registry: &Registry, from: &str) -> Outcome {
     let restored: Vec<_> = restored.collect();
     let left = restored.iter().filter_map(|one| one.as_ref().err()).find(|refusal| !refusal.is_unknown());
     if let (Err(_), Some(refusal)) = (&outcome, left) {
-        eprintln!("ottla: some subjects may still be in the mode IMPORT; the next import ends that: {refusal}");
+        eprintln!(
+            "ottla: some subjects may still be in IMPORT mode; run the import again to restore their mode: {refusal}"
+        );
     }
     outcome?;
     restored.into_iter().collect::<Result<(), _>>()?;
@@ -163,7 +169,7 @@ pub(super) fn import(registry: &Registry, from: &str) -> Outcome {
         }
     }
     let known = all - missing.len();
-    say(&format!("imported {} versions; {known} were there already\n", missing.len()))
+    say(&format!("imported {} versions; {known} already existed\n", missing.len()))
 }
 
 /// What the registry does not have yet, in an order in which it can be registered.
@@ -177,8 +183,8 @@ fn missing(registry: &Registry, versions: Vec<Version>) -> Result<Vec<Version>, 
             Some(other) if !is_same(&version, other) => {
                 let Version { subject, version, .. } = version;
                 return Err(Failure::Input(format!(
-                    "{subject} version {version} is another schema there, so nothing was imported: delete it with \
-                     --permanent first, or leave it out"
+                    "nothing was imported: {subject} version {version} already exists with a different schema; \
+                     delete it with --permanent first, or remove it from the import"
                 )));
             }
             Some(other) if other.deleted == version.deleted => {}

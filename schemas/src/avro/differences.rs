@@ -25,7 +25,7 @@ pub(super) fn between(reader: (&Types, TypeId), writer: (&Types, TypeId)) -> Vec
             error_type: "TOO_LARGE",
             description: "The %s schema and the %s schema have too many types to be compared".to_owned(),
             additional_info: None,
-            advice: Some("split large unions and records into schemas of their own".to_owned()),
+            advice: Some("move large unions and records into separate schemas".to_owned()),
         }],
         Err(Failure::Ambiguous { record, at }) => vec![ambiguous(reader.0, record, at)],
     }
@@ -37,7 +37,7 @@ fn ambiguous(types: &Types, record: TypeId, at: usize) -> Difference {
         error_type: "AMBIGUOUS_FIELD",
         description: format!("The {field} in the %s schema matches several fields in the %s schema"),
         additional_info: None,
-        advice: Some(format!("remove aliases of the {field} until one field is left")),
+        advice: Some(format!("remove aliases from the {field} until only one field matches")),
     }
 }
 
@@ -132,21 +132,22 @@ impl Words<'_> {
                 format!("keep the name {old}, or give {new} the alias \"{old}\"")
             }
             Why::FixedSize => match &writer.shape {
-                Shape::Fixed(fixed) => format!("keep the size of {}, {} bytes", writer.full_name(), fixed.size),
+                Shape::Fixed(fixed) => format!("keep the size of {} at {} bytes", writer.full_name(), fixed.size),
                 _ => String::new(),
             },
             Why::EnumSymbols => {
                 let (name, missing) = (reader.full_name(), self.missing_symbols(mismatch));
-                format!("keep the symbols {missing}, or give the enum {name} a \"default\" for symbols that it lacks")
+                format!("keep the symbols {missing}, or give the enum {name} a \"default\" for unknown symbols")
             }
             Why::MissingDefault => {
                 let default = self.field(mismatch).map_or("null", |field| self.example(field.of));
-                format!("give the {field} a default, such as {default}, or have it in both schemas")
+                format!("give the {field} a default, such as {default}, or include it in both schemas")
             }
             Why::Type => {
                 let (read, written) = (reader.full_name(), writer.full_name());
                 format!(
-                    "what was written as {written} is not read as {read}: keep the type of the {field}, or let it be a union of both"
+                    "data written as {written} cannot be read as {read}: keep the type of the {field}, or use a \
+                     union of both types"
                 )
             }
             Why::UnionBranch(branch) => {

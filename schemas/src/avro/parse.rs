@@ -61,8 +61,8 @@ impl Parser {
     /// Reads a text, and says which type it is.
     pub(super) fn read(&mut self, text: &str) -> Result<TypeId, Invalid> {
         let budget = Budget::new(self.budget.limit_bytes().min(Budget::for_input(text.len()).limit_bytes()));
-        let document =
-            Value::parse_with_comments(text, &budget).map_err(|e| Invalid(format!("it is not JSON: {e}")))?;
+        let document = Value::parse_with_comments(text, &budget)
+            .map_err(|e| Invalid(format!("the schema is not valid JSON: {e}")))?;
         let start = self.types.len();
         let root = self.any(&document, None)?;
         self.link(start)?;
@@ -89,7 +89,7 @@ impl Parser {
             Value::String(name) => self.find(name, namespace),
             Value::Array(branches) => self.union(branches, namespace),
             Value::Object(_) => self.object(text, namespace),
-            other => Err(self.refusal(format!("{other} is no type: write a name in quotes, an object or a union"))),
+            other => Err(self.refusal(format!("{other} is not a valid type: use a quoted name, an object or a union"))),
         }
     }
 
@@ -127,13 +127,15 @@ impl Parser {
         for &branch in branches {
             match &self.types[branch].shape {
                 Shape::Union(_) => {
-                    return Err(self.refusal("a union stands directly in a union: write all types in one"));
+                    return Err(
+                        self.refusal("a union cannot directly contain another union: list all types in one union")
+                    );
                 }
                 Shape::Reference(_) => {}
                 _ if names.insert(self.types[branch].full_name()) => {}
                 _ => {
                     let name = self.types[branch].full_name();
-                    return Err(self.refusal(format!("the union has {name} twice: keep one of them")));
+                    return Err(self.refusal(format!("the union contains {name} twice: remove one")));
                 }
             }
         }
@@ -144,7 +146,7 @@ impl Parser {
         let Some(kind) = text.get("type").and_then(Value::as_str) else {
             return Err(self.refusal(match text.get("type") {
                 None => format!("{} has no \"type\"", shown(text)),
-                Some(_) => "the \"type\" of a type is a name in quotes: leave out the object around it".to_owned(),
+                Some(_) => "\"type\" must be a quoted name here: remove the enclosing object".to_owned(),
             }));
         };
         let id = match kind {
@@ -178,7 +180,7 @@ impl Parser {
         self.check_name(name.simple(), "name")?;
         if Primitive::named(name.full()).is_some() {
             let name = name.full();
-            return Err(self.refusal(format!("a type cannot be called {name}, which is Avro's own: rename it")));
+            return Err(self.refusal(format!("{name} is a reserved Avro type name: rename the type")));
         }
         let (mut aliases, mut seen) = (Vec::new(), HashSet::new());
         for alias in self.aliases(text)? {
@@ -194,7 +196,7 @@ impl Parser {
 
     fn aliases(&self, text: &Value) -> Result<Vec<String>, Invalid> {
         let Some(aliases) = text.get("aliases") else { return Ok(Vec::new()) };
-        let wrong = || self.refusal("\"aliases\" is a list of names, such as [\"Old\"]");
+        let wrong = || self.refusal("\"aliases\" must be an array of names, such as [\"Old\"]");
         let (mut names, mut seen) = (Vec::new(), HashSet::new());
         for alias in aliases.as_array().ok_or_else(wrong)? {
             let alias = alias.as_str().ok_or_else(wrong)?;
@@ -209,7 +211,7 @@ impl Parser {
         if self.strictness == Strictness::Known || names::is_valid(name) {
             return Ok(());
         }
-        let cure = "it has to begin with a letter or _, and only letters, digits and _ may follow";
+        let cure = "it must start with a letter or _ and contain only letters, digits and _";
         Err(self.refusal(format!("the {what} {name:?} is not valid: {cure}")))
     }
 
@@ -217,7 +219,7 @@ impl Parser {
     fn define(&mut self, id: TypeId) -> Result<TypeId, Invalid> {
         let Some(named) = self.types[id].named() else { return Ok(id) };
         for part in named.name.namespace().into_iter().flat_map(|namespace| namespace.split('.')) {
-            self.check_name(part, "namespace's part")?;
+            self.check_name(part, "namespace component")?;
         }
         let name = named.name.full();
         match self.known.get(name) {
@@ -235,7 +237,7 @@ impl Parser {
     fn record(&mut self, text: &Value, around: Option<&str>, is_error: bool) -> Result<TypeId, Invalid> {
         let (named, begin) = (self.named(text, around)?, self.types.len());
         let Some(texts) = text.get("fields").and_then(Value::as_array) else {
-            return Err(self.refusal(format!("the record {} has no list of \"fields\"", named.name.full())));
+            return Err(self.refusal(format!("the record {} has no \"fields\" array", named.name.full())));
         };
         let (mut fields, mut names) = (Vec::with_capacity(texts.len()), HashSet::new());
         let mut unsettled = Vec::new();
@@ -245,7 +247,7 @@ impl Parser {
             };
             self.place.push(place_of_field(name, &named));
             if !names.insert(name) {
-                return Err(self.refusal("there are two fields of this name: rename or remove one"));
+                return Err(self.refusal("duplicate field name: rename or remove one of the fields"));
             }
             let (field, is_unsettled) = self.field(name, text, named.name.namespace())?;
             if is_unsettled {
@@ -269,7 +271,9 @@ impl Parser {
         let order = match text.get("order") {
             None => Order::Ascending,
             Some(order) => order.as_str().and_then(Order::named).ok_or_else(|| {
-                self.refusal(format!("{order} is no \"order\": write \"ascending\", \"descending\" or \"ignore\""))
+                self.refusal(format!(
+                    "{order} is not a valid \"order\": use \"ascending\", \"descending\" or \"ignore\""
+                ))
             })?,
         };
         let default = text.get("default").map(|default| self.default(default, of)).transpose()?;
@@ -286,7 +290,7 @@ impl Parser {
         match (default, &self.types[of].shape) {
             (Value::String(text), Shape::Primitive(Primitive::Float | Primitive::Double)) => {
                 let number = numbers::parse_text(text)
-                    .ok_or_else(|| self.refusal(format!("the default {default} is no number: leave out the quotes")))?;
+                    .ok_or_else(|| self.refusal(format!("the default {default} is not a number: remove the quotes")))?;
                 Ok(Value::Number(numbers::double(number)))
             }
             _ => Ok(numbers::as_java(default)),
@@ -299,9 +303,11 @@ impl Parser {
             Fit::Yes { is_settled } => Ok(!is_settled),
             Fit::No => {
                 let (default, kind) = (shown(default), self.types[of].kind());
-                Err(self.refusal(format!("the default {default} is no value of its type, {kind}: change one of them")))
+                Err(self.refusal(format!(
+                    "the default {default} does not match the type {kind}: change the default or the type"
+                )))
             }
-            Fit::TooLarge => Err(self.refusal("the default values are too large to be checked: make them smaller")),
+            Fit::TooLarge => Err(self.refusal("the default values are too large to validate: make them smaller")),
         }
     }
 
@@ -309,13 +315,13 @@ impl Parser {
         let named = self.named(text, around)?;
         let name = clipped(named.name.full(), PLACE_NAME_MAX_BYTES);
         let Some(texts) = text.get("symbols").and_then(Value::as_array) else {
-            return Err(self.refusal(format!("the enum {name} has no list of \"symbols\"")));
+            return Err(self.refusal(format!("the enum {name} has no \"symbols\" array")));
         };
         let (mut symbols, mut seen) = (Vec::with_capacity(texts.len()), HashSet::new());
         for text in texts {
             let Some(symbol) = text.as_str() else {
                 return Err(
-                    self.refusal(format!("the symbol {text} of the enum {name} is no text: write it in quotes"))
+                    self.refusal(format!("the symbol {text} of the enum {name} is not a string: put it in quotes"))
                 );
             };
             self.check_name(symbol, &format!("symbol of the enum {name}"))?;
@@ -326,9 +332,9 @@ impl Parser {
         }
         let default = text.get("default").and_then(Value::as_str).map(str::to_owned);
         if let Some(default) = default.as_deref().filter(|default| !seen.contains(default)) {
-            let cure = "add it to them, or choose one of them";
+            let cure = "add it to the symbols, or use an existing symbol";
             return Err(
-                self.refusal(format!("the default {default:?} of the enum {name} is none of its symbols: {cure}"))
+                self.refusal(format!("the default {default:?} of the enum {name} is not one of its symbols: {cure}"))
             );
         }
         let reserved: Vec<&str> = OF_TYPES.into_iter().chain(["default"]).collect();
@@ -344,7 +350,7 @@ impl Parser {
             _ => None,
         };
         let size = size.ok_or_else(|| {
-            self.refusal(format!("the fixed {} needs a \"size\" in bytes, a whole number", named.name.full()))
+            self.refusal(format!("the fixed type {} requires an integer \"size\" in bytes", named.name.full()))
         })?;
         let id = self.add(Shape::Fixed(Box::new(Fixed { named, size })), properties(text, &OF_TYPES))?;
         self.define(id)
@@ -357,8 +363,8 @@ impl Parser {
             if let Shape::Reference(reference) = &self.types[id].shape {
                 let Some(&target) = self.known.get(&reference.full_name) else {
                     self.place = Some(reference.place.clone()).filter(|place| !place.is_empty()).into_iter().collect();
-                    let cure = "define it, or add a reference to the subject that has it";
-                    return Err(self.refusal(format!("the type {} is not known: {cure}", reference.full_name)));
+                    let cure = "define it, or add a reference to the subject that defines it";
+                    return Err(self.refusal(format!("the type {} is not defined: {cure}", reference.full_name)));
                 };
                 targets.insert(id, target);
             }

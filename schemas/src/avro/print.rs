@@ -25,7 +25,7 @@ struct Printer<'a> {
 impl<'a> Printer<'a> {
     fn any(&mut self, id: TypeId, namespace: Option<&str>, depth: usize) -> Result<(), Invalid> {
         if depth > DEPTH_MAX {
-            let cure = "put some types into schemas of their own, and refer to them";
+            let cure = "move some types into separate schemas and reference them";
             return Err(Invalid(format!("its types are nested more than {DEPTH_MAX} levels deep: {cure}")));
         }
         let of = &self.types[id];

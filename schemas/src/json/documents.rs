@@ -43,7 +43,8 @@ impl Documents {
             let name = &import.name;
             if !uri::is_valid(name) {
                 return Err(Invalid(format!(
-                    "the reference {name} is no URI: spaces, <, >, | and the like are written %20"
+                    "the reference {name} is not a valid URI: percent-encode spaces (%20) and characters such as \
+                     <, > and |"
                 )));
             }
             let value = Value::parse_within(&import.text, &budget)

@@ -40,9 +40,9 @@ pub struct Schema {
 impl Schema {
     pub(crate) fn parse(text: &str, imports: &[Import], strictness: Strictness) -> Result<Schema, Invalid> {
         let document = Value::parse_within(text, &Budget::for_input(text.len()))
-            .map_err(|error| Invalid(format!("this is no JSON: {error}")))?;
+            .map_err(|error| Invalid(format!("not valid JSON: {error}")))?;
         let document = canonical::canonical(document)
-            .map_err(|digits| Invalid(format!("the exponent of {digits} is larger than Java's numbers have")))?;
+            .map_err(|digits| Invalid(format!("the exponent of {digits} is outside the range that Java supports")))?;
         let schema = Schema { text: document.to_string(), imports: imports.to_vec(), model: OnceLock::new() };
         drop(document);
         if strictness == Strictness::New {
@@ -98,8 +98,8 @@ impl Schema {
     }
 
     pub(crate) fn decode(&self, payload: &[u8], budget: &Budget) -> Result<String, Invalid> {
-        let text =
-            std::str::from_utf8(payload).map_err(|_| Invalid("the payload is no UTF-8, so no JSON".to_owned()))?;
+        let text = std::str::from_utf8(payload)
+            .map_err(|_| Invalid("the payload is not valid UTF-8, so it cannot be JSON".to_owned()))?;
         self.validated(text, budget)?;
         Ok(text.to_owned())
     }
@@ -110,7 +110,7 @@ impl Schema {
 
     fn validated(&self, text: &str, budget: &Budget) -> Result<Value, Invalid> {
         let model = self.model();
-        let value = Value::parse_within(text, budget).map_err(|error| Invalid(format!("this is no JSON: {error}")))?;
+        let value = Value::parse_within(text, budget).map_err(|error| Invalid(format!("not valid JSON: {error}")))?;
         validate::validate(model?, &value)?;
         Ok(value)
     }
@@ -150,6 +150,6 @@ fn unreadable(whose: &str, why: &Invalid) -> Difference {
         error_type: "SCHEMA_UNREADABLE",
         description: format!("The {whose} schema cannot be compared: {why}"),
         additional_info: None,
-        advice: Some("register a schema that can be read under compatibility NONE".to_owned()),
+        advice: Some("register a valid schema with compatibility NONE".to_owned()),
     }
 }

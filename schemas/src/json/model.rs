@@ -12,8 +12,8 @@ const NODES_MAX: usize = 250_000;
 /// Nodes within nodes, not counting references. A level of JSON makes up to three; only `$dynamicRef` can make more.
 const DEPTH_MAX: u16 = 800;
 /// The refusal of a model that passes a limit.
-pub(super) const TOO_MANY: &str = "there are more than 250000 schemas in it, or they are too large or nested too deeply, \
-                                   counting each repetition by a list of types or a reference";
+pub(super) const TOO_MANY: &str = "the schema has more than 250000 subschemas, or they are too large or nested too deeply; a subschema counts \
+     again each time a type list or a reference repeats it";
 
 /// A node's place in its [`Model`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -62,23 +62,24 @@ fn check(pattern: &str) -> Result<(), &'static str> {
                 }
             },
             ')' => {
-                groups = groups.checked_sub(1).ok_or("a ) has no ( before it")?;
+                groups = groups.checked_sub(1).ok_or("unmatched )")?;
                 Last::Piece
             }
             '|' => Last::Nothing,
             '*' | '+' | '?' => match last {
                 Last::Piece => Last::Repetition,
                 Last::Repetition if letter != '*' => Last::Nothing,
-                _ => return Err("there is nothing to repeat before *, + or ?"),
+                _ => return Err("nothing to repeat before *, + or ?"),
             },
             '{' => {
-                rest = after_count(rest).ok_or("{ begins a count such as {1,3}; write \\{ for the letter")?;
+                rest = after_count(rest)
+                    .ok_or("{ starts a repetition count such as {1,3}; write \\{ for a literal brace")?;
                 Last::Repetition
             }
             _ => Last::Piece,
         };
     }
-    if groups == 0 { Ok(()) } else { Err("a ( has no ) behind it") }
+    if groups == 0 { Ok(()) } else { Err("unclosed group: missing )") }
 }
 
 /// What follows a text that means itself.
@@ -87,24 +88,26 @@ fn after_quote(quoted: &str) -> &str {
 }
 
 fn after_escape(rest: &str) -> Result<&str, &'static str> {
-    let letter = rest.chars().next().ok_or("it ends with a backslash")?;
+    let letter = rest.chars().next().ok_or("the pattern ends with a backslash")?;
     let after = &rest[letter.len_utf8()..];
     match letter {
         'p' | 'P' => match after.strip_prefix('{') {
-            Some(named) => named.find('}').map(|end| &named[end + 1..]).ok_or("a \\p{ has no } behind it"),
-            None => after.chars().next().map(|name| &after[name.len_utf8()..]).ok_or("\\p names no class"),
+            Some(named) => named.find('}').map(|end| &named[end + 1..]).ok_or("missing } after \\p{"),
+            None => {
+                after.chars().next().map(|name| &after[name.len_utf8()..]).ok_or("\\p requires a character class name")
+            }
         },
         'x' | 'u' => {
             if letter == 'x' && after.starts_with('{') {
-                return after.find('}').map(|end| &after[end + 1..]).ok_or("a \\x{ has no } behind it");
+                return after.find('}').map(|end| &after[end + 1..]).ok_or("missing } after \\x{");
             }
             let digits = if letter == 'x' { 2 } else { 4 };
             let has_digits = after.as_bytes().get(..digits).is_some_and(|hex| hex.iter().all(u8::is_ascii_hexdigit));
-            if has_digits { Ok(&after[digits..]) } else { Err("hexadecimal digits have to follow \\x and \\u") }
+            if has_digits { Ok(&after[digits..]) } else { Err("expected hexadecimal digits after \\x or \\u") }
         }
-        '0' if !after.starts_with(|digit: char| digit.is_digit(8)) => Err("octal digits have to follow \\0"),
+        '0' if !after.starts_with(|digit: char| digit.is_digit(8)) => Err("expected octal digits after \\0"),
         _ if letter.is_ascii_alphabetic() && !"abcdefhknrstvwxzABDEGHNQRSVWXZ".contains(letter) => {
-            Err("no such escape: letters that mean themselves have no backslash")
+            Err("invalid escape sequence: remove the backslash to match a literal letter")
         }
         _ => Ok(after),
     }
@@ -112,7 +115,7 @@ fn after_escape(rest: &str) -> Result<&str, &'static str> {
 
 /// What follows `[`; classes may stand in classes.
 fn after_class(mut rest: &str) -> Result<&str, &'static str> {
-    const OPEN: &str = "a [ has no ] behind it";
+    const OPEN: &str = "unclosed character class: missing ]";
     let mut open = 1_usize;
     let mut is_first = true;
     rest = rest.strip_prefix('^').unwrap_or(rest);
@@ -122,7 +125,7 @@ fn after_class(mut rest: &str) -> Result<&str, &'static str> {
         match letter {
             '\\' if rest.starts_with('Q') => rest = after_quote(&rest[1..]),
             '\\' if rest.starts_with(|digit| matches!(digit, '1'..='9')) => {
-                return Err("what a group has found cannot stand in a class");
+                return Err("a backreference is not allowed in a character class");
             }
             '\\' => rest = after_escape(rest).map_err(|why| if rest.is_empty() { OPEN } else { why })?,
             '[' => {
@@ -157,13 +160,13 @@ fn after_group_kind(rest: &str) -> Result<&str, &'static str> {
         }
     }
     if let Some(named) = kind.strip_prefix('<') {
-        let end = named.find('>').ok_or("a group's name has no > behind it")?;
+        let end = named.find('>').ok_or("missing > after a group name")?;
         let is_name = named.starts_with(|first: char| first.is_ascii_alphabetic())
             && named[..end].bytes().all(|byte| byte.is_ascii_alphanumeric());
-        return if is_name { Ok(&named[end + 1..]) } else { Err("a group's name has letters and digits only") };
+        return if is_name { Ok(&named[end + 1..]) } else { Err("a group name must contain only letters and digits") };
     }
     let flags = kind.trim_start_matches(is_flag);
-    flags.strip_prefix(':').ok_or("no group of Java's begins so: (?: (?= (?! (?<name> are some")
+    flags.strip_prefix(':').ok_or("unknown group syntax: Java supports forms such as (?: (?= (?! and (?<name>")
 }
 
 /// What follows a count, which begins after `{`.

@@ -33,15 +33,15 @@ impl<'a> Place<'a> {
 
     fn unexpected(&self, wanted: &str, found: &Value) -> Invalid {
         let found = match found {
-            Value::Array(_) => "a list".to_owned(),
+            Value::Array(_) => "an array".to_owned(),
             Value::Object(_) => "an object".to_owned(),
             other => shortened(other),
         };
-        self.error(format!("{wanted} was expected, not {found}"))
+        self.error(format!("expected {wanted}, found {found}"))
     }
 
     pub(super) fn text<'v>(&self, value: &'v Value) -> Result<&'v str, Invalid> {
-        value.as_str().ok_or_else(|| self.unexpected("a text", value))
+        value.as_str().ok_or_else(|| self.unexpected("a string", value))
     }
 
     pub(super) fn boolean(&self, value: &Value) -> Result<bool, Invalid> {
@@ -55,13 +55,17 @@ impl<'a> Place<'a> {
     /// What something may be a multiple of.
     pub(super) fn divisor<'v>(&self, value: &'v Value) -> Result<&'v str, Invalid> {
         let digits = self.number(value)?;
-        if digits.parse::<f64>() == Ok(0.0) { Err(self.unexpected("a number above 0", value)) } else { Ok(digits) }
+        if digits.parse::<f64>() == Ok(0.0) {
+            Err(self.unexpected("a number greater than 0", value))
+        } else {
+            Ok(digits)
+        }
     }
 
     /// What fits into Java's `int`, without a point.
     pub(super) fn whole(&self, value: &Value) -> Result<i32, Invalid> {
         let whole = if let Value::Number(digits) = value { digits.parse().ok() } else { None };
-        whole.ok_or_else(|| self.unexpected("a whole number of at most 2147483647", value))
+        whole.ok_or_else(|| self.unexpected("an integer of at most 2147483647", value))
     }
 
     /// As Java cuts a number down to an `int`.
@@ -72,7 +76,7 @@ impl<'a> Place<'a> {
     }
 
     pub(super) fn list<'v>(&self, value: &'v Value) -> Result<&'v [Value], Invalid> {
-        if let Value::Array(items) = value { Ok(items) } else { Err(self.unexpected("a list", value)) }
+        if let Value::Array(items) = value { Ok(items) } else { Err(self.unexpected("an array", value)) }
     }
 
     pub(super) fn object<'v>(&self, value: &'v Value) -> Result<&'v [(String, Value)], Invalid> {
@@ -84,13 +88,16 @@ impl<'a> Place<'a> {
     }
 
     pub(super) fn pattern(&self, value: &Value) -> Result<Pattern, Invalid> {
-        Pattern::parse(self.text(value)?).map_err(|why| self.error(format_args!("this is no pattern for Java: {why}")))
+        Pattern::parse(self.text(value)?)
+            .map_err(|why| self.error(format_args!("not a valid Java regular expression: {why}")))
     }
 
     /// Whose values are the names of properties.
     pub(super) fn required(&self, value: &Value) -> Result<Vec<String>, Invalid> {
         if let Value::Bool(_) = value {
-            return Err(self.error("this is a list of names since draft 4, beside the properties that it names"));
+            return Err(
+                self.error("since draft 4, this must be an array of property names, at the same level as properties")
+            );
         }
         self.texts(value)
     }
@@ -98,9 +105,9 @@ impl<'a> Place<'a> {
     /// `exclusiveMinimum` or `exclusiveMaximum` of draft 4.
     pub(super) fn old_exclusion(&self, value: &Value) -> Result<bool, Invalid> {
         if let Value::Number(_) = value {
-            return Err(
-                self.error("this is true or false in draft 4; name a later draft in $schema to give the bound here")
-            );
+            return Err(self.error(
+                "in draft 4, this must be true or false; to specify the bound here, set $schema to a later draft",
+            ));
         }
         self.boolean(value)
     }
@@ -108,26 +115,25 @@ impl<'a> Place<'a> {
     /// The same since draft 6.
     pub(super) fn exclusion<'v>(&self, value: &'v Value) -> Result<&'v str, Invalid> {
         if let Value::Bool(_) = value {
-            return Err(self.error("this is the bound itself since draft 6; for true or false name draft 4 in $schema"));
+            return Err(self
+                .error("since draft 6, this must be the numeric bound; to use true or false, set $schema to draft 4"));
         }
         self.number(value)
     }
 
     pub(super) fn unknown_type(&self, name: &str) -> Invalid {
         let name = shortened(name);
-        self.error(format_args!(
-            "there is no type {name}, but array, boolean, integer, null, number, object and string"
-        ))
+        self.error(format_args!("unknown type {name}: use array, boolean, integer, null, number, object or string"))
     }
 
     /// The error of true or false where draft 4 has only objects.
     pub(super) fn no_old_schema(&self, found: &Value) -> Invalid {
-        self.unexpected("an object (draft 4 has no other schemas)", found)
+        self.unexpected("an object (draft 4 has no boolean schemas)", found)
     }
 
     /// The error of what should be a schema.
     pub(super) fn no_schema(&self, found: &Value) -> Invalid {
-        self.unexpected("a schema, which is an object, true or false,", found)
+        self.unexpected("a schema (an object, true or false)", found)
     }
 }
 

@@ -81,7 +81,7 @@ impl Visit<'_> {
         let path = Path { before: Some(around), name: "definitions" };
         let around_it = std::iter::successors(Some(around), |path| path.before);
         if around_it.filter(|path| path.name == "definitions").count() >= MAX_DEFINITIONS {
-            return Err(Invalid("definitions are nested too deeply to look for tags in them".to_owned()));
+            return Err(Invalid("the definitions are nested too deeply to search for tags".to_owned()));
         }
         if let Some(Kept::Object(definitions)) = node.kept("definitions") {
             let definitions = Value::parse(definitions).map_err(|error| Invalid(error.to_string()))?;
@@ -216,7 +216,7 @@ impl<'a> Finder<'a> {
     fn error(&self, change: &Change) -> Invalid {
         if self.read > READ_MAX_BYTES {
             return Invalid(format!(
-                "'{}' stands in too many large lists within lists to change its tags",
+                "cannot change the tags of '{}': it is inside too many large nested arrays",
                 change.path
             ));
         }

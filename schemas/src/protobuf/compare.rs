@@ -183,7 +183,8 @@ impl<'a> Comparison<'a> {
         match moved.as_slice() {
             [only] if is_there => {
                 let advice = format!(
-                    "leave {only} outside of the oneof {}: records can have both it and another field of it",
+                    "keep {only} outside the oneof {}: existing records may set both it and another field of the \
+                     oneof",
                     oneof.name
                 );
                 self.add("FIELD_MOVED_TO_EXISTING_ONEOF", advice);
@@ -191,7 +192,7 @@ impl<'a> Comparison<'a> {
             [] | [_] => {}
             several => {
                 let advice = format!(
-                    "leave {} outside of the oneof {}: records can have several of them",
+                    "keep {} outside the oneof {}: existing records may set more than one of them",
                     several.join(", "),
                     oneof.name
                 );
@@ -248,7 +249,7 @@ impl<'a> Comparison<'a> {
             new: FieldKind::of(&sides.new.names, scopes.new, kinds.new),
         };
         let another = format!(
-            "{} was {} and is {}: give the new field another number, and reserve {}",
+            "{} changed from {} to {}: give the new field a different number, and reserve {}",
             field.name, kinds.old, kinds.new, field.number
         );
         match (kind.old, kind.new) {
@@ -308,7 +309,7 @@ impl<'a> Comparison<'a> {
         self.path = here;
         if self.count > before {
             let advice =
-                format!("{} uses {name} of another file: refer to a version of it that is compatible", field.name);
+                format!("{} uses {name} from another file: reference a compatible version of that file", field.name);
             self.add("FIELD_NAMED_TYPE_CHANGED", advice);
         }
     }

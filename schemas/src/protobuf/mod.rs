@@ -159,7 +159,7 @@ impl Schema {
     }
 
     pub(crate) fn encode(&self, indexes: &[usize], json: &str, budget: &Budget) -> Result<Vec<u8>, Invalid> {
-        let json = Value::parse_within(json, budget).map_err(|why| Invalid(format!("the text is no JSON: {why}")))?;
+        let json = Value::parse_within(json, budget).map_err(|why| Invalid(format!("not valid JSON: {why}")))?;
         let (layouts, message) = self.message(indexes)?;
         encode::encode(layouts, message, &json)
     }
@@ -177,7 +177,9 @@ impl Schema {
         let mut types = &file.types;
         for index in if indexes.is_empty() { &[0] } else { indexes } {
             let message: &Message = types.iter().filter_map(Type::as_message).nth(*index).ok_or_else(|| {
-                Invalid(format!("the schema has no message at {indexes:?}: the record was not written with it"))
+                Invalid(format!(
+                    "the schema has no message at index {indexes:?}: the record was written with a different schema"
+                ))
             })?;
             if !full_name.is_empty() {
                 full_name.push('.');
@@ -185,7 +187,7 @@ impl Schema {
             full_name.push_str(&message.name);
             types = &message.types;
         }
-        let message = layouts.named(&full_name).ok_or_else(|| Invalid(format!("{full_name} is no message")))?;
+        let message = layouts.named(&full_name).ok_or_else(|| Invalid(format!("{full_name} is not a message type")))?;
         Ok((layouts, message))
     }
 }

@@ -88,7 +88,7 @@ fn value(reader: &mut Reader<'_>, depth: usize) -> Read<Value> {
                 reader.spend(ITEM_BYTES)?;
                 items.push(value(reader, depth + 1)?);
                 if !reader.take_if(b',')? && reader.peek()? != b']' {
-                    return reader.wrong("a comma or ] was expected");
+                    return reader.wrong("expected a comma or ]");
                 }
             }
             items.shrink_to_fit();

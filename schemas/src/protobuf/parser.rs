@@ -142,9 +142,7 @@ impl Parser<'_> {
             "import" => self.import(at)?,
             _ => {
                 if self.file.syntax.is_some() || index > 0 {
-                    return self
-                        .reader
-                        .wrong_at(at, &format!("the {word} has to be the first declaration of the file"));
+                    return self.reader.wrong_at(at, &format!("{word} must be the first declaration in the file"));
                 }
                 self.reader.require(b'=')?;
                 let name = self.reader.quoted()?;
@@ -152,12 +150,12 @@ impl Parser<'_> {
                     ("syntax", "proto2") => Some(Syntax::Proto2),
                     ("syntax", "proto3") => Some(Syntax::Proto3),
                     ("syntax", other) => {
-                        return self.reader.wrong_at(at, &format!("the syntax is proto2 or proto3, not {other}"));
+                        return self.reader.wrong_at(at, &format!("the syntax must be proto2 or proto3, not {other}"));
                     }
                     (_, year) => Syntax::edition(year),
                 };
                 if self.file.syntax.is_none() {
-                    return self.reader.wrong_at(at, &format!("the edition is one of {EDITIONS:?}, not {name}"));
+                    return self.reader.wrong_at(at, &format!("the edition must be one of {EDITIONS:?}, not {name}"));
                 }
             }
         }
@@ -174,7 +172,7 @@ impl Parser<'_> {
             "public" => self.file.public_imports.push(path),
             "weak" => self.file.weak_imports.push(path),
             "option" => self.file.option_imports.push(path),
-            _ => return self.reader.wrong_at(at, "a path in quotes was expected"),
+            _ => return self.reader.wrong_at(at, "expected a quoted path"),
         }
         Ok(())
     }
@@ -288,7 +286,7 @@ impl Parser<'_> {
         let (request, is_request_stream) = self.method_type()?;
         let at = self.reader.at();
         if self.reader.word()? != "returns" {
-            return self.reader.wrong_at(at, "returns was expected");
+            return self.reader.wrong_at(at, "expected the keyword returns");
         }
         let (response, is_response_stream) = self.method_type()?;
         let mut options = Vec::new();
@@ -322,13 +320,13 @@ impl Parser<'_> {
         }
         let at = self.reader.at();
         if depth == NESTED_MAX {
-            return self.reader.wrong("maps are nested too deep");
+            return self.reader.wrong("maps are nested too deeply");
         }
         self.reader.require(b'<')?;
         let word = self.reader.word()?;
         let key = self.data_type(word, depth + 1)?;
         if !is_map_key(&key) {
-            return self.reader.wrong_at(at, &format!("a map cannot have {key} as its key"));
+            return self.reader.wrong_at(at, &format!("{key} is not a valid map key type"));
         }
         self.reader.require(b',')?;
         let word = self.reader.word()?;
@@ -340,7 +338,7 @@ impl Parser<'_> {
     fn field(&mut self, word: &str, at: usize) -> Read<Declaration> {
         let label = match word {
             "required" if self.file.syntax == Some(Syntax::Proto3) => {
-                return self.reader.wrong_at(at, "proto3 has no required fields");
+                return self.reader.wrong_at(at, "proto3 does not allow required fields");
             }
             "required" => Some(Label::Required),
             "optional" => Some(Label::Optional),
@@ -349,14 +347,16 @@ impl Parser<'_> {
         };
         let is_map = word == "map" && self.reader.peek()? == b'<';
         if label.is_none() && matches!(self.file.syntax, None | Some(Syntax::Proto2)) && !is_map {
-            let why =
-                format!("{word} needs optional, required or repeated before it, or syntax = \"proto3\" at the top");
+            let why = format!(
+                "{word} must be preceded by optional, required or repeated, unless the file declares syntax = \
+                     \"proto3\""
+            );
             return self.reader.wrong_at(at, &why);
         }
         let word = if label.is_some() { self.reader.word()? } else { word };
         let kind = self.data_type(word, 0)?;
         if label.is_some() && kind.starts_with("map<") {
-            return self.reader.wrong_at(at, "a map has no label");
+            return self.reader.wrong_at(at, "a map field cannot have a label");
         }
         if kind == "group" {
             return Ok(Declaration::Group(self.group(label)?));
@@ -382,7 +382,7 @@ impl Parser<'_> {
             let mut found = None;
             for option in options.extract_if(.., |option| option.name == name && (takes_custom || !option.is_custom)) {
                 if option.value.as_bytes().is_none() {
-                    return self.reader.wrong_at(at, &format!("{name} has one plain value"));
+                    return self.reader.wrong_at(at, &format!("{name} must have a single scalar value"));
                 }
                 found = Some(option.value);
             }
@@ -454,7 +454,7 @@ impl Parser<'_> {
                 let (at, spent_bytes) = (self.reader.at(), self.reader.spent_bytes());
                 let options = options::list(&mut self.reader)?;
                 if numbers.len() > 1 && numbers.len() * options.len() > EXTENSION_OPTIONS_MAX {
-                    return self.reader.wrong_at(at, "there are too many options for these extensions");
+                    return self.reader.wrong_at(at, "these extensions have too many options");
                 }
                 // Normalized texts and descriptors repeat the options for each range.
                 let options_bytes = self.reader.at() - at + self.reader.spent_bytes() - spent_bytes;
@@ -475,7 +475,7 @@ impl Parser<'_> {
         }
         let at = self.reader.at();
         if self.reader.word()? != "to" {
-            return self.reader.wrong_at(at, "a comma, a semicolon or to was expected");
+            return self.reader.wrong_at(at, "expected a comma, a semicolon or the keyword to");
         }
         let last = if self.reader.is_at_word(&["max"]) {
             self.reader.word().map(|_| NUMBER_MAX)?

@@ -71,7 +71,7 @@ impl<'a> Printer<'a> {
         if self.text.len() <= TEXT_MAX_BYTES {
             return Ok(());
         }
-        Err(Invalid(format!("the schema has more than {TEXT_MAX_BYTES} bytes as the registry writes it")))
+        Err(Invalid(format!("the schema exceeds {TEXT_MAX_BYTES} bytes in its canonical form")))
     }
 
     /// A part of a block: an empty line, or the end of the line that opened the block, and then each item.
@@ -433,7 +433,9 @@ impl<'a> Printer<'a> {
                 let Some(entry) = found.filter(|message| message.is_map_entry()) else { return Ok((name, false)) };
                 match (entry.field("key"), entry.field("value")) {
                     (Some(key), Some(value)) if is_map_key(&key.kind) => (key.kind.as_str(), value.kind.as_str()),
-                    _ => return Err(Invalid(format!("{name} is the entry of a map, but has no proper key and value"))),
+                    _ => {
+                        return Err(Invalid(format!("{name} is a map entry, but does not have a valid key and value")));
+                    }
                 }
             }
         };

@@ -71,10 +71,10 @@ impl<'a> Reader<'a> {
         } else if let Some(body) = rest.strip_prefix("/*") {
             match body.find("*/") {
                 Some(end) => self.at += end + 4,
-                None => return self.wrong("this comment has no end"),
+                None => return self.wrong("unterminated comment"),
             }
         } else {
-            return self.wrong("a comment starts with // or /*");
+            return self.wrong("a comment must start with // or /*");
         }
         Ok(())
     }
@@ -82,7 +82,7 @@ impl<'a> Reader<'a> {
     /// The next character that counts, which stays.
     pub(super) fn peek(&mut self) -> Read<u8> {
         if self.is_at_end()? {
-            return self.wrong("the text ends too early");
+            return self.wrong("unexpected end of input");
         }
         Ok(self.text.as_bytes()[self.at])
     }
@@ -113,7 +113,7 @@ impl<'a> Reader<'a> {
         let is_part = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-' | b'.');
         let length = rest.bytes().take_while(|byte| is_part(byte)).count();
         if length == 0 {
-            return self.wrong("a word was expected");
+            return self.wrong("expected an identifier");
         }
         self.at += length;
         Ok(&rest[..length])
@@ -186,7 +186,7 @@ impl<'a> Reader<'a> {
             None if is_octal && self.dialect == Dialect::Protoc => i32::from_str_radix(&word, 8),
             None => word.parse(),
         };
-        number.or_else(|_| self.wrong_at(at, &format!("a whole number was expected, not {word}")))
+        number.or_else(|_| self.wrong_at(at, &format!("expected an integer, found {word}")))
     }
 
     pub(super) fn is_at_quote(&mut self) -> Read<bool> {
@@ -203,14 +203,14 @@ impl<'a> Reader<'a> {
         let start = self.at;
         let mut bytes = Vec::new();
         if !self.is_at_quote()? {
-            return self.wrong("a text in quotes was expected");
+            return self.wrong("expected a quoted string");
         }
         while self.is_at_quote()? {
             let quote = self.take()?;
             loop {
                 let rest = &self.text.as_bytes()[self.at..];
                 let Some(end) = rest.iter().position(|byte| *byte == quote || *byte == b'\\') else {
-                    return self.wrong_at(start, "this text has no closing quote");
+                    return self.wrong_at(start, "unterminated string");
                 };
                 bytes.extend_from_slice(&rest[..end]);
                 self.at += end + 1;
@@ -227,7 +227,7 @@ impl<'a> Reader<'a> {
     /// Appends the bytes of the escape sequence whose backslash was read.
     fn escape(&mut self, bytes: &mut Vec<u8>) -> Read<()> {
         let Some(letter) = self.text[self.at..].chars().next() else {
-            return self.wrong("the text ends too early");
+            return self.wrong("unexpected end of input");
         };
         let character = match letter {
             'x' | 'X' | '0'..='7' => {
@@ -271,7 +271,7 @@ impl<'a> Reader<'a> {
         let digits: Vec<u32> = digits.map_while(|digit| digit.to_digit(radix)).collect();
         self.at += digits.len();
         if digits.is_empty() {
-            return self.wrong("digits were expected after \\x");
+            return self.wrong("expected hexadecimal digits after \\x");
         }
         Ok(digits.iter().fold(0, |code, digit| code * radix + digit))
     }

@@ -130,42 +130,43 @@ const ADDED_NOT_COVERED: &str = "The %s schema has a property or item at path '{
                                  and is not covered by its partially open content model";
 const TOO_LARGE_SENTENCE: &str = "The %s schema and the %s schema are too large to be compared, or nested too deeply";
 
-const UNLIMITED: &str =
-    "earlier records did not have to keep to this: leave it out, or keep to it without saying so here";
-const WIDER: &str = "earlier records may lie outside: a limit may only be widened";
-const NUMBER: &str = "earlier records may have numbers with a fraction here: leave the type at number";
-const TYPE_ADVICE: &str = "earlier records have the other type here: allow both, as in \"type\": [\"string\", \"null\"], or \
-                           give the new type to a property with a new name";
-const PATTERN: &str = "earlier records need not match the new pattern: leave the old one, or none";
-const DIVISOR: &str = "earlier records have multiples of the old number: the new one has to divide it";
+const UNLIMITED: &str = "earlier records may violate this new constraint: remove it, or enforce it outside the schema";
+const WIDER: &str = "earlier records may be outside the new limit: limits can only be widened";
+const NUMBER: &str = "earlier records may have fractional numbers here: keep the type number";
+const TYPE_ADVICE: &str = "earlier records use the old type here: allow both, as in \"type\": [\"string\", \"null\"], or add a new \
+     property for the new type";
+const PATTERN: &str = "earlier records may not match the new pattern: keep the old pattern, or remove it";
+const DIVISOR: &str = "earlier records contain multiples of the old value: the new multipleOf must divide it";
 const REQUIRED: &str = "earlier records may lack this property: give it a default, or do not require it";
-const REQUIRED_IN_OPEN: &str = "the schema before is open: its records may have this property with any value, or lack it. Do \
-                                not require it, and give it the schema true";
-const OPEN: &str = "the schema before is open: its records may have this property with any value. What passes is the schema \
-                    true for it, or compatibilityPolicy LENIENT. A schema that is closed with \"additionalProperties\": \
-                    false may gain optional properties; close it once under compatibility NONE";
-const CLOSED_NOW: &str = "earlier records may have properties that are now forbidden: leave additionalProperties and \
-                          unevaluatedProperties as they were, or close the schema once under compatibility NONE";
-const DEPENDENCY: &str =
-    "earlier records may have the one property without the others: do not ask for more than before";
-const REMOVED: &str = "earlier records have this property, and \"additionalProperties\": false forbids it now: leave it in, or \
-                       give it the schema true";
-const REMOVED_PARTLY: &str = "earlier records have this property, and it is not what additionalProperties or \
-                              patternProperties allow: leave it in";
-const ADDED_PARTLY: &str = "earlier records may have this property as additionalProperties or patternProperties allow it: \
-                            give it a schema that takes all of that";
-const ITEMS_CLOSED_NOW: &str = "earlier records may have further items that are now forbidden: leave them allowed";
-const ITEM_IN_OPEN: &str = "earlier records may have anything at this place of the list: give it the schema true";
-const ITEM_REMOVED: &str = "earlier records have this item, and further items are not allowed so: leave it in";
-const ITEM_ADDED_PARTLY: &str = "earlier records may have there whatever further items could be: take all of that";
-const ENUM: &str = "earlier records may have a value that is gone: values may only be added";
-const CRITERION: &str = "earlier records need not meet the new keyword: oneOf may become anyOf, the reverse is refused";
-const PRODUCT: &str = "earlier records need not meet another schema of allOf: add none";
-const SUM: &str = "earlier records may be of a branch that is gone: branches may only be added";
+const REQUIRED_IN_OPEN: &str = "the earlier schema has an open content model, so its records may omit this property or give it any value. \
+     Make it optional, and give it the schema true";
+const OPEN: &str = "the earlier schema has an open content model, so its records may have this property with any value. Give it \
+     the schema true, or use compatibilityPolicy LENIENT. Optional properties can be added to a schema that is \
+     closed with \"additionalProperties\": false; to close it, register one version with compatibility NONE";
+const CLOSED_NOW: &str = "earlier records may have properties that are now forbidden: keep additionalProperties and \
+     unevaluatedProperties unchanged, or close the schema by registering one version with compatibility NONE";
+const DEPENDENCY: &str = "earlier records may have this property without its dependencies: do not add dependencies";
+const REMOVED: &str = "earlier records have this property, which \"additionalProperties\": false now forbids: keep it, or give it \
+     the schema true";
+const REMOVED_PARTLY: &str =
+    "earlier records have this property, which additionalProperties or patternProperties do not allow: keep it";
+const ADDED_PARTLY: &str = "earlier records may have this property with any value that additionalProperties or patternProperties allow: \
+     give it a schema that accepts all those values";
+const ITEMS_CLOSED_NOW: &str =
+    "earlier records may have additional items that are now forbidden: continue to allow them";
+const ITEM_IN_OPEN: &str = "earlier records may have any value at this array position: give it the schema true";
+const ITEM_REMOVED: &str =
+    "earlier records have this item, which the rule for additional items does not allow: keep it";
+const ITEM_ADDED_PARTLY: &str =
+    "earlier records may have any allowed additional item at this position: accept all those values";
+const ENUM: &str = "earlier records may have a value that was removed: values can only be added";
+const CRITERION: &str = "earlier records may not satisfy the new keyword: oneOf can become anyOf, but not the reverse";
+const PRODUCT: &str = "earlier records may not satisfy an additional allOf subschema: do not add one";
+const SUM: &str = "earlier records may match a subschema that was removed: subschemas can only be added";
 const BRANCHES: &str =
-    "a branch takes none of the earlier records any more that it took: leave the old branches, and add a new one";
-const NOT: &str = "more is excluded than before, and earlier records may have it: exclude no more than before";
-const TOO_LARGE: &str = "split the schema into several subjects, or register it under compatibility NONE";
+    "a changed subschema no longer accepts its earlier records: keep the old subschemas, and add a new one";
+const NOT: &str = "the schema now excludes values that earlier records may have: do not exclude more than before";
+const TOO_LARGE: &str = "split the schema into several subjects, or register it with compatibility NONE";
 
 const fn row(kind: Kind, name: &'static str, sentence: &'static str, advice: &'static str) -> Facts {
     Facts { kind, name, sentence, advice }

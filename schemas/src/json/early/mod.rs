@@ -129,7 +129,9 @@ impl<'a> Reader<'a> {
                 let scope = around.inside(value, self.documents)?;
                 if !scope.base.as_deref().is_none_or(uri::is_valid) {
                     let id = scope.draft.id_keyword();
-                    return Err(place.below(id).error("this is no URI: spaces, <, >, | and the like are written %20"));
+                    return Err(place
+                        .below(id)
+                        .error("not a valid URI: percent-encode spaces (%20) and characters such as <, > and |"));
                 }
                 object::read(self, members, &scope, place)
             }
@@ -151,7 +153,9 @@ impl<'a> Reader<'a> {
         let resolved = scope.resolve(text);
         self.documents.charge_uri(&resolved)?;
         if !uri::is_valid(text) || !uri::is_valid(&resolved) {
-            return Err(place.error(format_args!("{text} is no URI: spaces, <, >, | and the like are written %20")));
+            return Err(place.error(format_args!(
+                "{text} is not a valid URI: percent-encode spaces (%20) and characters such as <, > and |"
+            )));
         }
         if let Some(target) = self.targets.get(&resolved) {
             let reference = Reference { text: resolved, target: *target };
@@ -183,14 +187,16 @@ impl<'a> Reader<'a> {
         let whole = self.imports.get(uri).copied();
         let Some(document) = whole.or_else(|| self.imports.get(document_uri).copied()) else {
             return Err(place.error(format_args!(
-                "{text} leads to {document_uri}, which is not among the references; register that schema, and refer to it with this name"
+                "{text} resolves to {document_uri}, which is not among the references; register that schema, and \
+                 add a reference with this name"
             )));
         };
         let schema = self.documents.get(document).get("$schema").and_then(Value::as_str);
         let is_of_later_draft = schema.is_some_and(|schema| !matches!(draft_of(schema), Some("4" | "6" | "7")));
         if scope.draft == Draft::Four && is_of_later_draft {
-            return Err(place
-                .error(format_args!("{document_uri} is of another draft, which a schema of draft 4 cannot refer to")));
+            return Err(place.error(format_args!(
+                "{document_uri} uses a different draft, which a draft 4 schema cannot reference"
+            )));
         }
         let draft = Draft::of(self.documents.get(document), scope.draft);
         let top = Scope { document, draft, base: Some(document_uri.into()) };
@@ -214,7 +220,7 @@ impl<'a> Reader<'a> {
         for name in steps_with_fallback(value, fragment) {
             scope = scope.inside(value, documents)?;
             value = child(value, &name)
-                .ok_or_else(|| place.error(format_args!("{fragment} leads nowhere: there is no {name}")))?;
+                .ok_or_else(|| place.error(format_args!("{fragment} cannot be resolved: {name} does not exist")))?;
         }
         Ok((value, scope))
     }

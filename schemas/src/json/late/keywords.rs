@@ -264,7 +264,7 @@ impl<'a> Keywords<'a, '_> {
             }
             _ => match (value, self.get("prefixItems")) {
                 (Value::Array(_), _) => {
-                    return Err(place.error("since draft 2020-12 the schemas of the first items stand in prefixItems"));
+                    return Err(place.error("since draft 2020-12, tuple item schemas belong in prefixItems"));
                 }
                 (Value::Bool(allows), _) => rule.allows_additional = *allows,
                 (_, Some(Value::Array(first))) if !first.is_empty() => {

@@ -76,11 +76,14 @@ impl<'a> Targets<'a> {
         if !self.schemas.contains_key(document_uri) {
             let Some(number) = self.names.get(document_uri).copied() else {
                 return match draft_of(document_uri) {
-                    Some("4") => Err(error("no schema of a later draft can refer to draft 4's")),
+                    Some("4") => Err(error("a schema of a later draft cannot reference the draft 4 meta-schema")),
                     Some(draft) if fragment.is_none() => Ok(Target::MetaSchema(draft)),
-                    Some(_) => Err(error("write out what stands there: only the whole schema of schemas is known")),
+                    Some(_) => Err(error(
+                        "only the whole meta-schema can be referenced; copy the referenced part into the schema",
+                    )),
                     None => Err(error(
-                        "this is not among the references; register that schema, and refer to it with this name",
+                        "the target is not among the references; register that schema, and add a reference with \
+                         this name",
                     )),
                 };
             };
@@ -99,16 +102,17 @@ impl<'a> Targets<'a> {
         let (mut value, mut scope) = self.schemas[document_uri].clone();
         let mut steps = fragment.unwrap_or_default().split('/');
         if steps.next().is_some_and(|first| !first.is_empty()) {
-            return Err(error("there is no such $anchor; a way to a schema begins with #/"));
+            return Err(error("no such $anchor; a JSON Pointer to a schema must start with #/"));
         }
         let place = Place::top(uri);
         if value.get("$id").is_some_and(|id| id.as_str().is_none()) {
-            return Err(error("the $id of the document that this leads to is no text"));
+            return Err(error("the $id of the referenced document is not a string"));
         }
         for name in steps {
             let name = step(name);
             scope = self.inside(value, &scope, &place)?;
-            value = child(value, &name).ok_or_else(|| error(&format!("this leads nowhere, there is no {name}")))?;
+            value = child(value, &name)
+                .ok_or_else(|| error(&format!("the reference cannot be resolved: {name} does not exist")))?;
         }
         Ok(Target::Schema(value, scope))
     }
@@ -178,7 +182,9 @@ impl Known {
 
 fn resolve(base: &str, reference: &str, place: &Place<'_>) -> Result<String, Invalid> {
     if !uri::is_valid(reference) {
-        return Err(place.error(format_args!("{reference} is no URI: spaces, <, >, | and the like are written %20")));
+        return Err(place.error(format_args!(
+            "{reference} is not a valid URI: percent-encode spaces (%20) and characters such as <, > and |"
+        )));
     }
     let has_no_parts = base.starts_with("urn:") || base.starts_with("tag:");
     Ok(if has_no_parts { format!("{base}{reference}") } else { uri::resolve(base, reference) })

@@ -29,7 +29,8 @@ pub(super) fn validate(model: &Model, value: &Value) -> Result<(), Invalid> {
     let result = validator.check(model.root, value, &Place::top("#"));
     if validator.is_too_much {
         return Err(Invalid(
-            "it takes too long to say whether the value fits: the schema has branches in branches, or large expressions".to_owned(),
+            "validation is too expensive: the schema has deeply nested alternatives or large regular expressions"
+                .to_owned(),
         ));
     }
     result
@@ -45,7 +46,7 @@ struct Validator<'a> {
 type Verdict = Result<(), Invalid>;
 
 fn demand(fits: bool, place: &Place<'_>, rule: impl FnOnce() -> String, value: &Value) -> Verdict {
-    if fits { Ok(()) } else { Err(place.error(format_args!("{}, not {}", rule(), shortened(value)))) }
+    if fits { Ok(()) } else { Err(place.error(format_args!("{}, found {}", rule(), shortened(value)))) }
 }
 
 impl Validator<'_> {
@@ -81,10 +82,10 @@ impl Validator<'_> {
 
     fn check_rule(&mut self, schema: NodeId, value: &Value, place: &Place<'_>) -> Verdict {
         let model = self.model;
-        let wanted = |what: &str| format!("{what} was expected");
+        let wanted = |what: &str| format!("expected {what}");
         match &model.node(schema).rule {
             Rule::True | Rule::Empty => Ok(()),
-            Rule::False => demand(false, place, || "nothing may stand here".to_owned(), value),
+            Rule::False => demand(false, place, || "no value is allowed here".to_owned(), value),
             Rule::Null => demand(*value == Value::Null, place, || wanted("null"), value),
             Rule::Boolean => demand(matches!(value, Value::Bool(_)), place, || wanted("true or false"), value),
             Rule::String(rule) => self.check_string(rule, value, place),
@@ -98,7 +99,7 @@ impl Validator<'_> {
                 let list = || shortened(values.iter().take(40).map(shortened).collect::<Vec<_>>().join(", "));
                 self.steps += model.rule_bytes(schema) / BYTES_PER_STEP;
                 let is_one = values.iter().any(|other| is_equal(other, value));
-                demand(is_one, place, || format!("one of {} was expected", list()), value)
+                demand(is_one, place, || format!("expected one of {}", list()), value)
             }
             Rule::Const(constant) => {
                 self.steps += model.rule_bytes(schema) / BYTES_PER_STEP;
@@ -107,7 +108,7 @@ impl Validator<'_> {
             }
             Rule::Not(schema) => {
                 let fits = self.fits(*schema, value, place);
-                demand(!fits, place, || "something else than \"not\" describes was expected".to_owned(), value)
+                demand(!fits, place, || "expected a value that does not match the \"not\" schema".to_owned(), value)
             }
             Rule::If(rule) => {
                 let Some(condition) = rule.condition else { return Ok(()) };
@@ -118,7 +119,7 @@ impl Validator<'_> {
             Rule::Reference(reference) => self.check(reference.target, value, place),
             Rule::MetaSchema(draft) => {
                 let is_schema = matches!(value, Value::Bool(_) | Value::Object(_));
-                demand(is_schema, place, || format!("a JSON Schema of draft {draft} was expected"), value)
+                demand(is_schema, place, || format!("expected a JSON Schema of draft {draft}"), value)
             }
         }
     }
@@ -152,34 +153,34 @@ impl Validator<'_> {
         match (combined.criterion, fitting, first_error) {
             (_, 1, _) | (Criterion::Any, 2.., _) => Ok(()),
             (_, 0, Some(error)) if combined.schemas.len() == 1 => Err(error),
-            (_, 0, Some(error)) => Err(Invalid(format!("{error} (and no other branch of {keyword} fits)"))),
-            (_, 0, None) => demand(false, place, || format!("one of no branches of {keyword} was expected"), value),
-            _ => demand(false, place, || format!("one branch of {keyword} only should fit"), value),
+            (_, 0, Some(error)) => Err(Invalid(format!("{error} (and no other subschema of {keyword} matches)"))),
+            (_, 0, None) => demand(false, place, || format!("no value can match an empty {keyword}"), value),
+            _ => demand(false, place, || format!("expected exactly one subschema of {keyword} to match"), value),
         }
     }
 
     fn check_string(&mut self, rule: &StringRule, value: &Value, place: &Place<'_>) -> Verdict {
         let Value::String(text) = value else {
-            return demand(!rule.is_required, place, || "a text was expected".to_owned(), value);
+            return demand(!rule.is_required, place, || "expected a string".to_owned(), value);
         };
         self.steps += text.len() / BYTES_PER_STEP;
         let length = || i32::try_from(text.chars().count()).unwrap_or(i32::MAX);
         if let Some(least) = rule.min_length {
-            demand(length() >= least, place, || format!("at least {least} characters were expected"), value)?;
+            demand(length() >= least, place, || format!("expected at least {least} characters"), value)?;
         }
         if let Some(most) = rule.max_length {
-            demand(length() <= most, place, || format!("at most {most} characters were expected"), value)?;
+            demand(length() <= most, place, || format!("expected at most {most} characters"), value)?;
         }
         if let Some(pattern) = &rule.pattern {
             let fits = self.finds(pattern, text) != Some(false);
-            demand(fits, place, || format!("a text with the pattern {} was expected", pattern.text), value)?;
+            demand(fits, place, || format!("expected a string that matches the pattern {}", pattern.text), value)?;
         }
         Ok(())
     }
 
     fn check_array(&mut self, rule: &ArrayRule, value: &Value, place: &Place<'_>) -> Verdict {
         let Value::Array(items) = value else {
-            return demand(!rule.is_required, place, || "a list was expected".to_owned(), value);
+            return demand(!rule.is_required, place, || "expected an array".to_owned(), value);
         };
         check_count(items.len(), (rule.min_items, rule.max_items), "items", place, value)?;
         self.steps += items.len() / 4;
@@ -190,7 +191,7 @@ impl Validator<'_> {
             let own = rule.first.as_ref().and_then(|first| first.get(at)).copied();
             match own.or(rule.all).or(rule.additional) {
                 Some(schema) => self.check(schema, item, &place)?,
-                None => demand(rule.allows_additional, &place, || "no further item was expected".to_owned(), item)?,
+                None => demand(rule.allows_additional, &place, || "additional items are not allowed".to_owned(), item)?,
             }
             if let Some(schema) = rule.contains {
                 contained += i32::from(self.fits(schema, item, &place));
@@ -199,25 +200,20 @@ impl Validator<'_> {
         if rule.contains.is_some() {
             let (least, most) = (rule.min_contains.unwrap_or(1), rule.max_contains.unwrap_or(i32::MAX));
             let is_right = (least..=most).contains(&contained);
-            demand(
-                is_right,
-                place,
-                || format!("{least} items or more that \"contains\" describes were expected"),
-                value,
-            )?;
+            demand(is_right, place, || format!("expected at least {least} items that match \"contains\""), value)?;
         }
         if rule.has_unique_items {
             self.steps += value.heap_bytes() / 64;
             let mut seen = HashSet::new();
             let are_unique = items.iter().all(|item| seen.insert(of_value(item)));
-            demand(are_unique, place, || "items that differ were expected".to_owned(), value)?;
+            demand(are_unique, place, || "expected unique items".to_owned(), value)?;
         }
         Ok(())
     }
 
     fn check_object(&mut self, rule: &ObjectRule, value: &Value, place: &Place<'_>) -> Verdict {
         let Value::Object(members) = value else {
-            return demand(!rule.is_required, place, || "an object was expected".to_owned(), value);
+            return demand(!rule.is_required, place, || "expected an object".to_owned(), value);
         };
         check_count(members.len(), (rule.min_properties, rule.max_properties), "properties", place, value)?;
         self.steps +=
@@ -229,7 +225,7 @@ impl Validator<'_> {
         }
         for (name, needed) in rule.dependencies.iter().filter(|(name, _)| names.contains(name)) {
             if let Some(missing) = needed.iter().find(|name| !has(name)) {
-                return Err(place.error(format_args!("who has the property {name} needs {missing}, which is missing")));
+                return Err(place.error(format_args!("the property {name} requires {missing}, which is missing")));
             }
         }
         // A schema may apply to this same object again at every level, so the set is not held while descending.
@@ -265,7 +261,9 @@ impl Validator<'_> {
         match rule.additional {
             _ if is_described => Ok(()),
             Some(schema) => self.check(schema, value, &place),
-            None => demand(rule.allows_additional, &place, || "no further property was expected".to_owned(), value),
+            None => {
+                demand(rule.allows_additional, &place, || "additional properties are not allowed".to_owned(), value)
+            }
         }
     }
 }
@@ -283,10 +281,10 @@ fn check_count(
 ) -> Verdict {
     let count = i32::try_from(count).unwrap_or(i32::MAX);
     if let Some(least) = least {
-        demand(count >= least, place, || format!("at least {least} {what} were expected"), value)?;
+        demand(count >= least, place, || format!("expected at least {least} {what}"), value)?;
     }
     if let Some(most) = most {
-        demand(count <= most, place, || format!("at most {most} {what} were expected"), value)?;
+        demand(count <= most, place, || format!("expected at most {most} {what}"), value)?;
     }
     Ok(())
 }
@@ -294,26 +292,26 @@ fn check_count(
 fn check_number(rule: &NumberRule, value: &Value, place: &Place<'_>) -> Verdict {
     let Value::Number(digits) = value else {
         let is_free = !rule.is_required && !rule.is_integer;
-        return demand(is_free, place, || "a number was expected".to_owned(), value);
+        return demand(is_free, place, || "expected a number".to_owned(), value);
     };
     let Some(number) = Decimal::parse(digits) else {
         return Err(place.error("the exponent is too large"));
     };
-    demand(!rule.is_integer || number.is_whole(), place, || "a whole number was expected".to_owned(), value)?;
+    demand(!rule.is_integer || number.is_whole(), place, || "expected an integer".to_owned(), value)?;
     let bound = |text: &Option<String>, fits: &dyn Fn(std::cmp::Ordering) -> bool, rule: &str| match text {
         Some(text) => {
             let fits = Decimal::parse(text).is_none_or(|bound| fits(number.compare(&bound)));
-            demand(fits, place, || format!("{rule} {text} was expected"), value)
+            demand(fits, place, || format!("expected {rule} {text}"), value)
         }
         None => Ok(()),
     };
-    bound(&rule.minimum, &|order| order.is_gt() || order.is_eq() && !rule.is_above_minimum, "a number from")?;
-    bound(&rule.maximum, &|order| order.is_lt() || order.is_eq() && !rule.is_below_maximum, "a number up to")?;
-    bound(&rule.exclusive_minimum, &|order| order.is_gt(), "a number above")?;
-    bound(&rule.exclusive_maximum, &|order| order.is_lt(), "a number below")?;
+    bound(&rule.minimum, &|order| order.is_gt() || order.is_eq() && !rule.is_above_minimum, "a number of at least")?;
+    bound(&rule.maximum, &|order| order.is_lt() || order.is_eq() && !rule.is_below_maximum, "a number of at most")?;
+    bound(&rule.exclusive_minimum, &|order| order.is_gt(), "a number greater than")?;
+    bound(&rule.exclusive_maximum, &|order| order.is_lt(), "a number less than")?;
     let divisor = rule.multiple_of.as_deref().and_then(Decimal::parse);
     let fits = divisor.is_none_or(|divisor| number.is_multiple_of(&divisor));
-    demand(fits, place, || format!("a multiple of {} was expected", rule.multiple_of.as_deref().unwrap_or("")), value)
+    demand(fits, place, || format!("expected a multiple of {}", rule.multiple_of.as_deref().unwrap_or("")), value)
 }
 
 /// As JSON means it: `1.0` is `1`, and the order of members says nothing.
