@@ -1,5 +1,5 @@
-# The image as an engine builds it. `cargo xtask image` writes the same one without an engine: both take the one layer
-# from the same code, so that there is nothing to keep in step but the settings at the end.
+# Builds the image with Docker or Podman. `cargo xtask image` builds the same image without a container engine. Both use
+# the same code for the single layer, so only the settings at the end of this file have to be kept in sync.
 #
 #   docker build -f docker/Dockerfile -t ottla .
 

@@ -1,11 +1,11 @@
-# What makes the nodes of compose.yaml safe: TLS, passwords and ACLs, for clients and among themselves. Certificates first, once:
+# Adds TLS, SASL and ACLs to compose.yaml, for clients and between the nodes. Create the certificates once, then start the cluster:
 #
 #   docker run --rm -v ottla-certificates:/var/lib/kafka/data ottla:0.1.0 \
 #     ottla cert server kafka-1 kafka-2 kafka-3 --dir /var/lib/kafka/data
 #   export OTTLA_USERS=alice:secret OTTLA_CLUSTER_SECRET=between-us
 #   docker compose -f docker/compose.yaml -f docker/compose.secured.yaml up --detach --wait
 #
-# Clients log in as alice, who may do everything, and trust this file:
+# Clients authenticate as alice, a super user, and must trust the CA certificate. To export it:
 #
 #   docker run --rm -v ottla-certificates:/certificates ottla:0.1.0 cat /certificates/ca.crt >ca.crt
 x-node: &node

@@ -1,9 +1,10 @@
-# Three nodes that are one cluster, for clients on this machine and in containers of the same network:
+# A three-node cluster:
 #
 #   docker compose -f docker/compose.yaml up --detach --wait
 #
-# Then localhost:19092,localhost:29092,localhost:39092 here, and kafka-1:9092,kafka-2:9092,kafka-3:9092 there. With TLS and
-# passwords: compose.secured.yaml.
+# Bootstrap servers on the host: localhost:19092,localhost:29092,localhost:39092
+# Bootstrap servers in the Compose network: kafka-1:9092,kafka-2:9092,kafka-3:9092
+# To add TLS and SASL, see compose.secured.yaml.
 name: ottla
 
 x-node: &node

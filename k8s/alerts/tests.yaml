@@ -24,7 +24,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: 'No broker answers Prometheus. Look at its log; if it runs, at ottla.http.listener.'
+              summary: 'Prometheus cannot scrape any broker. Check the broker log; if the broker is running, check ottla.http.listener.'
       # well again
       - eval_time: 110m
         alertname: KafkaDown
@@ -49,7 +49,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: 'There are fewer brokers than there were within a day.'
+              summary: 'The cluster has fewer brokers than it had during the last 24 hours.'
       # well again
       - eval_time: 110m
         alertname: KafkaBrokersMissing
@@ -76,7 +76,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, instance: a }
             exp_annotations:
-              summary: 'The broker leads no partition, though there are some.'
+              summary: 'The broker leads no partitions, although the cluster has partitions.'
       # well again
       - eval_time: 110m
         alertname: KafkaBrokerDown
@@ -101,7 +101,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: 'There is not exactly one controller: topics can be neither created nor changed.'
+              summary: 'The cluster does not have exactly one active controller. Topics cannot be created or changed.'
       # well again
       - eval_time: 110m
         alertname: KafkaNotOneController
@@ -128,7 +128,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: 'No controller, because a majority of the nodes is missing or cannot be reached. Start them: until then nobody takes over from a broker that is lost.'
+              summary: 'The metadata quorum is lost: a majority of the nodes is down or unreachable, so failover is not possible. Start the missing nodes.'
       # well again
       - eval_time: 110m
         alertname: KafkaQuorumLost
@@ -155,7 +155,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
-              summary: 'A broker of the cluster does not serve. ottla cluster says which one, and for how long.'
+              summary: 'A broker is fenced and is not serving clients. Run ottla cluster to see which broker and for how long.'
       # well again
       - eval_time: 110m
         alertname: KafkaBrokerFenced
@@ -180,7 +180,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: 'Partitions cannot be read or written. ottla doctor names them and the brokers to start; of a damaged log the broker names the file to restore.'
+              summary: 'Partitions are offline and cannot be read or written. Run ottla doctor to list them and the brokers to start. For a corrupt log, the broker logs the file to restore.'
       # well again
       - eval_time: 110m
         alertname: KafkaOfflinePartitions
@@ -205,7 +205,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, instance: a }
             exp_annotations:
-              summary: 'Producers with acks=all are refused on some partitions, because too few replicas are in sync. ottla doctor says which broker to start.'
+              summary: 'Partitions are below min.insync.replicas and reject writes with acks=all. Run ottla doctor to see which broker to start.'
       # well again
       - eval_time: 110m
         alertname: KafkaProducersLackReplicas
@@ -230,7 +230,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
-              summary: 'Partitions have replicas that are not in sync, and one more loss may stop them. ottla doctor says which broker is missing.'
+              summary: 'Partitions are under-replicated, and another failure may make them unavailable. Run ottla doctor to see which broker is down or lagging.'
       # well again
       - eval_time: 110m
         alertname: KafkaUnderReplicatedPartitions
@@ -255,7 +255,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
-              summary: 'Replicas fall out of sync: a broker, its disk or the network is slow.'
+              summary: 'Replicas are dropping out of the ISR. Check for a slow broker, disk or network.'
       # well again
       - eval_time: 110m
         alertname: KafkaISRShrink
@@ -280,7 +280,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
-              summary: 'Leaders are elected again and again: a broker comes and goes.'
+              summary: 'Leader elections are frequent. Check for a broker that keeps restarting or losing its connection.'
       # well again
       - eval_time: 110m
         alertname: KafkaLeaderElectionRateHigh
@@ -305,7 +305,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, consumergroup: g, topic: t, partition: '0' }
             exp_annotations:
-              summary: 'A group is more than 1,000 records behind on a partition.'
+              summary: 'Consumer lag exceeds 1,000 records on a partition.'
       # well again
       - eval_time: 110m
         alertname: KafkaConsumerLagHigh
@@ -330,7 +330,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, consumergroup: g, topic: t, partition: '0' }
             exp_annotations:
-              summary: 'A group has not consumed a record that is older than five minutes.'
+              summary: 'Consumer lag exceeds five minutes on a partition.'
       # well again
       - eval_time: 110m
         alertname: KafkaConsumerLagOld
@@ -355,7 +355,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, client_id: p }
             exp_annotations:
-              summary: 'Produce requests of a client id take more than a second on average.'
+              summary: 'The mean produce latency of a client ID exceeds one second.'
       # well again
       - eval_time: 110m
         alertname: KafkaProducerLatencyHigh
@@ -382,7 +382,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, dir: /d }
             exp_annotations:
-              summary: 'The volume of the logs is more than 80% full. Lower retention.ms, retention.bytes or ottla.log.retention.total.bytes, or make the volume larger.'
+              summary: 'The data volume is more than 80% full. Expand it, or lower retention.ms, retention.bytes or ottla.log.retention.total.bytes.'
       # well again
       - eval_time: 110m
         alertname: KafkaDiskUsageHigh
@@ -434,7 +434,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, dir: /d }
             exp_annotations:
-              summary: 'The disk is nearly full, so producers are refused until there is space.'
+              summary: 'The disk is nearly full, and the broker is rejecting produce requests. Free up space or expand the volume.'
       # well again
       - eval_time: 110m
         alertname: OttlaProducersRefused
@@ -459,7 +459,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, dir: /d }
             exp_annotations:
-              summary: 'The disk failed and the log directory takes no more writes. Check the disk and restart the broker.'
+              summary: 'The log directory is offline after a disk error and rejects writes. Check the disk and restart the broker.'
       # well again
       - eval_time: 110m
         alertname: OttlaLogDirOffline
@@ -484,7 +484,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, dir: /d }
             exp_annotations:
-              summary: 'The disk does not respond, so the broker is not ready and leads nothing in a cluster. Check the disk; the broker resumes by itself.'
+              summary: 'The disk is not responding. The broker is not ready and, in a cluster, has given up its leaderships. Check the disk; the broker resumes automatically.'
       # resolved
       - eval_time: 110m
         alertname: OttlaDiskStalled
@@ -509,7 +509,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
-              summary: 'The broker found corrupt records within the last hour. Its log names the file. A replicated partition is repaired from a peer; check the disk.'
+              summary: 'The broker found corrupt records in the last hour and logged the file name. Replicated partitions are repaired from another replica. Check the disk.'
       # resolved
       - eval_time: 110m
         alertname: OttlaCorruptionFound
@@ -534,7 +534,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, instance: a }
             exp_annotations:
-              summary: 'Corrupt records cannot be read, and no other replica has replaced them. Start the missing replicas, or restore the file that the log names.'
+              summary: 'Corrupt records are unreadable and have not been repaired from another replica. Start the missing replicas, or restore the file named in the broker log.'
       # resolved
       - eval_time: 110m
         alertname: OttlaCorruptionNotRepaired
@@ -559,7 +559,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, listener: SSL, subject: CN=a }
             exp_annotations:
-              summary: 'A certificate of a listener expires within two weeks, and clients refuse it then. A new one in its place is taken without a restart.'
+              summary: 'A listener certificate expires within two weeks. Replace the file before clients reject it; the broker reloads it without a restart.'
       # well again
       - eval_time: 110m
         alertname: OttlaCertificateExpires

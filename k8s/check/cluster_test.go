@@ -57,9 +57,9 @@ func TestAReleaseKeepsItsNumberOfBrokers(t *testing.T) {
 	}{
 		{1, 1, ""},
 		{3, 3, ""},
-		{1, 3, "has 1 and cannot have 3 while it runs; helm uninstall"},
-		{3, 1, "set it to 3 again"},
-		{3, 5, "set it to 3 again"},
+		{1, 3, "cannot change from 1 to 3 in a running release; run helm uninstall"},
+		{3, 1, "set it back to 3"},
+		{3, 5, "set it back to 3"},
 	} {
 		text, err := upgrade(t, load(t), nil, step.from)
 		if err != nil {

@@ -1,5 +1,5 @@
-# An application that prints the events of topic "orders": a shell script behind a socket, so that it needs no image but
-# the broker's. Publish through its sidecar, as docs/kubernetes.md shows.
+# An example application that prints the events of the topic "orders". It is a shell script behind nc, so it needs only
+# the broker's image. Publish through its Dapr sidecar, as shown in docs/kubernetes.md.
 apiVersion: dapr.io/v2alpha1
 kind: Subscription
 metadata:
@@ -18,7 +18,7 @@ metadata:
   labels:
     app.kubernetes.io/name: orders
 data:
-  # One request on standard input, its answer on standard output, an event's body on the log.
+  # Reads one HTTP request from stdin, writes the response to stdout, and logs the event body.
   handle: |
     #!/bin/sh
     read -r method path _
@@ -65,7 +65,7 @@ spec:
         - name: orders
           image: ottla:0.1.0
           imagePullPolicy: IfNotPresent
-          # A program that was started by nc has the socket as all three of its channels; the log is that of process 1.
+          # nc connects the handler's stdin, stdout and stderr to the socket, so the handler logs to the stderr of PID 1.
           command: [nc, -ll, -p, "8000", -e, /bin/sh, /app/handle]
           env:
             - { name: LOG, value: /proc/1/fd/2 }

@@ -1,4 +1,4 @@
-# Dapr's pub/sub over the broker of release "kafka" in namespace "kafka".
+# A Dapr pub/sub component for the Ottla release "kafka" in the namespace "kafka".
 apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata:
@@ -9,10 +9,9 @@ spec:
   metadata:
     - name: brokers
       value: kafka.kafka.svc.cluster.local:9092
-    # Without it, Dapr refuses the component.
+    # Required by Dapr.
     - name: authType
       value: none
-    # An application that comes later gets what was published before it. Its group is its app-id, unless consumerGroup
-    # says otherwise.
+    # A new subscriber also receives earlier events. Its consumer group is its app-id, unless you set consumerGroup.
     - name: initialOffset
       value: oldest

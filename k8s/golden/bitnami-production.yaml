@@ -23,7 +23,7 @@ spec:
     - ports:
         - port: tcp-client
         - port: registry
-    # Health and metrics; whoever wants more has to log in, or comes by kubectl port-forward.
+    # Health checks and metrics. The console requires authentication or kubectl port-forward.
     - ports:
         - port: http
   egress:
@@ -169,7 +169,7 @@ spec:
     app.kubernetes.io/component: broker
 ---
 # Source: ottla/templates/services.yaml
-# The names that clients are told. They resolve before a broker is ready, or it could not be reached by its own tools.
+# Provides the advertised broker names. They resolve before a pod is ready, so that peers and tools can reach it.
 apiVersion: v1
 kind: Service
 metadata:
@@ -216,7 +216,7 @@ spec:
       port: 8080
       targetPort: http
       appProtocol: http
-    # Where monitors of other charts look: kafka_exporter's port and the JMX exporter's.
+    # The ports of kafka_exporter and jmx_exporter, for monitors written for other charts.
     - name: metrics
       port: 9308
       targetPort: http
@@ -290,7 +290,7 @@ spec:
     spec:
       serviceAccountName: kafka
       automountServiceAccountToken: false
-      # A Service called kafka would put KAFKA_PORT=tcp://... into the environment, and more of that kind.
+      # Otherwise a Service named kafka injects variables such as KAFKA_PORT=tcp://... into the environment.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
       affinity:
@@ -363,7 +363,7 @@ spec:
         - name: config
           configMap:
             name: kafka
-        # For the shell and the tools, when somebody works in the pod.
+        # Scratch space for shells and tools run with kubectl exec.
         - name: tmp
           emptyDir:
             sizeLimit: 16Mi
@@ -409,77 +409,77 @@ spec:
           labels:
             severity: critical
           annotations:
-            summary: 'No broker answers Prometheus. Look at its log; if it runs, at ottla.http.listener.'
+            summary: 'Prometheus cannot scrape any broker. Check the broker log; if the broker is running, check ottla.http.listener.'
         - alert: KafkaBrokersMissing
           expr: 'max(kafka_brokers) < max(max_over_time(kafka_brokers[1d]))'
           for: 5m
           labels:
             severity: critical
           annotations:
-            summary: 'There are fewer brokers than there were within a day.'
+            summary: 'The cluster has fewer brokers than it had during the last 24 hours.'
         - alert: KafkaBrokerDown
           expr: '(kafka_server_replicamanager_leadercount == 0) and on () (max(kafka_controller_kafkacontroller_globalpartitioncount) > 0)'
           for: 5m
           labels:
             severity: critical
           annotations:
-            summary: 'The broker leads no partition, though there are some.'
+            summary: 'The broker leads no partitions, although the cluster has partitions.'
         - alert: KafkaNotOneController
           expr: 'sum(kafka_controller_kafkacontroller_activecontrollercount) != 1'
           for: 5m
           labels:
             severity: critical
           annotations:
-            summary: 'There is not exactly one controller: topics can be neither created nor changed.'
+            summary: 'The cluster does not have exactly one active controller. Topics cannot be created or changed.'
         - alert: KafkaQuorumLost
           expr: 'max(kafka_server_raftmetrics_current_leader) < 0'
           for: 1m
           labels:
             severity: critical
           annotations:
-            summary: 'No controller, because a majority of the nodes is missing or cannot be reached. Start them: until then nobody takes over from a broker that is lost.'
+            summary: 'The metadata quorum is lost: a majority of the nodes is down or unreachable, so failover is not possible. Start the missing nodes.'
         - alert: KafkaBrokerFenced
           expr: 'sum(kafka_controller_kafkacontroller_fencedbrokercount) > 0'
           for: 5m
           labels:
             severity: warning
           annotations:
-            summary: 'A broker of the cluster does not serve. ottla cluster says which one, and for how long.'
+            summary: 'A broker is fenced and is not serving clients. Run ottla cluster to see which broker and for how long.'
         - alert: KafkaOfflinePartitions
           expr: 'sum(kafka_controller_kafkacontroller_offlinepartitionscount) > 0'
           for: 5m
           labels:
             severity: critical
           annotations:
-            summary: 'Partitions cannot be read or written. ottla doctor names them and the brokers to start; of a damaged log the broker names the file to restore.'
+            summary: 'Partitions are offline and cannot be read or written. Run ottla doctor to list them and the brokers to start. For a corrupt log, the broker logs the file to restore.'
         - alert: KafkaProducersLackReplicas
           expr: 'kafka_server_replicamanager_underminisrpartitioncount > 0'
           for: 1m
           labels:
             severity: critical
           annotations:
-            summary: 'Producers with acks=all are refused on some partitions, because too few replicas are in sync. ottla doctor says which broker to start.'
+            summary: 'Partitions are below min.insync.replicas and reject writes with acks=all. Run ottla doctor to see which broker to start.'
         - alert: KafkaUnderReplicatedPartitions
           expr: 'kafka_server_replicamanager_underreplicatedpartitions > 0'
           for: 10m
           labels:
             severity: warning
           annotations:
-            summary: 'Partitions have replicas that are not in sync, and one more loss may stop them. ottla doctor says which broker is missing.'
+            summary: 'Partitions are under-replicated, and another failure may make them unavailable. Run ottla doctor to see which broker is down or lagging.'
         - alert: KafkaISRShrink
           expr: 'rate(kafka_server_replicamanager_isrshrinks_total[5m]) > 0'
           for: 5m
           labels:
             severity: warning
           annotations:
-            summary: 'Replicas fall out of sync: a broker, its disk or the network is slow.'
+            summary: 'Replicas are dropping out of the ISR. Check for a slow broker, disk or network.'
         - alert: KafkaLeaderElectionRateHigh
           expr: 'rate(kafka_controller_controllerstats_leaderelectionrateandtimems_count[5m]) > 0.1'
           for: 5m
           labels:
             severity: warning
           annotations:
-            summary: 'Leaders are elected again and again: a broker comes and goes.'
+            summary: 'Leader elections are frequent. Check for a broker that keeps restarting or losing its connection.'
     - name: kafka-clients
       rules:
         - alert: KafkaConsumerLagHigh
@@ -488,21 +488,21 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: 'A group is more than 1,000 records behind on a partition.'
+            summary: 'Consumer lag exceeds 1,000 records on a partition.'
         - alert: KafkaConsumerLagOld
           expr: 'kafka_consumergroup_lag_seconds > 300'
           for: 10m
           labels:
             severity: warning
           annotations:
-            summary: 'A group has not consumed a record that is older than five minutes.'
+            summary: 'Consumer lag exceeds five minutes on a partition.'
         - alert: KafkaProducerLatencyHigh
           expr: 'kafka_producer_request_latency_avg > 1000'
           for: 5m
           labels:
             severity: warning
           annotations:
-            summary: 'Produce requests of a client id take more than a second on average.'
+            summary: 'The mean produce latency of a client ID exceeds one second.'
     - name: kafka-disk
       rules:
         - alert: KafkaDiskUsageHigh
@@ -511,7 +511,7 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: 'The volume of the logs is more than 80% full. Lower retention.ms, retention.bytes or ottla.log.retention.total.bytes, or make the volume larger.'
+            summary: 'The data volume is more than 80% full. Expand it, or lower retention.ms, retention.bytes or ottla.log.retention.total.bytes.'
         - alert: KafkaVolumeUsageHigh
           expr: 'kubelet_volume_stats_used_bytes / kubelet_volume_stats_capacity_bytes > 0.85'
           for: 10m
@@ -525,35 +525,35 @@ spec:
           labels:
             severity: critical
           annotations:
-            summary: 'The disk is nearly full, so producers are refused until there is space.'
+            summary: 'The disk is nearly full, and the broker is rejecting produce requests. Free up space or expand the volume.'
         - alert: OttlaLogDirOffline
           expr: 'ottla_log_dir_offline == 1'
           for: 1m
           labels:
             severity: critical
           annotations:
-            summary: 'The disk failed and the log directory takes no more writes. Check the disk and restart the broker.'
+            summary: 'The log directory is offline after a disk error and rejects writes. Check the disk and restart the broker.'
         - alert: OttlaDiskStalled
           expr: 'ottla_log_dir_stalled == 1'
           for: 1m
           labels:
             severity: critical
           annotations:
-            summary: 'The disk does not respond, so the broker is not ready and leads nothing in a cluster. Check the disk; the broker resumes by itself.'
+            summary: 'The disk is not responding. The broker is not ready and, in a cluster, has given up its leaderships. Check the disk; the broker resumes automatically.'
         - alert: OttlaCorruptionFound
           expr: 'ottla_scrub_corruptions_total > 0 unless ottla_scrub_corruptions_total == ottla_scrub_corruptions_total offset 1h'
           for: 1m
           labels:
             severity: warning
           annotations:
-            summary: 'The broker found corrupt records within the last hour. Its log names the file. A replicated partition is repaired from a peer; check the disk.'
+            summary: 'The broker found corrupt records in the last hour and logged the file name. Replicated partitions are repaired from another replica. Check the disk.'
         - alert: OttlaCorruptionNotRepaired
           expr: 'ottla_partitions_corrupt > 0'
           for: 10m
           labels:
             severity: critical
           annotations:
-            summary: 'Corrupt records cannot be read, and no other replica has replaced them. Start the missing replicas, or restore the file that the log names.'
+            summary: 'Corrupt records are unreadable and have not been repaired from another replica. Start the missing replicas, or restore the file named in the broker log.'
     - name: kafka-security
       rules:
         - alert: OttlaCertificateExpires
@@ -562,7 +562,7 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: 'A certificate of a listener expires within two weeks, and clients refuse it then. A new one in its place is taken without a restart.'
+            summary: 'A listener certificate expires within two weeks. Replace the file before clients reject it; the broker reloads it without a restart.'
 ---
 # Source: ottla/templates/servicemonitor.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -594,7 +594,7 @@ spec:
       app.kubernetes.io/component: metrics
 ---
 # Source: ottla/templates/tests/doctor.yaml
-# helm test: what a client needs, from the name that it is given on. The pod stays until the next test, as --logs reads it.
+# helm test: checks the release as a client would. The pod is kept until the next test, so that --logs can read it.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -628,8 +628,8 @@ spec:
       env:
         - name: OTTLA_BOOTSTRAP_SERVER
           value: kafka:9092
-      # From the name that clients are given to a record there and back; a line for each check, with the cure. A network
-      # that enforces policies may let a new pod through only after a moment, which is no fault of the broker.
+      # ottla doctor checks each step from the bootstrap address to producing and consuming a record. The wait comes
+      # first because a NetworkPolicy can take a moment to admit a new pod.
       command:
         - /bin/sh
         - -ec
@@ -647,7 +647,7 @@ spec:
         readOnlyRootFilesystem: true
 ---
 # Source: ottla/templates/provisioning.yaml
-# Makes the topics what the values say, as often as the release changes; those that it does not name stay as they are.
+# Creates or updates provisioning.topics on each installation and upgrade. Other topics are not changed.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -29,7 +29,7 @@ spec:
               kafka-prod-client: "true"
     - ports:
         - port: tcp-external
-    # Health and metrics; whoever wants more has to log in, or comes by kubectl port-forward.
+    # Health checks and metrics. The console requires authentication or kubectl port-forward.
     - ports:
         - port: http
     - from:
@@ -150,7 +150,7 @@ spec:
     app.kubernetes.io/component: broker
 ---
 # Source: ottla/templates/services.yaml
-# The names that clients are told. They resolve before a broker is ready, or it could not be reached by its own tools.
+# Provides the advertised broker names. They resolve before a pod is ready, so that peers and tools can reach it.
 apiVersion: v1
 kind: Service
 metadata:
@@ -197,7 +197,7 @@ spec:
       port: 8080
       targetPort: http
       appProtocol: http
-    # Where monitors of other charts look: kafka_exporter's port and the JMX exporter's.
+    # The ports of kafka_exporter and jmx_exporter, for monitors written for other charts.
     - name: metrics
       port: 9308
       targetPort: http
@@ -253,7 +253,7 @@ metadata:
     service.beta.kubernetes.io/do-loadbalancer-name: kafka
 spec:
   type: LoadBalancer
-  # Only the node with the broker answers, so that nothing is passed on and the broker sees who connects.
+  # Local avoids an extra hop and preserves client IPs. A shared domain can point to any node, so it needs Cluster.
   externalTrafficPolicy: Local
   loadBalancerSourceRanges:
     - 203.0.113.0/24
@@ -306,7 +306,7 @@ spec:
         - name: other
       serviceAccountName: kafka-prod
       automountServiceAccountToken: false
-      # A Service called kafka would put KAFKA_PORT=tcp://... into the environment, and more of that kind.
+      # Otherwise a Service named kafka injects variables such as KAFKA_PORT=tcp://... into the environment.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
       affinity:
@@ -379,7 +379,7 @@ spec:
         - name: config
           configMap:
             name: kafka-prod
-        # For the shell and the tools, when somebody works in the pod.
+        # Scratch space for shells and tools run with kubectl exec.
         - name: tmp
           emptyDir:
             sizeLimit: 16Mi
@@ -404,7 +404,7 @@ spec:
         storageClassName: do-block-storage
 ---
 # Source: ottla/templates/tests/doctor.yaml
-# helm test: what a client needs, from the name that it is given on. The pod stays until the next test, as --logs reads it.
+# helm test: checks the release as a client would. The pod is kept until the next test, so that --logs can read it.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -441,8 +441,8 @@ spec:
       env:
         - name: OTTLA_BOOTSTRAP_SERVER
           value: kafka-prod:9092
-      # From the name that clients are given to a record there and back; a line for each check, with the cure. A network
-      # that enforces policies may let a new pod through only after a moment, which is no fault of the broker.
+      # ottla doctor checks each step from the bootstrap address to producing and consuming a record. The wait comes
+      # first because a NetworkPolicy can take a moment to admit a new pod.
       command:
         - /bin/sh
         - -ec

@@ -23,7 +23,7 @@ spec:
     - ports:
         - port: tcp-client
         - port: registry
-    # Whoever reaches this one can become a node of the cluster.
+    # Brokers only: without node authentication, any host that reaches this port can join the cluster.
     - ports:
         - port: tcp-controller
       from:
@@ -32,7 +32,7 @@ spec:
               app.kubernetes.io/name: kafka
               app.kubernetes.io/instance: kafka
               app.kubernetes.io/component: broker
-    # Health and metrics; whoever wants more has to log in, or comes by kubectl port-forward.
+    # Health checks and metrics. The console requires authentication or kubectl port-forward.
     - ports:
         - port: http
   egress:
@@ -124,7 +124,7 @@ spec:
     app.kubernetes.io/component: broker
 ---
 # Source: ottla/templates/services.yaml
-# The names that clients are told. They resolve before a broker is ready, or it could not be reached by its own tools.
+# Provides the advertised broker names. They resolve before a pod is ready, so that peers and tools can reach it.
 apiVersion: v1
 kind: Service
 metadata:
@@ -175,7 +175,7 @@ spec:
       port: 8080
       targetPort: http
       appProtocol: http
-    # Where monitors of other charts look: kafka_exporter's port and the JMX exporter's.
+    # The ports of kafka_exporter and jmx_exporter, for monitors written for other charts.
     - name: metrics
       port: 9308
       targetPort: http
@@ -248,7 +248,7 @@ spec:
     spec:
       serviceAccountName: kafka
       automountServiceAccountToken: false
-      # A Service called kafka would put KAFKA_PORT=tcp://... into the environment, and more of that kind.
+      # Otherwise a Service named kafka injects variables such as KAFKA_PORT=tcp://... into the environment.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 630
       affinity:
@@ -335,7 +335,7 @@ spec:
         - name: config
           configMap:
             name: mine
-        # For the shell and the tools, when somebody works in the pod.
+        # Scratch space for shells and tools run with kubectl exec.
         - name: tmp
           emptyDir:
             sizeLimit: 16Mi
@@ -359,7 +359,7 @@ spec:
             storage: 8Gi
 ---
 # Source: ottla/templates/tests/doctor.yaml
-# helm test: what a client needs, from the name that it is given on. The pod stays until the next test, as --logs reads it.
+# helm test: checks the release as a client would. The pod is kept until the next test, so that --logs can read it.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -393,8 +393,8 @@ spec:
       env:
         - name: OTTLA_BOOTSTRAP_SERVER
           value: kafka:9092
-      # From the name that clients are given to a record there and back; a line for each check, with the cure. A network
-      # that enforces policies may let a new pod through only after a moment, which is no fault of the broker.
+      # ottla doctor checks each step from the bootstrap address to producing and consuming a record. The wait comes
+      # first because a NetworkPolicy can take a moment to admit a new pod.
       command:
         - /bin/sh
         - -ec

@@ -1,4 +1,4 @@
-# The chart of ../chart/ottla with values.yaml, written by `UPDATE=1 k8s/run`: change it there.
+# Generated from ../chart/ottla and values.yaml by `UPDATE=1 k8s/run`. Do not edit.
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -86,7 +86,7 @@ spec:
     app.kubernetes.io/instance: kafka
     app.kubernetes.io/component: broker
 ---
-# The names that clients are told. They resolve before a broker is ready, or it could not be reached by its own tools.
+# Provides the advertised broker names. They resolve before a pod is ready, so that peers and tools can reach it.
 apiVersion: v1
 kind: Service
 metadata:
@@ -126,7 +126,7 @@ spec:
       port: 8080
       targetPort: http
       appProtocol: http
-    # Where monitors of other charts look: kafka_exporter's port and the JMX exporter's.
+    # The ports of kafka_exporter and jmx_exporter, for monitors written for other charts.
     - name: metrics
       port: 9308
       targetPort: http
@@ -192,7 +192,7 @@ spec:
     spec:
       serviceAccountName: kafka
       automountServiceAccountToken: false
-      # A Service called kafka would put KAFKA_PORT=tcp://... into the environment, and more of that kind.
+      # Otherwise a Service named kafka injects variables such as KAFKA_PORT=tcp://... into the environment.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
       affinity:
@@ -264,7 +264,7 @@ spec:
         - name: config
           configMap:
             name: kafka
-        # For the shell and the tools, when somebody works in the pod.
+        # Scratch space for shells and tools run with kubectl exec.
         - name: tmp
           emptyDir:
             sizeLimit: 16Mi

@@ -1,4 +1,4 @@
-# kubectl apply -k k8s/minikube, or as a base: resources: [.../k8s/minikube]
+# Apply with `kubectl apply -k k8s/minikube`, or use as a base: resources: [.../k8s/minikube]
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: kafka

@@ -1,8 +1,8 @@
-# What differs from the chart's own values: a laptop has room for this, and the image comes from `minikube image load`.
+# Overrides for minikube: a small volume, and an image loaded with `minikube image load`.
 image:
   pullPolicy: Never
 persistence:
   size: 2Gi
-# minikube's default network enforces no policies.
+# minikube's default network does not enforce NetworkPolicies.
 networkPolicy:
   enabled: false

@@ -1,4 +1,4 @@
-# The chart of ../chart/ottla with values.yaml, written by `UPDATE=1 k8s/run`: change it there.
+# Generated from ../chart/ottla and values.yaml by `UPDATE=1 k8s/run`. Do not edit.
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -20,7 +20,7 @@ spec:
     - ports:
         - port: tcp-client
         - port: registry
-    # Whoever reaches this one can become a node of the cluster.
+    # Brokers only: without node authentication, any host that reaches this port can join the cluster.
     - ports:
         - port: tcp-controller
       from:
@@ -29,7 +29,7 @@ spec:
               app.kubernetes.io/name: kafka
               app.kubernetes.io/instance: kafka
               app.kubernetes.io/component: broker
-    # Health and metrics; whoever wants more has to log in, or comes by kubectl port-forward.
+    # Health checks and metrics. The console requires authentication or kubectl port-forward.
     - ports:
         - port: http
   egress:
@@ -121,7 +121,7 @@ spec:
     app.kubernetes.io/instance: kafka
     app.kubernetes.io/component: broker
 ---
-# The names that clients are told. They resolve before a broker is ready, or it could not be reached by its own tools.
+# Provides the advertised broker names. They resolve before a pod is ready, so that peers and tools can reach it.
 apiVersion: v1
 kind: Service
 metadata:
@@ -165,7 +165,7 @@ spec:
       port: 8080
       targetPort: http
       appProtocol: http
-    # Where monitors of other charts look: kafka_exporter's port and the JMX exporter's.
+    # The ports of kafka_exporter and jmx_exporter, for monitors written for other charts.
     - name: metrics
       port: 9308
       targetPort: http
@@ -231,7 +231,7 @@ spec:
     spec:
       serviceAccountName: kafka
       automountServiceAccountToken: false
-      # A Service called kafka would put KAFKA_PORT=tcp://... into the environment, and more of that kind.
+      # Otherwise a Service named kafka injects variables such as KAFKA_PORT=tcp://... into the environment.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 630
       affinity:
@@ -331,7 +331,7 @@ spec:
         - name: config
           configMap:
             name: kafka
-        # For the shell and the tools, when somebody works in the pod.
+        # Scratch space for shells and tools run with kubectl exec.
         - name: tmp
           emptyDir:
             sizeLimit: 16Mi

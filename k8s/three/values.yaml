@@ -1,2 +1,2 @@
-# What differs from the chart's own values. The image may have been loaded into the nodes, or be in their registry.
+# Overrides for three brokers. Load the image into the nodes, or push it to their registry.
 replicaCount: 3

@@ -1,16 +1,16 @@
-# The names are those that people know from other charts of Kafka. A name that this chart does not honour stops the
-# installation with the reason and the cure: nothing is accepted and ignored.
+# Value names follow Bitnami's Kafka chart. An unsupported value fails the installation with an error that says what to
+# set instead. A value that has no effect is listed in the installation notes.
 
 # -- Names and labels -------------------------------------------------------------------------------------------------
-# app.kubernetes.io/name of everything.
+# The app.kubernetes.io/name label of all resources.
 nameOverride: kafka
-# Name of the StatefulSet and the Services. Empty: the release's, so that release "kafka" has the pod "kafka-0".
+# Name of the StatefulSet and the Services. Defaults to the release name, so release "kafka" has the pod "kafka-0".
 fullnameOverride: ""
 namespaceOverride: ""
 clusterDomain: cluster.local
 commonLabels: {}
 commonAnnotations: {}
-# More objects, as YAML or as text with templates in it.
+# Additional objects to deploy, as YAML or as template strings.
 extraDeploy: []
 
 global:
@@ -21,28 +21,28 @@ global:
 image:
   registry: ""
   repository: ottla
-  # Empty: the chart's appVersion.
+  # Defaults to the chart's appVersion.
   tag: ""
-  # Beats the tag: sha256:...
+  # Overrides the tag. Format: sha256:...
   digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# -- The broker -------------------------------------------------------------------------------------------------------
-# One, or three, of which any one may be lost: topics then have three replicas, and writes with acks=all wait for two.
-# Upgrades keep the number.
+# -- Broker ------------------------------------------------------------------------------------------------------------
+# Number of brokers; must be odd. Three tolerate the loss of one: topics get three replicas, and acks=all waits for two.
+# An upgrade cannot change this value.
 replicaCount: 1
-# 22 characters as kafka-storage.sh random-uuid prints them. Empty: one is invented and kept with the data.
+# A 22-character ID from `kafka-storage.sh random-uuid`. If empty, the broker generates one and stores it with the data.
 clusterId: ""
-# Broker settings by Kafka's names: {num.partitions: 3, log.retention.hours: 168}. docs/configuration.md has them all.
+# Broker settings under Kafka's names: {num.partitions: 3, log.retention.hours: 168}. See docs/configuration.md.
 config: {}
-# The same, under the names of other charts.
+# Aliases of config, for values written for other charts.
 overrideConfiguration: {}
 extraConfigYaml: {}
-# Lines of a server.properties, after the others.
+# Lines to append to server.properties.
 extraConfig: ""
-# A ConfigMap with a whole server.properties under that key, in the place of all of the above. It has to listen on the
-# ports that are named under listeners and http.
+# A ConfigMap with a complete configuration under the key server.properties. It replaces the settings above, and must
+# use the ports set under listeners and http.
 existingConfigmap: ""
 extraEnvVars: []
 extraEnvVarsCM: ""
@@ -50,78 +50,78 @@ extraEnvVarsSecret: ""
 command: []
 args: []
 
-# One megabyte more or less matters little to a broker that cuts its buffers from the limit. There is no CPU limit: one
-# makes every pause longer and saves nobody anything; the request decides who yields.
+# The broker sizes its buffers from the memory limit. There is no CPU limit, because throttling only adds latency; the
+# CPU request already decides the broker's share under contention.
 resources:
   requests: { cpu: 100m, memory: 64Mi }
   limits: { memory: 64Mi }
 
-# -- Addresses --------------------------------------------------------------------------------------------------------
+# -- Listeners ---------------------------------------------------------------------------------------------------------
 listeners:
   client:
     containerPort: 9092
   external:
     containerPort: 9094
-  # Where several brokers reach each other's controller. Nobody else may.
+  # Controller traffic between brokers. The NetworkPolicy admits only the release's brokers.
   controller:
     containerPort: 9093
-  # For kubectl port-forward: on the pod's loopback only, and clients are told the address that they came by.
-  # `kubectl port-forward pod/kafka-0 19092`, then localhost:19092. Of several brokers, the next one is 19093:19092.
+  # A listener on the pod's loopback interface, for kubectl port-forward. Run `kubectl port-forward pod/kafka-0 19092` and
+  # connect to localhost:19092. With several brokers, also forward 19093:19092 for kafka-1, and so on.
   local:
     enabled: true
     containerPort: 19092
-  # Each may have a protocol: PLAINTEXT, which is the default, SSL, SASL_PLAINTEXT or SASL_SSL. Those outside have that of
-  # client unless they have their own. controller is for several brokers, who reach each other there.
+  # client, external and controller each take a protocol: PLAINTEXT (default), SSL, SASL_PLAINTEXT or SASL_SSL. external
+  # defaults to the protocol of client. controller applies only with several brokers.
   #   client: { protocol: SASL_SSL }
   #   controller: { protocol: SASL_SSL }
-# Health, metrics, version and the console: kubectl port-forward pod/<name>-0 8080 opens it at http://localhost:8080.
+# Health checks, metrics and the console. Run `kubectl port-forward pod/<name>-0 8080` and open http://localhost:8080.
 http:
   containerPort: 8080
-# The Schema Registry, at <name>-schema-registry:8081. Where clients log in to the broker, they do so here.
+# The Schema Registry, at <name>-schema-registry:8081. It requires authentication if the broker does.
 registry:
   containerPort: 8081
 
-# -- Who may connect --------------------------------------------------------------------------------------------------
-# For listeners with SASL_PLAINTEXT or SASL_SSL.
+# -- Authentication and TLS --------------------------------------------------------------------------------------------
+# Applies to SASL_PLAINTEXT and SASL_SSL listeners.
 sasl:
   enabledMechanisms: PLAIN,SCRAM-SHA-256,SCRAM-SHA-512
   interBrokerMechanism: PLAIN
   controllerMechanism: PLAIN
   client:
     users: [user1]
-    # With commas between, in the order of the users. Empty: invented, and kept in the Secret <name>-user-passwords.
+    # Comma-separated, in the order of users. If empty, passwords are generated and stored in the Secret <name>-user-passwords.
     passwords: ""
-  # As whom several brokers log in to each other.
+  # Credentials that brokers use to authenticate to each other.
   interbroker:
     user: inter_broker_user
     password: ""
   controller:
     user: controller_user
     password: ""
-  # A Secret with client-passwords, and for several brokers inter-broker-password and controller-password.
+  # A Secret with the key client-passwords and, for several brokers, inter-broker-password and controller-password.
   existingSecret: ""
-# The secret with which several brokers authenticate each other. It is generated if clients have SASL, TLS or ACLs and
-# listeners.controller is PLAINTEXT, unless extraEnvVars, extraEnvVarsSecret, extraEnvVarsCM or the configuration may hold one.
+# The secret that brokers use to authenticate each other. The chart generates it if SASL, TLS or ACLs are enabled and
+# listeners.controller is PLAINTEXT, unless extraEnvVars, extraEnvVarsSecret, extraEnvVarsCM or the configuration may set one.
 clusterSecret:
   enabled: true
-  # A Secret with the key cluster-secret, to use instead.
+  # A Secret with the key cluster-secret, to use instead of a generated one.
   existingSecret: ""
-# For listeners with SSL or SASL_SSL.
+# Applies to SSL and SASL_SSL listeners.
 tls:
-  # A Secret with tls.crt, tls.key and ca.crt, as cert-manager writes them, or with kafka.keystore.jks and
-  # kafka.truststore.jks. When it changes, the broker reads it again by itself.
+  # A Secret with tls.crt, tls.key and ca.crt (cert-manager's format), or with kafka.keystore.jks and
+  # kafka.truststore.jks. The broker reloads the files when they change.
   existingSecret: ""
-  # Without one: certificates for the names of the Services, made at the installation, in the Secret <name>-crt.
+  # Without existingSecret, generate certificates for the Service names at installation, in the Secret <name>-crt.
   autoGenerated:
     enabled: true
-  # A Secret with keystore-password, truststore-password and key-password; or the passwords themselves.
+  # A Secret with the keys keystore-password, truststore-password and key-password. Or set the passwords directly below.
   passwordsSecret: ""
   keystorePassword: ""
   truststorePassword: ""
   keyPassword: ""
-  # Whether brokers look at each other's names: https, or empty for no.
+  # Host name verification between brokers: https, or empty to disable it.
   endpointIdentificationAlgorithm: https
-  # Whether clients of listeners with SSL have to show a certificate: required, requested or none.
+  # Client certificate authentication on SSL listeners: required, requested or none.
   sslClientAuth: required
 
 # The bootstrap Services, <name> and <release>-kafka-bootstrap.
@@ -133,7 +133,7 @@ service:
   headless:
     annotations: {}
 
-# One Service for each broker, with an address that clients outside the cluster are told.
+# One Service per broker, whose address is advertised to clients outside Kubernetes.
 externalAccess:
   enabled: false
   service:
@@ -141,40 +141,40 @@ externalAccess:
     type: NodePort
     ports:
       external: 9094
-    # One per broker, as in [30092, 30093, 30094]. NodePort needs them: the broker has to know what to tell clients.
+    # One per broker, as in [30092, 30093, 30094]. Required for NodePort, because each broker advertises its port.
     nodePorts: []
-    # What clients are told as host. Empty with NodePort: the address of the node that runs the pod.
+    # The advertised host. With NodePort, defaults to the address of the node that runs the pod.
     domain: ""
-    # With LoadBalancer: what clients are told as host, one per broker.
+    # The advertised hosts with LoadBalancer, one per broker.
     loadBalancerNames: []
     loadBalancerIPs: []
     loadBalancerSourceRanges: []
     annotations: {}
 
-# -- Disk -------------------------------------------------------------------------------------------------------------
+# -- Storage -----------------------------------------------------------------------------------------------------------
 persistence:
-  # Without, the data live as long as the pod.
+  # If false, the data is deleted with the pod.
   enabled: true
   size: 8Gi
-  # Empty: the cluster's default. "-": none, for volumes made by hand.
+  # Empty uses the default storage class. "-" disables dynamic provisioning, for manually created volumes.
   storageClass: ""
   accessModes: [ReadWriteOnce]
   existingClaim: ""
   annotations: {}
   labels: {}
   selector: {}
-# What becomes of the claims when the release goes: by default they stay.
+# What happens to the PVCs when the release is deleted or scaled down. By default they are kept.
 persistentVolumeClaimRetentionPolicy:
   enabled: true
   whenDeleted: Retain
   whenScaled: Retain
 
-# -- The pod ----------------------------------------------------------------------------------------------------------
+# -- Pod ---------------------------------------------------------------------------------------------------------------
 podLabels: {}
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []
-# Beats the preset.
+# Overrides podAntiAffinityPreset.
 affinity: {}
 # soft, hard or empty.
 podAntiAffinityPreset: soft
@@ -189,11 +189,11 @@ terminationGracePeriodSeconds: 30
 updateStrategy:
   type: RollingUpdate
 podManagementPolicy: Parallel
-# With several brokers, keeps a rollout from stopping one while another is down: helm upgrade is refused, and a terminating
+# With several brokers, keeps a rollout from stopping one while another is down: helm upgrade fails, and a terminating
 # broker keeps serving until the others are ready. A preStop hook in lifecycleHooks replaces that wait.
 restartGuard:
   enabled: true
-  # The longest wait. It is added to terminationGracePeriodSeconds.
+  # Maximum wait. It is added to terminationGracePeriodSeconds.
   maxWaitSeconds: 600
 initContainers: []
 sidecars: []
@@ -201,7 +201,7 @@ extraVolumes: []
 extraVolumeMounts: []
 lifecycleHooks: {}
 
-# On OpenShift, which chooses users itself, the numbers are left out.
+# On OpenShift, which assigns its own IDs, the chart omits the user and group IDs.
 podSecurityContext:
   enabled: true
   runAsNonRoot: true
@@ -222,7 +222,7 @@ serviceAccount:
   annotations: {}
   automountServiceAccountToken: false
 
-# Whoever answers /livez lives: a sick disk is not healed by killing the process again and again.
+# /livez succeeds while the process responds, because restarting the broker does not fix a failing disk.
 livenessProbe:
   enabled: true
   initialDelaySeconds: 5
@@ -230,7 +230,7 @@ livenessProbe:
   timeoutSeconds: 5
   failureThreshold: 6
   successThreshold: 1
-# /readyz says in its body why not.
+# When /readyz fails, its response body gives the reason.
 readinessProbe:
   enabled: true
   initialDelaySeconds: 0
@@ -238,7 +238,7 @@ readinessProbe:
   timeoutSeconds: 3
   failureThreshold: 3
   successThreshold: 1
-# Not needed: /livez answers while logs are still being recovered, however long that takes.
+# Not needed: /livez also succeeds during log recovery, however long that takes.
 startupProbe:
   enabled: false
   initialDelaySeconds: 0
@@ -251,15 +251,15 @@ customReadinessProbe: {}
 customStartupProbe: {}
 
 # -- Topics -----------------------------------------------------------------------------------------------------------
-# A Job after each installation and upgrade that makes these topics what is said here, and leaves others alone.
+# A Job that creates or updates these topics after each installation and upgrade. Other topics are not changed.
 provisioning:
   enabled: false
-  # For topics that do not say. With three brokers, a replicationFactor of 1 here stands for 3.
+  # Defaults for the topics below. With three or more brokers, a replicationFactor of 1 here means 3.
   numPartitions: 1
   replicationFactor: 1
   # [{name: orders, partitions: 3, config: {retention.ms: 604800000}}]
   topics: []
-  # false: an ordinary Job, for what does not run Helm's hooks.
+  # Set to false to create a regular Job, for tools that do not run Helm hooks.
   useHelmHooks: true
   podLabels: {}
   podAnnotations: {}
@@ -269,21 +269,21 @@ provisioning:
     requests: { cpu: 50m, memory: 32Mi }
     limits: { memory: 64Mi }
 
-# -- Around it --------------------------------------------------------------------------------------------------------
+# -- Disruption budget, network policy and monitoring ------------------------------------------------------------------
 pdb:
   create: true
   minAvailable: ""
   maxUnavailable: 1
 networkPolicy:
   enabled: true
-  # false: only pods with the label <name>-client=true may connect.
+  # If false, only pods with the label <name>-client=true can reach the client and Schema Registry ports.
   allowExternal: true
-  # false: DNS and other brokers only.
+  # If false, egress is limited to DNS and the other brokers.
   allowExternalEgress: true
   extraIngress: []
   extraEgress: []
 metrics:
-  # Needs the Prometheus operator.
+  # Requires the Prometheus operator.
   serviceMonitor:
     enabled: false
     namespace: ""
@@ -294,14 +294,14 @@ metrics:
     metricRelabelings: []
     honorLabels: false
     jobLabel: ""
-  # The alerts of k8s/alerts. They look at every broker that this Prometheus scrapes, so one release is enough.
+  # The alerts from k8s/alerts. They cover every broker that Prometheus scrapes, so enable them in only one release.
   prometheusRule:
     enabled: false
     namespace: ""
     labels: {}
-    # More groups.
+    # Additional rule groups.
     groups: []
-  # The dashboard of k8s/alerts as a ConfigMap, for Grafana's sidecar.
+  # The dashboard from k8s/alerts, as a ConfigMap for Grafana's sidecar.
   dashboard:
     enabled: false
     namespace: ""

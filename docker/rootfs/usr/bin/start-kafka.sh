@@ -1,3 +1,3 @@
 #!/bin/sh
-# What the wurstmeister/kafka image runs.
+# The start script path of wurstmeister/kafka.
 exec /opt/ottla/run "$@"

@@ -1,5 +1,5 @@
-# The alerts that people arrive with, under the names that they already use, and some about this broker's disk and certificates.
-# The same groups as a PrometheusRule are in prometheusrule.yaml; `run` compares the two.
+# Common Kafka alerts under their usual names, plus Ottla's alerts for disks and certificates.
+# prometheusrule.yaml has the same groups as a PrometheusRule; `run` checks that the two match.
 groups:
   - name: kafka-cluster
     rules:
@@ -9,77 +9,77 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'No broker answers Prometheus. Look at its log; if it runs, at ottla.http.listener.'
+          summary: 'Prometheus cannot scrape any broker. Check the broker log; if the broker is running, check ottla.http.listener.'
       - alert: KafkaBrokersMissing
         expr: 'max(kafka_brokers) < max(max_over_time(kafka_brokers[1d]))'
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: 'There are fewer brokers than there were within a day.'
+          summary: 'The cluster has fewer brokers than it had during the last 24 hours.'
       - alert: KafkaBrokerDown
         expr: '(kafka_server_replicamanager_leadercount == 0) and on () (max(kafka_controller_kafkacontroller_globalpartitioncount) > 0)'
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: 'The broker leads no partition, though there are some.'
+          summary: 'The broker leads no partitions, although the cluster has partitions.'
       - alert: KafkaNotOneController
         expr: 'sum(kafka_controller_kafkacontroller_activecontrollercount) != 1'
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: 'There is not exactly one controller: topics can be neither created nor changed.'
+          summary: 'The cluster does not have exactly one active controller. Topics cannot be created or changed.'
       - alert: KafkaQuorumLost
         expr: 'max(kafka_server_raftmetrics_current_leader) < 0'
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: 'No controller, because a majority of the nodes is missing or cannot be reached. Start them: until then nobody takes over from a broker that is lost.'
+          summary: 'The metadata quorum is lost: a majority of the nodes is down or unreachable, so failover is not possible. Start the missing nodes.'
       - alert: KafkaBrokerFenced
         expr: 'sum(kafka_controller_kafkacontroller_fencedbrokercount) > 0'
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: 'A broker of the cluster does not serve. ottla cluster says which one, and for how long.'
+          summary: 'A broker is fenced and is not serving clients. Run ottla cluster to see which broker and for how long.'
       - alert: KafkaOfflinePartitions
         expr: 'sum(kafka_controller_kafkacontroller_offlinepartitionscount) > 0'
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: 'Partitions cannot be read or written. ottla doctor names them and the brokers to start; of a damaged log the broker names the file to restore.'
+          summary: 'Partitions are offline and cannot be read or written. Run ottla doctor to list them and the brokers to start. For a corrupt log, the broker logs the file to restore.'
       - alert: KafkaProducersLackReplicas
         expr: 'kafka_server_replicamanager_underminisrpartitioncount > 0'
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: 'Producers with acks=all are refused on some partitions, because too few replicas are in sync. ottla doctor says which broker to start.'
+          summary: 'Partitions are below min.insync.replicas and reject writes with acks=all. Run ottla doctor to see which broker to start.'
       - alert: KafkaUnderReplicatedPartitions
         expr: 'kafka_server_replicamanager_underreplicatedpartitions > 0'
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: 'Partitions have replicas that are not in sync, and one more loss may stop them. ottla doctor says which broker is missing.'
+          summary: 'Partitions are under-replicated, and another failure may make them unavailable. Run ottla doctor to see which broker is down or lagging.'
       - alert: KafkaISRShrink
         expr: 'rate(kafka_server_replicamanager_isrshrinks_total[5m]) > 0'
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: 'Replicas fall out of sync: a broker, its disk or the network is slow.'
+          summary: 'Replicas are dropping out of the ISR. Check for a slow broker, disk or network.'
       - alert: KafkaLeaderElectionRateHigh
         expr: 'rate(kafka_controller_controllerstats_leaderelectionrateandtimems_count[5m]) > 0.1'
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: 'Leaders are elected again and again: a broker comes and goes.'
+          summary: 'Leader elections are frequent. Check for a broker that keeps restarting or losing its connection.'
   - name: kafka-clients
     rules:
       - alert: KafkaConsumerLagHigh
@@ -88,21 +88,21 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'A group is more than 1,000 records behind on a partition.'
+          summary: 'Consumer lag exceeds 1,000 records on a partition.'
       - alert: KafkaConsumerLagOld
         expr: 'kafka_consumergroup_lag_seconds > 300'
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: 'A group has not consumed a record that is older than five minutes.'
+          summary: 'Consumer lag exceeds five minutes on a partition.'
       - alert: KafkaProducerLatencyHigh
         expr: 'kafka_producer_request_latency_avg > 1000'
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: 'Produce requests of a client id take more than a second on average.'
+          summary: 'The mean produce latency of a client ID exceeds one second.'
   - name: kafka-disk
     rules:
       - alert: KafkaDiskUsageHigh
@@ -111,7 +111,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'The volume of the logs is more than 80% full. Lower retention.ms, retention.bytes or ottla.log.retention.total.bytes, or make the volume larger.'
+          summary: 'The data volume is more than 80% full. Expand it, or lower retention.ms, retention.bytes or ottla.log.retention.total.bytes.'
       - alert: KafkaVolumeUsageHigh
         expr: 'kubelet_volume_stats_used_bytes / kubelet_volume_stats_capacity_bytes > 0.85'
         for: 10m
@@ -125,35 +125,35 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'The disk is nearly full, so producers are refused until there is space.'
+          summary: 'The disk is nearly full, and the broker is rejecting produce requests. Free up space or expand the volume.'
       - alert: OttlaLogDirOffline
         expr: 'ottla_log_dir_offline == 1'
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: 'The disk failed and the log directory takes no more writes. Check the disk and restart the broker.'
+          summary: 'The log directory is offline after a disk error and rejects writes. Check the disk and restart the broker.'
       - alert: OttlaDiskStalled
         expr: 'ottla_log_dir_stalled == 1'
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: 'The disk does not respond, so the broker is not ready and leads nothing in a cluster. Check the disk; the broker resumes by itself.'
+          summary: 'The disk is not responding. The broker is not ready and, in a cluster, has given up its leaderships. Check the disk; the broker resumes automatically.'
       - alert: OttlaCorruptionFound
         expr: 'ottla_scrub_corruptions_total > 0 unless ottla_scrub_corruptions_total == ottla_scrub_corruptions_total offset 1h'
         for: 1m
         labels:
           severity: warning
         annotations:
-          summary: 'The broker found corrupt records within the last hour. Its log names the file. A replicated partition is repaired from a peer; check the disk.'
+          summary: 'The broker found corrupt records in the last hour and logged the file name. Replicated partitions are repaired from another replica. Check the disk.'
       - alert: OttlaCorruptionNotRepaired
         expr: 'ottla_partitions_corrupt > 0'
         for: 10m
         labels:
           severity: critical
         annotations:
-          summary: 'Corrupt records cannot be read, and no other replica has replaced them. Start the missing replicas, or restore the file that the log names.'
+          summary: 'Corrupt records are unreadable and have not been repaired from another replica. Start the missing replicas, or restore the file named in the broker log.'
   - name: kafka-security
     rules:
       - alert: OttlaCertificateExpires
@@ -162,4 +162,4 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'A certificate of a listener expires within two weeks, and clients refuse it then. A new one in its place is taken without a restart.'
+          summary: 'A listener certificate expires within two weeks. Replace the file before clients reject it; the broker reloads it without a restart.'

@@ -71,29 +71,29 @@ exec "$@"
 {{- $count := int $values.replicaCount -}}
 {{- $installed := include "ottla.installed" . -}}
 {{- if lt $count 1 -}}
-  {{- $problems = append $problems (printf "replicaCount: %v is no broker; set 1 or 3, and stop one with kubectl scale" $values.replicaCount) -}}
+  {{- $problems = append $problems (printf "replicaCount: must be at least 1, got %v; set 1 or 3, and use kubectl scale to stop brokers" $values.replicaCount) -}}
 {{- else if eq (mod $count 2) 0 -}}
-  {{- $problems = append $problems (printf "replicaCount: %d brokers are no safer than %d, because more than half of them have to be there; set %d or %d" $count (sub $count 1) (sub $count 1) (add1 $count)) -}}
+  {{- $problems = append $problems (printf "replicaCount: must be odd; %d brokers tolerate no more failures than %d, because the quorum needs a majority; set %d or %d" $count (sub $count 1) (sub $count 1) (add1 $count)) -}}
 {{- else if and $installed (ne $installed (toString $count)) -}}
-  {{- $cure := printf "set it to %s again" $installed -}}
+  {{- $cure := printf "set it back to %s" $installed -}}
   {{- if eq $installed "1" -}}
-    {{- $cure = printf "helm uninstall, which leaves the volume, and helm install with replicaCount=%d make it a cluster" $count -}}
+    {{- $cure = printf "run helm uninstall, which keeps the volume, then helm install with replicaCount=%d" $count -}}
   {{- end -}}
-  {{- $problems = append $problems (printf "replicaCount: this release has %s and cannot have %d while it runs; %s" $installed $count $cure) -}}
+  {{- $problems = append $problems (printf "replicaCount: cannot change from %s to %d in a running release; %s" $installed $count $cure) -}}
 {{- end -}}
 {{- if include "ottla.several" . -}}
   {{- range $group := list "config" "extraConfigYaml" "overrideConfiguration" -}}
     {{- range $key := list "node.id" "broker.id" "controller.quorum.voters" "controller.quorum.bootstrap.servers" -}}
       {{- if hasKey (get $values $group) $key -}}
-        {{- $problems = append $problems (printf "%s.%s: follows from replicaCount and is another one for each broker; remove it" $group $key) -}}
+        {{- $problems = append $problems (printf "%s.%s: the chart derives node IDs and voters from replicaCount; remove this setting" $group $key) -}}
       {{- end -}}
     {{- end -}}
   {{- end -}}
   {{- if $values.persistence.existingClaim -}}
-    {{- $problems = append $problems (printf "persistence.existingClaim: %d brokers need a volume each; remove it, and the claims are data-%s-0 and so on, which may exist" $count (include "ottla.fullname" .)) -}}
+    {{- $problems = append $problems (printf "persistence.existingClaim: %d brokers cannot share one volume; remove this value, and to use existing PVCs, name them data-%s-0 and so on" $count (include "ottla.fullname" .)) -}}
   {{- end -}}
   {{- if ne $values.podManagementPolicy "Parallel" -}}
-    {{- $problems = append $problems (printf "podManagementPolicy: with %s the first broker would wait for the others, and they for it; set it to Parallel" $values.podManagementPolicy) -}}
+    {{- $problems = append $problems (printf "podManagementPolicy: %s would deadlock, because the first broker is not ready until a majority is running; set it to Parallel" $values.podManagementPolicy) -}}
   {{- end -}}
 {{- end -}}
 {{ toJson $problems }}

@@ -7,10 +7,10 @@
 {{- if ge .value 9223372036854775807.0 }}9223372036854775807{{ else if eq (floor .value) .value }}{{ int64 .value }}{{ else }}{{ .value }}{{ end -}}
 {{- else if has (kindOf .value) (list "string" "bool" "int" "int64") -}}
 {{- $text := toString .value -}}
-{{- if contains "\n" $text }}{{ fail (printf "\n\n%s: a setting is one line; lines go into extraConfig\n" .name) }}{{ end -}}
+{{- if contains "\n" $text }}{{ fail (printf "\n\n%s: a setting must be a single line; put multi-line text in extraConfig\n" .name) }}{{ end -}}
 {{ $text | replace "\\" "\\\\" }}
 {{- else -}}
-{{- fail (printf "\n\n%s: a setting is a text, a number, true or false; on the command line, write a\\.b=c for the setting a.b\n" .name) -}}
+{{- fail (printf "\n\n%s: a setting must be a string, number or boolean; with --set, escape the dots in its name, as in a\\.b=c\n" .name) -}}
 {{- end -}}
 {{- end }}
 

@@ -58,7 +58,7 @@ is safe, and is how a rollout that failed on its first pod is repaired.
       {{- if or (not $isReady) (dig "metadata" "deletionTimestamp" "" $pod) -}}
         {{- $down = $podName -}}
       {{- else if and $down (ge $ordinal $partition) -}}
-        {{- $problems = list (printf "updateStrategy: %s is not ready, and a rolling update would restart %s first, leaving two brokers down. Repair %s first. If that takes this upgrade, add --set updateStrategy.type=OnDelete, delete that pod, and when it is ready upgrade again with updateStrategy.type=RollingUpdate" $down $podName $down) -}}
+        {{- $problems = list (printf "updateStrategy: %s is not ready, and a rolling update would restart %s first, leaving two brokers down. Repair %s first. If the repair requires this upgrade, add --set updateStrategy.type=OnDelete, delete that pod, wait until it is ready, then upgrade again with updateStrategy.type=RollingUpdate" $down $podName $down) -}}
       {{- end -}}
     {{- end -}}
   {{- end -}}

@@ -29,17 +29,17 @@ topics:
 {{- $provisioning := .Values.provisioning -}}
 {{- $known := list "name" "partitions" "replicationFactor" "config" -}}
 {{- if and $provisioning.enabled (not $provisioning.topics) -}}
-  {{- $problems = append $problems "provisioning.topics: names no topic; give it some, or set provisioning.enabled=false" -}}
+  {{- $problems = append $problems "provisioning.topics: the list is empty; add topics, or set provisioning.enabled=false" -}}
 {{- end -}}
 {{- range $topic := $provisioning.topics -}}
   {{- if not (kindIs "map" $topic) -}}
-    {{- $problems = append $problems (printf "provisioning.topics: %s has to be {name: ...}" (toJson $topic)) -}}
+    {{- $problems = append $problems (printf "provisioning.topics: got %s, expected a map such as {name: orders}" (toJson $topic)) -}}
   {{- else if not $topic.name -}}
     {{- $problems = append $problems (printf "provisioning.topics: %s has no name" (toJson $topic)) -}}
   {{- else -}}
     {{- range $key := keys $topic | sortAlpha -}}
       {{- if not (has $key $known) -}}
-        {{- $problems = append $problems (printf "provisioning.topics: %s of %s is not known; there are %s" $key $topic.name (join ", " $known)) -}}
+        {{- $problems = append $problems (printf "provisioning.topics: unknown key %s in topic %s; valid keys: %s" $key $topic.name (join ", " $known)) -}}
       {{- end -}}
     {{- end -}}
     {{- $replicas := default (include "ottla.replicas" $) $topic.replicationFactor | int -}}

@@ -24,7 +24,7 @@ nothing is accepted and ignored. files/known.yaml has the names, files/foreign.y
     {{- include "ottla.agree" (dict "root" . "findings" $findings) -}}
   {{- end -}}
   {{- with $findings.problems -}}
-    {{- fail (printf "\n\nThese values cannot be honoured:\n  * %s\n" (join "\n  * " .)) -}}
+    {{- fail (printf "\n\nInvalid or unsupported values:\n  * %s\n" (join "\n  * " .)) -}}
   {{- end -}}
   {{- $_ := set .Values "checked" (dict "notes" $findings.notes) -}}
 {{- end -}}
@@ -39,7 +39,7 @@ nothing is accepted and ignored. files/known.yaml has the names, files/foreign.y
     {{- include "ottla.walk" (dict "given" $value "known" $kind "foreign" $.foreign "path" $path "findings" $.findings) -}}
   {{- else if and $kind (kindIs "map" $kind) -}}
     {{- $_ := set $.findings "mistyped" true -}}
-    {{- include "ottla.problem" (dict "of" $ "text" (printf "%s: has values below it: %s" $path (keys $kind | sortAlpha | join ", "))) -}}
+    {{- include "ottla.problem" (dict "of" $ "text" (printf "%s: must be a map; valid keys: %s" $path (keys $kind | sortAlpha | join ", "))) -}}
   {{- else if $kind -}}
     {{- include "ottla.kind" (dict "of" $ "path" $path "value" $value "kind" $kind) -}}
   {{- else if hasKey $.foreign $path -}}
@@ -47,8 +47,8 @@ nothing is accepted and ignored. files/known.yaml has the names, files/foreign.y
   {{- else if and (regexMatch "^(auth|sasl|tls)[.]" $path) (not (include "ottla.on" (dict "value" $value "fine" list))) -}}
     {{- /* Charts have many such names, and one that is off asks for nothing. */ -}}
   {{- else -}}
-    {{- $there := ternary "values.yaml has them all" (printf "here there are: %s" (keys $.known | sortAlpha | join ", ")) (eq $.path "") -}}
-    {{- include "ottla.problem" (dict "of" $ "text" (printf "%s: there is no such value; %s" $path $there)) -}}
+    {{- $there := ternary "see values.yaml for the supported values" (printf "valid keys at this level: %s" (keys $.known | sortAlpha | join ", ")) (eq $.path "") -}}
+    {{- include "ottla.problem" (dict "of" $ "text" (printf "%s: unknown value; %s" $path $there)) -}}
   {{- end -}}
 {{- end -}}
 {{- end }}
@@ -80,16 +80,16 @@ on
 {{- $number := has (kindOf .value) (list "int" "int64" "float64") -}}
 {{- $scalar := or $number (kindIs "string" .value) (kindIs "bool" .value) -}}
 {{- $wrong := "" -}}
-{{- if and (eq .kind "string") (not (kindIs "string" .value)) -}}{{- $wrong = "a text; write it in quotes, or with --set-string" -}}
+{{- if and (eq .kind "string") (not (kindIs "string" .value)) -}}{{- $wrong = "a string; quote it, or use --set-string" -}}
 {{- else if and (eq .kind "number") (not $number) -}}{{- $wrong = "a number" -}}
 {{- else if and (eq .kind "flag") (not (kindIs "bool" .value)) -}}{{- $wrong = "true or false, without quotes" -}}
-{{- else if and (eq .kind "scalar") (not $scalar) -}}{{- $wrong = "one value, no list and nothing below it" -}}
-{{- else if and (eq .kind "map") (not (kindIs "map" .value)) -}}{{- $wrong = "names with values, as in {a: b}" -}}
-{{- else if and (eq .kind "list") (not (kindIs "slice" .value)) -}}{{- $wrong = "a list, as in [a, b]" -}}
+{{- else if and (eq .kind "scalar") (not $scalar) -}}{{- $wrong = "a single value, not a list or a map" -}}
+{{- else if and (eq .kind "map") (not (kindIs "map" .value)) -}}{{- $wrong = "a map, such as {a: b}" -}}
+{{- else if and (eq .kind "list") (not (kindIs "slice" .value)) -}}{{- $wrong = "a list, such as [a, b]" -}}
 {{- end -}}
 {{- if $wrong -}}
   {{- $_ := set .of.findings "mistyped" true -}}
-  {{- include "ottla.problem" (dict "of" .of "text" (printf "%s: %s has to be %s" .path (toJson .value) $wrong)) -}}
+  {{- include "ottla.problem" (dict "of" .of "text" (printf "%s: got %s, expected %s" .path (toJson .value) $wrong)) -}}
 {{- end -}}
 {{- end }}
 
@@ -99,25 +99,25 @@ on
 {{- $values := .root.Values -}}
 {{- $problems := list -}}
 {{- if ne $values.service.type "ClusterIP" -}}
-  {{- $problems = append $problems (printf "service.type: over a %s, clients outside would be told a name that only the cluster knows; leave it ClusterIP and set externalAccess.enabled=true" $values.service.type) -}}
+  {{- $problems = append $problems (printf "service.type: %s is not supported, because external clients cannot resolve the advertised in-cluster name; keep ClusterIP and set externalAccess.enabled=true" $values.service.type) -}}
 {{- end -}}
 {{- if and $values.existingConfigmap (or $values.config $values.overrideConfiguration $values.extraConfigYaml $values.extraConfig) -}}
-  {{- $problems = append $problems "existingConfigmap: replaces config, overrideConfiguration, extraConfigYaml and extraConfig; give one or the other" -}}
+  {{- $problems = append $problems "existingConfigmap: cannot be combined with config, overrideConfiguration, extraConfigYaml or extraConfig; remove either it or them" -}}
 {{- end -}}
 {{- if and $values.existingConfigmap $values.externalAccess.enabled -}}
-  {{- $problems = append $problems "existingConfigmap: brings its own listeners, which externalAccess cannot add to; use config and extraConfig" -}}
+  {{- $problems = append $problems "existingConfigmap: cannot be combined with externalAccess, which has to add a listener; use config and extraConfig instead" -}}
 {{- end -}}
 {{- if and $values.persistence.existingClaim (not $values.persistence.enabled) -}}
-  {{- $problems = append $problems "persistence.existingClaim: needs persistence.enabled=true" -}}
+  {{- $problems = append $problems "persistence.existingClaim: requires persistence.enabled=true" -}}
 {{- end -}}
 {{- if not (has $values.podAntiAffinityPreset (list "" "soft" "hard")) -}}
-  {{- $problems = append $problems (printf "podAntiAffinityPreset: %s is not soft, hard or empty" $values.podAntiAffinityPreset) -}}
+  {{- $problems = append $problems (printf "podAntiAffinityPreset: %s is not valid; use soft, hard or an empty string" $values.podAntiAffinityPreset) -}}
 {{- end -}}
 {{- range $part := list "cluster" "rollout" "security" "external" "provisioning" -}}
   {{- $problems = concat $problems (include (printf "ottla.disagree.%s" $part) $of.root | fromJsonArray) -}}
 {{- end -}}
 {{- if and (not (include "ottla.several" .root)) (ne (include "ottla.controllerPort" .root) "9093") -}}
-  {{- $_ := set .findings "notes" (append .findings.notes "listeners.controller.containerPort: one broker has no use for it") -}}
+  {{- $_ := set .findings "notes" (append .findings.notes "listeners.controller.containerPort: a single broker does not use the controller port") -}}
 {{- end -}}
 {{- range $problem := $problems -}}
   {{- include "ottla.problem" (dict "of" $of "text" $problem) -}}
@@ -134,19 +134,19 @@ on
     {{- if ne (len $service.nodePorts) $count -}}
       {{- $example := list -}}
       {{- range until $count }}{{ $example = append $example (add 30092 .) }}{{ end -}}
-      {{- $problems = append $problems (printf "externalAccess.service.nodePorts: NodePort needs one port per broker, for example [%s], because the broker tells it to clients" (join ", " $example)) -}}
+      {{- $problems = append $problems (printf "externalAccess.service.nodePorts: NodePort requires one port per broker, because each broker advertises its port; for example, set [%s]" (join ", " $example)) -}}
     {{- end -}}
   {{- else if eq $service.type "LoadBalancer" -}}
     {{- if include "ottla.several" . -}}
       {{- $addresses := default $service.loadBalancerIPs $service.loadBalancerNames -}}
       {{- if or (ne (len $addresses) $count) (not (has (len $service.loadBalancerIPs) (list 0 $count))) -}}
-        {{- $problems = append $problems (printf "externalAccess.service.loadBalancerNames: each of the %d brokers has a load balancer of its own; give as many names, or loadBalancerIPs" $count) -}}
+        {{- $problems = append $problems (printf "externalAccess.service.loadBalancerNames: each of the %d brokers has its own load balancer; set one name per broker here, or one address per broker in loadBalancerIPs" $count) -}}
       {{- end -}}
     {{- else if not (or $service.domain $service.loadBalancerNames $service.loadBalancerIPs) -}}
-      {{- $problems = append $problems "externalAccess.service.domain: with LoadBalancer, set it, loadBalancerNames or loadBalancerIPs to what clients connect to" -}}
+      {{- $problems = append $problems "externalAccess.service.domain: LoadBalancer requires an address to advertise; set domain, loadBalancerNames or loadBalancerIPs" -}}
     {{- end -}}
   {{- else -}}
-    {{- $problems = append $problems (printf "externalAccess.service.type: %s is neither NodePort nor LoadBalancer" $service.type) -}}
+    {{- $problems = append $problems (printf "externalAccess.service.type: %s is not supported; use NodePort or LoadBalancer" $service.type) -}}
   {{- end -}}
 {{- end -}}
 {{ toJson $problems }}

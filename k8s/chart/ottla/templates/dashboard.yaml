@@ -1,7 +1,7 @@
 {{- include "ottla.prepare" . -}}
 {{- $dashboard := .Values.metrics.dashboard -}}
 {{- if $dashboard.enabled -}}
-# Grafana's sidecar picks it up by its label.
+# Grafana's sidecar finds this ConfigMap by its label.
 apiVersion: v1
 kind: ConfigMap
 {{ include "ottla.metadata" (dict "root" . "name" (printf "%s-dashboard" (include "ottla.fullname" .)) "component" "metrics"

@@ -24,7 +24,7 @@ spec:
         {{- end }}
       {{- end }}
     {{- if include "ottla.several" . }}
-    # Whoever reaches this one can become a node of the cluster.
+    # Brokers only: without node authentication, any host that reaches this port can join the cluster.
     - ports:
         - port: tcp-controller
       from:
@@ -36,7 +36,7 @@ spec:
     - ports:
         - port: tcp-external
     {{- end }}
-    # Health and metrics; whoever wants more has to log in, or comes by kubectl port-forward.
+    # Health checks and metrics. The console requires authentication or kubectl port-forward.
     - ports:
         - port: http
     {{- with .Values.networkPolicy.extraIngress }}

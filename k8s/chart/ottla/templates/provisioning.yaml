@@ -11,7 +11,7 @@ data:
   topics.yaml: |
     {{- $topics | nindent 4 }}
 ---
-# Makes the topics what the values say, as often as the release changes; those that it does not name stay as they are.
+# Creates or updates provisioning.topics on each installation and upgrade. Other topics are not changed.
 apiVersion: batch/v1
 kind: Job
 {{- if $provisioning.useHelmHooks }}

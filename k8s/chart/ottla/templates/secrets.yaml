@@ -13,7 +13,7 @@
 {{- $passwords := list }}
 {{- range .Values.sasl.client.users }}{{ $passwords = append $passwords (get $known . | default (randAlphaNum 24)) }}{{ end }}
 ---
-# Who may log in. What is not given is invented once, and stays with its user.
+# SASL credentials. A password that is not set is generated once and kept across upgrades.
 apiVersion: v1
 kind: Secret
 {{ include "ottla.metadata" (dict "root" . "name" $secret "component" "broker") }}
@@ -68,7 +68,7 @@ data:
 {{- $old = dict "ca.crt" (b64enc $authority.Cert) "tls.crt" (b64enc $made.Cert) "tls.key" (b64enc $made.Key) }}
 {{- end }}
 ---
-# Made at the installation and kept; clients need ca.crt.
+# Generated at installation and kept across upgrades. Clients must trust ca.crt.
 apiVersion: v1
 kind: Secret
 {{ include "ottla.metadata" (dict "root" . "name" $secret "component" "broker") }}

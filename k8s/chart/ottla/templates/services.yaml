@@ -15,7 +15,7 @@ spec:
     {{- include "ottla.podSelector" $ | nindent 4 }}
 {{- end }}
 ---
-# The names that clients are told. They resolve before a broker is ready, or it could not be reached by its own tools.
+# Provides the advertised broker names. They resolve before a pod is ready, so that peers and tools can reach it.
 apiVersion: v1
 kind: Service
 {{ include "ottla.metadata" (dict "root" . "name" (include "ottla.headless" .) "component" "broker" "annotations" .Values.service.headless.annotations) }}
@@ -47,7 +47,7 @@ spec:
       port: {{ int .Values.http.containerPort }}
       targetPort: http
       appProtocol: http
-    # Where monitors of other charts look: kafka_exporter's port and the JMX exporter's.
+    # The ports of kafka_exporter and jmx_exporter, for monitors written for other charts.
     - name: metrics
       port: 9308
       targetPort: http
@@ -81,7 +81,7 @@ kind: Service
 {{ include "ottla.metadata" (dict "root" $ "name" (printf "%s-external" $pod) "component" "external" "annotations" $service.annotations) }}
 spec:
   type: {{ $service.type }}
-  # Only the node with the broker answers, so that nothing is passed on and the broker sees who connects.
+  # Local avoids an extra hop and preserves client IPs. A shared domain can point to any node, so it needs Cluster.
   externalTrafficPolicy: {{ if $service.domain }}Cluster{{ else }}Local{{ end }}
   {{- with $service.loadBalancerIPs }}
   loadBalancerIP: {{ index . $ordinal }}

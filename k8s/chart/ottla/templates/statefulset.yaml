@@ -32,7 +32,7 @@ spec:
       {{- end }}
       serviceAccountName: {{ include "ottla.serviceAccount" . }}
       automountServiceAccountToken: {{ .Values.serviceAccount.automountServiceAccountToken }}
-      # A Service called kafka would put KAFKA_PORT=tcp://... into the environment, and more of that kind.
+      # Otherwise a Service named kafka injects variables such as KAFKA_PORT=tcp://... into the environment.
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ add (int .Values.terminationGracePeriodSeconds) (include "ottla.guardSeconds" . | int) }}
       {{- with include "ottla.placement" . }}
@@ -56,7 +56,7 @@ spec:
         - name: config
           configMap:
             name: {{ default $name .Values.existingConfigmap }}
-        # For the shell and the tools, when somebody works in the pod.
+        # Scratch space for shells and tools run with kubectl exec.
         - name: tmp
           emptyDir:
             sizeLimit: 16Mi

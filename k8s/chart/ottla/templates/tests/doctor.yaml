@@ -1,6 +1,6 @@
 {{- include "ottla.prepare" . -}}
 {{- $name := include "ottla.fullname" . -}}
-# helm test: what a client needs, from the name that it is given on. The pod stays until the next test, as --logs reads it.
+# helm test: checks the release as a client would. The pod is kept until the next test, so that --logs can read it.
 apiVersion: v1
 kind: Pod
 {{ include "ottla.metadata" (dict "root" . "name" (printf "%s-test" $name) "component" "test"
@@ -27,8 +27,8 @@ spec:
         {{- with include "ottla.clientVariables" . | trim }}
         {{- . | nindent 8 }}
         {{- end }}
-      # From the name that clients are given to a record there and back; a line for each check, with the cure. A network
-      # that enforces policies may let a new pod through only after a moment, which is no fault of the broker.
+      # ottla doctor checks each step from the bootstrap address to producing and consuming a record. The wait comes
+      # first because a NetworkPolicy can take a moment to admit a new pod.
       command:
         - /bin/sh
         - -ec

@@ -1,3 +1,3 @@
 #!/bin/sh
-# The bitnami/kafka image prepares its files here; there is nothing to prepare.
+# The entrypoint path of bitnami/kafka. Ottla needs no setup here.
 exec "$@"

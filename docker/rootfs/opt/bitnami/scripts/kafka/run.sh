@@ -1,3 +1,3 @@
 #!/bin/sh
-# Where the bitnami/kafka image has its start script.
+# The start script path of bitnami/kafka.
 exec /opt/ottla/run "$@"
