@@ -55,7 +55,7 @@ pub(crate) fn append_failure(partition: &impl Display, refusal: &AppendRefusal) 
             return AppendFailure::new(ErrorCode::KAFKA_STORAGE_ERROR, "the broker's disk is nearly full");
         }
         AppendRefusal::NotEnoughReplicas => {
-            let message = "fewer replicas are in sync than min.insync.replicas asks for";
+            let message = "the ISR is smaller than min.insync.replicas";
             return AppendFailure::new(ErrorCode::NOT_ENOUGH_REPLICAS, message);
         }
         AppendRefusal::Log(error) => error,
@@ -83,7 +83,7 @@ pub(crate) fn append_failure(partition: &impl Display, refusal: &AppendRefusal) 
     };
     match code {
         ErrorCode::CORRUPT_MESSAGE | ErrorCode::INVALID_RECORD => {
-            warn!(%partition, %error, "records refused; check the producer and the network between");
+            warn!(%partition, %error, "rejected invalid records; check the producer and the network");
         }
         _ => {}
     }
@@ -115,7 +115,7 @@ pub(crate) fn storage_code(partition: &impl Display, operation: &str, error: &St
         StorageError::Offline { .. } => return ErrorCode::KAFKA_STORAGE_ERROR,
         _ => {}
     }
-    error!(%partition, operation, %error, "the disk failed; check its health and free space");
+    error!(%partition, operation, %error, "disk I/O failed; check the disk's health and free space");
     ErrorCode::KAFKA_STORAGE_ERROR
 }
 

@@ -93,8 +93,8 @@ impl Health {
             Phase::Starting | Phase::Recovering if waits_for.is_some() => {
                 return Err(format!("starting: waiting for {}", waits_for.unwrap_or_default()));
             }
-            Phase::Starting => return Err("starting: the metadata log is being read".into()),
-            Phase::Recovering => return Err("recovering: logs are being opened and checked".into()),
+            Phase::Starting => return Err("starting: loading the metadata log".into()),
+            Phase::Recovering => return Err("recovering: opening and checking partition logs".into()),
             Phase::Stopping => return Err("shutting down".into()),
             Phase::Running => {}
         }
@@ -112,8 +112,8 @@ impl Health {
         match log_dir.state().offline() {
             None => self.caught_up(&broker),
             Some(reason) => Err(format!(
-                "log directory offline: {} takes no more writes since flushing {} failed: {}; check the disk and \
-                 restart the broker",
+                "log directory offline: {} rejects writes because flushing {} failed: {}; check the disk and restart \
+                 the broker",
                 log_dir.path().display(),
                 reason.path.display(),
                 reason.error,
@@ -133,7 +133,7 @@ impl Health {
         if let Some((topic, (index, _))) = lagging.next() {
             let count = 1 + lagging.count();
             return Err(format!(
-                "catching up: partitions that are not in sync on this broker yet: {count}, such as {topic}-{index}"
+                "catching up: replicas on this broker that are not in the ISR yet: {count}, such as {topic}-{index}"
             ));
         }
         if let Some(partition) = pending_election(&image, node_id) {
@@ -158,7 +158,9 @@ fn has_quorum(broker: &Broker) -> Result<(), String> {
         return Ok(());
     }
     let voters: Vec<i32> = status.voters.iter().map(|voter| voter.node_id).collect();
-    Err(format!("no quorum: this controller reaches no majority of the voters {voters:?}; start the missing ones"))
+    Err(format!(
+        "no quorum: this controller cannot reach a majority of the voters {voters:?}; start the voters that are down"
+    ))
 }
 
 fn why_fenced(broker: &Broker) -> String {
@@ -169,14 +171,14 @@ fn why_fenced(broker: &Broker) -> String {
             "fenced: this broker has not applied the latest leader changes from the metadata log yet".to_owned()
         }
         Some(controller) => format!(
-            "fenced: the active controller, node {controller}, is down, does not hear this broker, or has just been elected; \
-             others lead meanwhile"
+            "fenced: the active controller, node {controller}, is down, is not receiving this broker's heartbeats, \
+             or has just been elected; this broker leads no partitions until it is unfenced"
         ),
         None => {
             let nodes: Vec<String> = status.voters.iter().map(|voter| voter.node_id.to_string()).collect();
             format!(
-                "fenced: there is no controller, because this broker reaches no majority of the nodes {}; start those \
-                 that are missing, or mend the network between them",
+                "fenced: no active controller, because this broker cannot reach a majority of the nodes {}; start \
+                 the nodes that are down, or check the network between them",
                 nodes.join(", ")
             )
         }

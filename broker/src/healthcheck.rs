@@ -59,7 +59,7 @@ fn connect_any(mut addresses: Vec<SocketAddr>) -> Result<(), String> {
     use_loopback(&mut addresses);
     match addresses.iter().any(|address| TcpStream::connect_timeout(address, TIMEOUT).is_ok()) {
         true => Ok(()),
-        false => Err(format!("the controller does not listen on {addresses:?}")),
+        false => Err(format!("the controller is not listening on {addresses:?}")),
     }
 }
 
@@ -84,13 +84,13 @@ fn configured(input: &ConfigInput, port: Option<u16>) -> Result<Place, String> {
 }
 
 fn resolve(address: &str) -> Result<Vec<SocketAddr>, String> {
-    let found = address.to_socket_addrs().map_err(|error| format!("{address}: {error}; write it as HOST:PORT"))?;
+    let found = address.to_socket_addrs().map_err(|error| format!("{address}: {error}; use the form HOST:PORT"))?;
     Ok(found.collect())
 }
 
 /// Asks at one address after the other, since `localhost` may be two of which the broker has one.
 fn ask_any(addresses: &[SocketAddr], tls: Option<&Arc<ClientConfig>>) -> Result<(), String> {
-    let mut outcome = Err("the name has no address".into());
+    let mut outcome = Err("the host name did not resolve to an address".into());
     for address in addresses {
         outcome = ask(*address, tls);
         if outcome.is_ok() {
@@ -119,7 +119,7 @@ fn ask_on(address: SocketAddr, mut stream: impl Read + Write) -> Result<(), Stri
     if correlation_id == [0, 0, 0, 1] && error_code == [0, 0] {
         Ok(())
     } else {
-        Err(format!("{address} does not speak Kafka's protocol"))
+        Err(format!("{address} does not speak the Kafka protocol"))
     }
 }
 

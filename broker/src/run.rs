@@ -40,7 +40,7 @@ pub fn run(input: ConfigInput) -> ExitCode {
     let runtime = match runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
-            error!(%error, "no threads");
+            error!(%error, "failed to start the runtime threads");
             return ExitCode::FAILURE;
         }
     };
@@ -116,8 +116,8 @@ async fn serve(source: ConfigSource) -> Result<Ending, BrokerError> {
     }
     let mut signalled = pin!(async {
         tokio::select! {
-            _ = terminate.recv() => info!("SIGTERM: stopping"),
-            _ = interrupt.recv() => info!("SIGINT: stopping"),
+            _ = terminate.recv() => info!("received SIGTERM; shutting down"),
+            _ = interrupt.recv() => info!("received SIGINT; shutting down"),
         }
     });
     tokio::select! {

@@ -17,6 +17,7 @@ use security::Secret;
 use storage::{LogDir, OsDisk};
 use tokio::sync::watch;
 use tokio::time::sleep;
+use tracing::field::display;
 use tracing::{error, info, warn};
 
 use crate::broker::Broker;
@@ -65,10 +66,12 @@ pub enum BrokerError {
         source: io::Error,
     },
     /// The data directory.
-    #[error("the data directory: {0}")]
+    #[error("cannot use the data directory: {0}")]
     Storage(#[from] storage::StorageError),
     /// It has partitions, and nothing says whose they are.
-    #[error("the data directory {} has partitions, such as {partition}, but no {METADATA_DIR}: Apache Kafka wrote it, or the metadata was lost. Nothing in it was touched. Set log.dirs to another directory and move the topics as docs/migration.md says, or restore {METADATA_DIR} from a copy", path.display())]
+    #[error("the data directory {} has partitions, such as {partition}, but no {METADATA_DIR}: Apache Kafka wrote it, or \
+         the metadata was lost. The directory is unchanged. Set log.dirs to another directory and migrate the topics \
+         (see docs/migration.md), or restore {METADATA_DIR} from a backup", path.display())]
     Foreign {
         /// The directory.
         path: PathBuf,
@@ -79,16 +82,16 @@ pub enum BrokerError {
     #[error("{0}")]
     Raft(#[from] raft::RaftError),
     /// No thread, no random bytes, no runtime.
-    #[error("the operating system refused: {0}")]
+    #[error("operating system error: {0}")]
     System(#[from] io::Error),
     /// The metadata log died while the broker ran.
     #[error("the metadata log stopped: {0}")]
     QuorumFailed(String),
     /// The cluster does not take this broker, or has another one by its name.
-    #[error("the cluster does not take this broker: {0}")]
+    #[error("the cluster rejected this broker: {0}")]
     Refused(String),
     /// Nobody waits any more for the other nodes of the cluster.
-    #[error("it was stopped before the cluster let it serve")]
+    #[error("the broker was stopped before it finished joining the cluster")]
     GivenUp,
 }
 
@@ -142,7 +145,8 @@ pub(crate) async fn start_unless(
     let Entered { broker, session, flusher, flusher_thread, stop } = match membership {
         None => entering.await?,
         Some(nodes) => {
-            health.wait_for(format!("the other nodes of the cluster, {nodes}; the log names those that do not answer"));
+            health
+                .wait_for(format!("the other nodes of the cluster, {nodes}; the log lists those that are unreachable"));
             tokio::select! {
                 entered = entering => entered?,
                 () = turn_away(&listeners) => return Err(BrokerError::GivenUp),
@@ -155,6 +159,7 @@ pub(crate) async fn start_unless(
     let cleaner = Cleaner::start(Arc::clone(&partitions))?;
     spawn_maintenance(&broker, &stopped);
     let addresses: Vec<_> = listeners.iter().map(|bound| bound.address).collect();
+    let bootstrap = listeners.first().map(|bound| registration::bootstrap_address(&config, bound));
     let others = listeners.iter().flat_map(|bound| bound.sockets.iter().skip(1));
     let ipv6: Vec<_> = others.filter_map(|socket| socket.local_addr().ok()).collect();
     let ipv6 = (!ipv6.is_empty()).then(|| tracing::field::debug(ipv6));
@@ -171,8 +176,13 @@ pub(crate) async fn start_unless(
     }
     health.enter(Phase::Running);
     let (ms, topics, node_id) = (started.elapsed().as_millis() as u64, broker.image().topic_count(), broker.node_id());
+    // Controller-only nodes serve no Kafka clients and no console.
+    let is_broker = config.roles() != Roles::Controller;
+    let bootstrap = bootstrap.filter(|_| is_broker).map(display);
+    let console = http.as_ref().filter(|_| is_broker).map(|server| display(server.url()));
+    let schema_registry = registry.as_ref().map(|server| display(server.url()));
     // Whoever waits for this line may know it by this name.
-    info!(target: "broker::broker", node_id, topics, ms, listeners = ?addresses, ipv6, "ready");
+    info!(target: "broker::broker", node_id, topics, ms, listeners = ?addresses, ipv6, bootstrap, console, schema_registry, "ready");
     if let Some(lines) = addresses.first().and_then(|address| config.client_lines(address.port())) {
         info!(name: crate::logging::MULTILINE, "{lines}");
     }
@@ -226,7 +236,7 @@ async fn enter(
     let quorum = start_quorum(config.quorum(members), health).await?;
     // As while it runs: what was set then must not keep the broker from starting, or nobody could take it back.
     let config = Arc::new(source.resolve(&quorum.image(), node_id).unwrap_or_else(|problem| {
-        error!(%problem, "dynamic settings are not in force; delete them with kafka-configs");
+        error!(%problem, "failed to apply dynamic settings; delete them with kafka-configs");
         config.clone()
     }));
     let secret = config.membership.as_ref().and_then(|membership| membership.secret.as_ref());
@@ -269,7 +279,7 @@ async fn enter(
         tokio::spawn(metrics::count_elections(Arc::clone(&cluster), stopped.clone()));
         tokio::spawn(replicate_internal_topics(Arc::clone(&cluster), stopped.clone()));
         replication::start(Arc::clone(&cluster), stopped);
-        health.wait_for("the active controller, which has not let this broker serve yet".to_owned());
+        health.wait_for("the active controller to unfence this broker".to_owned());
         session.serve(&cluster).await;
         cluster.publish_min_isr().await;
         if is_new {
@@ -416,7 +426,7 @@ impl RunningBroker {
             cleaner.stop();
             flusher.stop();
             if thread.join().is_err() {
-                warn!("the flusher ended with a panic");
+                warn!("the flusher thread panicked");
             }
             closing.partitions().close()
         });

@@ -29,7 +29,7 @@ impl Log {
     pub(crate) fn open(config: &QuorumConfig, dir: &Path) -> Result<Log, RaftError> {
         let machine = StateMachine::open(Arc::clone(&config.disk), dir.to_owned())?;
         if machine.last_applied().is_some() && listing::list(&*config.disk, dir, ".log")?.is_empty() {
-            let reason = "there is a snapshot, but the log files are missing".to_owned();
+            let reason = "a snapshot exists, but the log files are missing".to_owned();
             return Err(RaftError::Corrupt { path: dir.to_owned(), position: 0, reason });
         }
         let wal = WalStore::open(Arc::clone(&config.disk), dir.to_owned())?;
@@ -66,7 +66,8 @@ impl Opened {
                 LogDir::any_partition(&*config.disk, &config.dir).map_err(RaftError::not_started)?
         {
             let reason = format!(
-                "the metadata log is missing, but there are partitions, such as {partition}. Restore {METADATA_DIR} from a copy"
+                "the metadata log is missing, but the directory has partitions, such as {partition}. Restore \
+                 {METADATA_DIR} from a backup"
             );
             return Err(RaftError::Mismatch { path: directory.dir, reason });
         }
@@ -101,7 +102,8 @@ pub fn format(config: &QuorumConfig) -> Result<(), RaftError> {
 /// As [`format`], and when there is no cluster id.
 pub fn format_as(config: &QuorumConfig, directory_id: Uuid) -> Result<(), RaftError> {
     config.check_node_id()?;
-    let cluster_id = config.cluster_id.clone().ok_or_else(|| RaftError::Config("there is no cluster id".to_owned()))?;
+    let cluster_id =
+        config.cluster_id.clone().ok_or_else(|| RaftError::Config("the cluster id is missing".to_owned()))?;
     let (disk, node_id) = (&*config.disk, config.node_id);
     if MetaProperties::are_there(disk, &config.dir)? {
         return format(config);
@@ -156,7 +158,7 @@ pub(crate) fn find(config: &QuorumConfig) -> Result<Option<MetaProperties>, Raft
     let has_log =
         listing::list(&*config.disk, &config.dir.join(METADATA_DIR), ".log").is_ok_and(|logs| !logs.is_empty());
     if has_log {
-        let reason = "the directory has a metadata log but no meta.properties: restore that file from a copy, or empty the directory";
+        let reason = "the directory has a metadata log but no meta.properties: restore that file from a backup, or empty the directory";
         return Err(RaftError::Mismatch { path: config.dir.clone(), reason: reason.to_owned() });
     }
     Ok(None)
@@ -220,8 +222,9 @@ pub(crate) fn check_no_gap(dir: PathBuf, wal: &WalStore, machine: &StateMachine)
     if purged <= applied {
         return Ok(());
     }
+    let (purged, applied) = (purged.map_or(0, |id| id.index), applied.map_or(0, |id| id.index));
     let reason =
-        format!("the log begins after {purged:?}, but the newest snapshot that can be read ends at {applied:?}");
+        format!("the log starts after entry {purged}, but the newest readable snapshot ends at entry {applied}");
     Err(RaftError::Corrupt { path: dir, position: 0, reason })
 }
 

@@ -17,8 +17,8 @@ pub enum RaftError {
         source: io::Error,
     },
     /// A file does not hold what was written to it.
-    #[error("{} is corrupt at byte {position}: {reason}. The file is unchanged. Restore the data directory from a copy, or run \
-             `ottla cluster recover` to continue with what is readable", path.display())]
+    #[error("{} is corrupt at byte {position}: {reason}. The file is unchanged. Restore the data directory from a \
+         backup, or run `ottla cluster recover` to continue with the readable metadata", path.display())]
     Corrupt {
         /// Which file.
         path: PathBuf,
@@ -66,14 +66,14 @@ impl RaftError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
 pub enum ProposeError {
     /// No leader was found in time, or another node leads: nothing was done. Kafka's NOT_CONTROLLER.
-    #[error("nobody leads the metadata quorum, or this node does not know who")]
+    #[error("the metadata quorum has no known leader")]
     NotLeader {
         /// Who does, if known.
         leader_id: Option<i32>,
     },
     /// The command is larger than the log takes: nothing was done.
     #[error(
-        "the command has {size_bytes} bytes, more than the {} that fit into the metadata log",
+        "the command is {size_bytes} bytes, which exceeds the metadata log's limit of {} bytes",
         crate::MAX_COMMAND_BYTES
     )]
     TooLarge {
@@ -81,10 +81,10 @@ pub enum ProposeError {
         size_bytes: usize,
     },
     /// Commands of too many bytes wait already: nothing was done.
-    #[error("too many large changes of the cluster wait already; nothing was done, try again")]
+    #[error("too many large metadata changes are pending; the request was not applied, retry later")]
     Busy,
     /// No answer came in time. The command may still be done: propose the same again, or look.
-    #[error("the metadata quorum did not answer in time; the command may still be applied")]
+    #[error("timed out waiting for the metadata quorum; the command may still be applied")]
     OutcomeUnknown,
     /// The quorum has stopped. Whether the command was done shows after the next start.
     #[error("the metadata quorum has stopped")]

@@ -32,7 +32,7 @@ pub fn leave_users(config: &QuorumConfig, users: Vec<FirstUser>) -> Result<(), R
         let number = match mechanism {
             Mechanism::ScramSha256 => 1,
             Mechanism::ScramSha512 => 2,
-            other => return Err(RaftError::Config(format!("{other} is no mechanism of SCRAM"))),
+            other => return Err(RaftError::Config(format!("{other} is not a valid SCRAM mechanism"))),
         };
         let ScramCredential { salt, stored_key, server_key, iterations } = credential;
         let new = || ScramAlteration { user: name.clone(), changes: BTreeMap::new() };
@@ -62,7 +62,7 @@ pub(crate) fn read(config: &QuorumConfig) -> Result<Vec<ScramAlteration>, RaftEr
     serde_json::from_slice(&content).map_err(|error| RaftError::Corrupt {
         path,
         position: error.column() as u64,
-        reason: "it does not name users; remove it, or format the directory again".into(),
+        reason: "the file is not a valid list of users; remove it, or format the directory again".into(),
     })
 }
 

@@ -33,12 +33,13 @@ pub(crate) fn check(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>, RaftErro
     let reason = match parse(&content) {
         Some(version @ 1..=VERSION) => return Ok(Some(version)),
         Some(version) => format!(
-            "the data directory is in format {version}, and this release knows formats up to {VERSION}. Nothing was \
-             touched. Start the release that wrote it or a later one, or restore a copy from before the upgrade"
+            "the data directory is in format {version}, but this release supports formats up to {VERSION}. The \
+             directory is unchanged. Start the release that wrote it or a later one, or restore a backup from before \
+             the upgrade"
         ),
         None => format!(
-            "it does not say in which format the data directory is, and this release knows formats up to {VERSION}. \
-             Nothing was touched. Restore the file from a copy"
+            "the file has no valid format version; this release supports formats up to {VERSION}. The directory is \
+             unchanged. Restore the file from a backup"
         ),
     };
     Err(RaftError::Mismatch { path, reason })
@@ -103,10 +104,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(FILE_NAME);
         for (text, said) in [
-            ("version=3\n", "is in format 3, and this release knows formats up to 2."),
+            ("version=3\n", "is in format 3, but this release supports formats up to 2."),
             ("version=0\n", "is in format 0"),
-            ("", "does not say"),
-            ("version=two\n", "does not say"),
+            ("", "no valid format version"),
+            ("version=two\n", "no valid format version"),
         ] {
             fs::write(&path, text).unwrap();
             for refused in [check(&OsDisk, dir.path()).map(drop), keep(&OsDisk, dir.path())] {

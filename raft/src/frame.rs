@@ -109,17 +109,17 @@ impl<R: Read> FrameReader<R> {
         let (length, expected) = split_header(header);
         let size = length as usize;
         if size == 0 || size > MAX_RECORD_BYTES {
-            return Err(ReadError::Bad("the length of a record is impossible"));
+            return Err(ReadError::Bad("invalid record length"));
         }
         self.body.clear();
         // Grows with what is there, not with what the length says.
         let read = (&mut self.input).take(u64::from(length)).read_to_end(&mut self.body).map_err(ReadError::Io)?;
         if read < size {
-            return Err(ReadError::Bad("a record is cut short"));
+            return Err(ReadError::Bad("truncated record"));
         }
         let (plain, seed) = (checksum(length, &self.body), self.seed);
         if seed.map_or(plain, |seed| link(plain, seed)) != expected {
-            return Err(ReadError::Bad("the checksum of a record does not match"));
+            return Err(ReadError::Bad("record checksum mismatch"));
         }
         self.seed = seed.map(|_| expected);
         let position = self.position;
@@ -130,7 +130,7 @@ impl<R: Read> FrameReader<R> {
 
     fn read_exact_into(&mut self, bytes: &mut [u8]) -> Result<(), ReadError> {
         self.input.read_exact(bytes).map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => ReadError::Bad("the header of a record is cut short"),
+            io::ErrorKind::UnexpectedEof => ReadError::Bad("truncated record header"),
             _ => ReadError::Io(error),
         })
     }
@@ -139,15 +139,15 @@ impl<R: Read> FrameReader<R> {
 /// Kind and payload of a record that lies in `bytes` as a whole and is chained to `seed`.
 pub(crate) fn decode(bytes: &[u8], seed: u32) -> Result<(u8, &[u8]), ReadError> {
     let Some((header, body)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
-        return Err(ReadError::Bad("the header of a record is cut short"));
+        return Err(ReadError::Bad("truncated record header"));
     };
     let (length, expected) = split_header(*header);
     if body.len() != length as usize || link(checksum(length, body), seed) != expected {
-        return Err(ReadError::Bad("the checksum of a record does not match"));
+        return Err(ReadError::Bad("record checksum mismatch"));
     }
     match body.split_first() {
         Some((kind, payload)) => Ok((*kind, payload)),
-        None => Err(ReadError::Bad("the length of a record is impossible")),
+        None => Err(ReadError::Bad("invalid record length")),
     }
 }
 

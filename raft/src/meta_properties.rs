@@ -164,13 +164,21 @@ impl MetaProperties {
         let mismatch = |reason| Err(RaftError::Mismatch { path: path.to_owned(), reason });
         match found.get("version") {
             Some(&VERSION) => {}
-            Some(other) => return mismatch(format!("version={other} is not {VERSION}: another release wrote it")),
+            Some(other) => {
+                return mismatch(format!(
+                    "unsupported version={other} (expected {VERSION}): another release wrote the file"
+                ));
+            }
             None => {
-                return mismatch("it has no version: restore it from a copy, or move the directory away".to_owned());
+                return mismatch(
+                    "version is missing: restore the file from a backup, or move the directory aside".to_owned(),
+                );
             }
         }
         let Some(found_node) = found.get("node.id").and_then(|id| id.parse::<i32>().ok()) else {
-            return mismatch("it has no node.id: restore it from a copy, or move the directory away".to_owned());
+            return mismatch(
+                "node.id is missing: restore the file from a backup, or move the directory aside".to_owned(),
+            );
         };
         if found_node != node_id {
             return mismatch(format!(
@@ -179,37 +187,39 @@ impl MetaProperties {
             ));
         }
         let Some(found_cluster) = found.get("cluster.id").filter(|id| !id.is_empty()) else {
-            return mismatch("it has no cluster.id: restore it from a copy, or move the directory away".to_owned());
+            return mismatch(
+                "cluster.id is missing: restore the file from a backup, or move the directory aside".to_owned(),
+            );
         };
         let found_cluster = unescaped(found_cluster);
         if let Some(configured) = cluster_id
             && configured != found_cluster
         {
             return mismatch(format!(
-                "the directory belongs to cluster {found_cluster}, but cluster {configured} is configured: leave the \
-                 cluster id out, or choose another data directory (log.dirs)"
+                "the directory belongs to cluster {found_cluster}, but cluster {configured} is configured: remove \
+                 the cluster id from the configuration, or choose another data directory (log.dirs)"
             ));
         }
         let generation = match found.get(GENERATION).map(|generation| generation.parse()) {
             None => 0,
             Some(Ok(generation)) => generation,
-            Some(Err(_)) => return mismatch(format!("{GENERATION} is not a number: restore the file from a copy")),
+            Some(Err(_)) => return mismatch(format!("{GENERATION} is not a number: restore the file from a backup")),
         };
         let mut properties = MetaProperties { generation, ..MetaProperties::new(found_cluster, node_id, Uuid::ZERO) };
         match found.get(MEMBER_ID).map(|id| id.parse()).transpose() {
             Ok(member_id) => properties.member_id = member_id,
-            Err(_) => return mismatch(format!("{MEMBER_ID} is not an id: restore the file from a copy")),
+            Err(_) => return mismatch(format!("{MEMBER_ID} is not a valid id: restore the file from a backup")),
         }
         if let Some(recovery) = found.get(RECOVERY) {
             match recovery.split_once('.').map(|(count, id)| (count.parse(), id.to_owned())) {
                 Some((Ok(count), id)) => properties.recovery = Recovery { count, id },
-                _ => return mismatch(format!("{RECOVERY} is damaged: restore the file from a copy")),
+                _ => return mismatch(format!("{RECOVERY} is damaged: restore the file from a backup")),
             }
         }
         if let Some(id) = found.get("directory.id") {
             match id.parse() {
                 Ok(id) => properties.directory_id = id,
-                Err(error) => return mismatch(format!("directory.id={id} is not an id: {error}")),
+                Err(error) => return mismatch(format!("directory.id={id} is not a valid id: {error}")),
             }
         }
         Ok(properties)
@@ -263,7 +273,7 @@ fn unescaped(value: &str) -> String {
 fn check_cluster_id(id: &str) -> Result<&str, RaftError> {
     let plain = id.chars().all(|c| c.is_ascii_graphic() && !matches!(c, '#' | '\\'));
     if id.is_empty() || id.len() > 128 || !plain {
-        let reason = format!("cluster id {id:?} is not a word of 1 to 128 printable ASCII characters");
+        let reason = format!("cluster id {id:?} is invalid: use 1 to 128 printable ASCII characters without spaces");
         return Err(RaftError::Config(reason));
     }
     Ok(id)
@@ -274,7 +284,7 @@ pub(crate) fn random_uuid() -> Result<Uuid, RaftError> {
     loop {
         let mut bytes = [0; 16];
         crate::runtime::fill_random(&mut bytes)
-            .map_err(|error| RaftError::Config(format!("the system gives no random numbers: {error}")))?;
+            .map_err(|error| RaftError::Config(format!("failed to generate random bytes: {error}")))?;
         if let Some(id) = Uuid::from_random(bytes) {
             return Ok(id);
         }

@@ -62,7 +62,7 @@ pub(crate) struct NoPeers;
 
 impl Transport for NoPeers {
     fn exchange(&self, target: RaftId, _: Member, _: PeerRequest) -> Exchange {
-        let message = format!("there is no way to member {target}: this node is alone in its metadata quorum");
+        let message = format!("cannot reach member {target}: this node runs a single-node metadata quorum");
         Box::pin(std::future::ready(Err(io::Error::new(io::ErrorKind::Unsupported, message))))
     }
 }
@@ -71,7 +71,7 @@ impl Transport for NoPeers {
 fn gap(previous: Option<&LogId>, entries: &[Entry]) -> Option<String> {
     let first = entries.first()?.log_id.index;
     let expected = previous.map_or(0, |previous| previous.index + 1);
-    (first != expected).then(|| format!("a batch begins with entry {first}, where entry {expected} must come"))
+    (first != expected).then(|| format!("a batch starts at entry {first}, expected entry {expected}"))
 }
 
 /// Answers what another member asked.
@@ -169,7 +169,7 @@ fn as_deposing(leader: Vote, follower: Vote) -> Vote {
 }
 
 fn mixed_up() -> NetworkError {
-    NetworkError::new(&io::Error::other("the reply is not one to this request"))
+    NetworkError::new(&io::Error::other("unexpected response type"))
 }
 
 impl RaftNetwork<TypeConfig> for Peer {
@@ -179,7 +179,7 @@ impl RaftNetwork<TypeConfig> for Peer {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<RaftId>, PeerError<RaftError<RaftId>>> {
         if let Some(gap) = gap(rpc.prev_log_id.as_ref(), &rpc.entries) {
-            tracing::warn!(target = self.way.target, gap, "did not send a batch of entries");
+            tracing::warn!(target = self.way.target, gap, "skipped sending a non-contiguous batch of metadata entries");
             return Err(unreachable(io::Error::other(gap)));
         }
         self.lane.append(rpc, option.hard_ttl()).await
@@ -191,7 +191,7 @@ impl RaftNetwork<TypeConfig> for Peer {
         _: RPCOption,
     ) -> Result<InstallSnapshotResponse<RaftId>, PeerError<RaftError<RaftId, InstallSnapshotError>>> {
         // Snapshots in pieces are openraft's old way; `full_snapshot` is what it calls now.
-        Err(unreachable(io::Error::new(io::ErrorKind::Unsupported, "snapshots travel whole")))
+        Err(unreachable(io::Error::new(io::ErrorKind::Unsupported, "chunked snapshot transfer is not supported")))
     }
 
     async fn vote(

@@ -74,7 +74,7 @@ impl Quorum {
         match tokio::time::timeout(START_TIMEOUT, quorum.take_office(standing_since)).await {
             Ok(result) => result?,
             Err(_) => {
-                let reason = format!("no leader after {} s: {:?}", START_TIMEOUT.as_secs(), quorum.status());
+                let reason = format!("no leader was elected within {} s", START_TIMEOUT.as_secs());
                 return Err(RaftError::NotStarted(reason));
             }
         }
@@ -242,7 +242,7 @@ impl Quorum {
             let core_failed = async {
                 match metrics.wait_for(|metrics| metrics.running_state.is_err()).await {
                     Ok(metrics) => metrics.running_state.as_ref().err().map(ToString::to_string).unwrap_or_default(),
-                    Err(_) => "it ended without a reason".to_owned(),
+                    Err(_) => "no cause was reported".to_owned(),
                 }
             };
             let reason = match &inner.node {
@@ -273,7 +273,7 @@ impl Quorum {
             tracing::warn!(%error, "the metadata quorum did not stop cleanly");
         }
         if let Err(error) = self.0.core.wal.flush().await {
-            tracing::warn!(%error, "the end of the metadata log was not flushed");
+            tracing::warn!(%error, "failed to flush the metadata log");
         }
         let holds_lock = self.0.lock.lock().unwrap_or_else(PoisonError::into_inner).is_some();
         if let Some(node) = self.0.node.as_ref().filter(|_| holds_lock) {
@@ -380,9 +380,9 @@ impl Quorum {
             return Ok(());
         }
         Err(RaftError::Config(format!(
-            "the data directory belongs to a cluster whose voters are also the nodes {}, and the configuration names no \
-             other node: set controller.quorum.bootstrap.servers as it was. If those nodes are lost for good, or this is a \
-             copy, run `ottla cluster recover`",
+            "the data directory belongs to a cluster that also has the voters {}, but the configuration lists no \
+             other node: restore the previous controller.quorum.bootstrap.servers. If those nodes are permanently \
+             lost, or this directory is a copy, run `ottla cluster recover`",
             others.join(", ")
         )))
     }

@@ -100,7 +100,7 @@ impl Metadata {
         let dir = data_dir.join(METADATA_DIR);
         let refusal = |reason: &str| RaftError::Mismatch { path: data_dir.to_owned(), reason: reason.to_owned() };
         if disk.list(&dir).is_err() {
-            return Err(refusal(&format!("there is no {METADATA_DIR} in it: name the directory that log.dirs names")));
+            return Err(refusal(&format!("{METADATA_DIR} not found: specify the directory that log.dirs points to")));
         }
         let lock = directory::lock(disk, &dir)?;
         format_version::check(disk, data_dir)?;
@@ -109,7 +109,7 @@ impl Metadata {
         let copy =
             copy.map(|state| state.meta).filter(|copy| file.as_ref().is_none_or(|file| file.node_id == copy.node_id));
         let meta =
-            copy.or(file).ok_or_else(|| refusal("meta.properties is missing or damaged: restore it from a copy"))?;
+            copy.or(file).ok_or_else(|| refusal("meta.properties is missing or damaged: restore it from a backup"))?;
 
         let snapshots = list(disk, &dir, ".snapshot")?;
         let newest = snapshots.iter().rev().find_map(|path| snapshot::read(disk, path).ok());
@@ -130,7 +130,8 @@ impl Metadata {
         }
         let committed = Checkpoint::read(disk, &dir)?.and_then(|checkpoint| checkpoint.committed).max(log.committed);
         unreadable_entries += next_index(committed).saturating_sub(next_index(last));
-        let last = last.ok_or_else(|| refusal("it has no readable metadata: recover from another node's directory"))?;
+        let last = last
+            .ok_or_else(|| refusal("the directory has no readable metadata: recover from another node's directory"))?;
         let term = log.term.max(last.leader_id.term);
         Ok(Metadata { meta, image, membership, last, term, unreadable_entries, _lock: lock })
     }

@@ -109,7 +109,7 @@ impl<W: Write> Checksummed<'_, W> {
     fn put(&mut self, kind: u8, value: &impl Serialize) -> io::Result<()> {
         let json = serde_json::to_vec(value)?;
         if json.len() >= frame::MAX_RECORD_BYTES {
-            return Err(io::Error::other("a record of the snapshot is too large"));
+            return Err(io::Error::other("a snapshot record is too large"));
         }
         self.crc = crc32c::crc32c_append(self.crc, &json);
         self.buffer.clear();
@@ -123,7 +123,7 @@ fn remove_old(disk: &dyn Disk, dir: &Path) {
     found.truncate(found.len().saturating_sub(SNAPSHOTS_KEPT));
     for path in found {
         if let Err(error) = disk.remove_file(&path) {
-            tracing::warn!(%error, path = %path.display(), "an old snapshot stays");
+            tracing::warn!(%error, path = %path.display(), "failed to delete an old metadata snapshot");
         }
     }
 }
@@ -137,7 +137,7 @@ pub(crate) fn read_newest(disk: &dyn Disk, dir: &Path) -> Result<Option<Loaded>,
         match read(disk, &path) {
             Ok(loaded) => return Ok(Some(loaded)),
             Err(RaftError::Corrupt { path, position, reason }) => {
-                tracing::error!(path = %path.display(), position, reason, "a snapshot of the metadata is corrupt");
+                tracing::error!(path = %path.display(), position, reason, "metadata snapshot is corrupt");
                 let aside = path.with_extension("corrupt");
                 disk.rename(&path, &aside).map_err(RaftError::io("rename", &path))?;
             }
@@ -159,7 +159,7 @@ pub(crate) fn read(disk: &dyn Disk, path: &Path) -> Result<Loaded, RaftError> {
         let corrupt = |reason: String| RaftError::Corrupt { path: path.to_owned(), position, reason };
         let frame = match frames.next() {
             Ok(Some(frame)) => frame,
-            Ok(None) => return Err(corrupt("the file ends without its footer".to_owned())),
+            Ok(None) => return Err(corrupt("the snapshot footer is missing".to_owned())),
             Err(ReadError::Bad(reason)) => return Err(corrupt(reason.to_owned())),
             Err(ReadError::Io(source)) => return Err(RaftError::io("read", path)(source)),
         };
@@ -180,11 +180,11 @@ pub(crate) fn read(disk: &dyn Disk, path: &Path) -> Result<Loaded, RaftError> {
             (FOOTER, Some(meta)) => {
                 let footer: Footer = serde_json::from_slice(frame.payload).map_err(json)?;
                 if (footer.records, footer.crc32c) != (records, crc) {
-                    return Err(corrupt("the footer does not match what comes before it".to_owned()));
+                    return Err(corrupt("the snapshot footer does not match the contents".to_owned()));
                 }
                 return Ok(Loaded { path: path.to_owned(), meta: meta.clone(), image });
             }
-            _ => return Err(corrupt("a record stands where it does not belong".to_owned())),
+            _ => return Err(corrupt("unexpected record type".to_owned())),
         }
         crc = crc32c::crc32c_append(crc, frame.payload);
     }

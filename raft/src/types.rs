@@ -126,7 +126,8 @@ impl<'de> Deserialize<'de> for Proposal {
         let ProposalIn { version, commands } = ProposalIn::deserialize(deserializer)?;
         if version > PROPOSAL_VERSION {
             return Err(serde::de::Error::custom(format!(
-                "it was written by a newer release: its version is {version}, the newest known here is {PROPOSAL_VERSION}"
+                "it was written by a newer release (version {version}); this release supports versions up to \
+                 {PROPOSAL_VERSION}"
             )));
         }
         Ok(Proposal(commands.into()))

@@ -317,7 +317,7 @@ async fn a_node_that_lost_its_disk_takes_its_own_place() {
     std::fs::rename(cluster.path(lost), cluster.dir.path().join("new")).unwrap();
     std::fs::rename(&old, cluster.path(lost)).unwrap();
     let error = in_time(Quorum::start(cluster.config(lost)), "a start").await.err().unwrap();
-    assert!(error.to_string().contains("has taken the place of this one"), "{error}");
+    assert!(error.to_string().contains("which replaced this one"), "{error}");
     std::fs::rename(cluster.path(lost), &old).unwrap();
     std::fs::rename(cluster.dir.path().join("new"), cluster.path(lost)).unwrap();
     cluster.start([lost]).await;
@@ -386,7 +386,7 @@ async fn another_cluster_is_refused_with_a_cure() {
     for error in [configured, formatted] {
         assert!(matches!(error, RaftError::Config(_)), "{error:?}");
         assert!(error.to_string().contains("cluster another"), "{error}");
-        assert!(error.to_string().contains("needs an empty data directory"), "{error}");
+        assert!(error.to_string().contains("give it an empty data directory"), "{error}");
     }
     cluster.stop_all().await;
 }

@@ -247,7 +247,10 @@ fn read_offsets(disk: &dyn Disk, path: &Path) -> Result<Offsets, StorageError> {
         && last.starts_with(CHECKSUM_PREFIX)
         && *last != checksum_row(others)
     {
-        warn!(file = %path.display(), "checkpoint file ignored: its checksum is wrong; it is rebuilt from the logs");
+        warn!(
+            file = %path.display(),
+            "ignoring a checkpoint file with a checksum mismatch; rebuilding it from the logs"
+        );
         return Ok(Offsets::new());
     }
     Ok(rows.iter().filter_map(|row| parse_offset(row)).filter(|(partition, _)| partition.index >= 0).collect())

@@ -30,7 +30,8 @@ pub enum StorageError {
         reason: String,
     },
     /// An earlier fsync failed somewhere in the log directory, so what is on the disk is unknown: a restart recovers it.
-    #[error("the log directory takes no more writes because flushing {} failed ({error}); check the disk and restart the broker", path.display())]
+    #[error("the log directory rejects writes because flushing {} failed ({error}); check the disk and restart the \
+         broker", path.display())]
     Offline {
         /// What could not be flushed.
         path: PathBuf,
@@ -39,7 +40,7 @@ pub enum StorageError {
     },
     /// The files of one log are not what they should be: a restart puts them in order.
     #[error(
-        "the log takes no more writes because its segments could be replaced only half way; check the disk and restart the broker"
+        "the log rejects writes because replacing its segments failed partway; check the disk and restart the broker"
     )]
     Poisoned,
     /// Another process uses the directory.
@@ -52,7 +53,7 @@ pub enum StorageError {
     #[error("the log is closed")]
     Closed,
     /// Somebody who follows another log wants to change one that is led here.
-    #[error("the log is led by this broker, and follows no other")]
+    #[error("this broker is the partition leader, not a follower")]
     Leads,
 }
 
@@ -79,7 +80,7 @@ pub enum AppendError {
         records: Vec<RecordError>,
     },
     /// Larger than `max.message.bytes`.
-    #[error("the batch has {size} bytes and the topic's max.message.bytes is {limit}")]
+    #[error("the batch is {size} bytes, which exceeds the topic's max.message.bytes of {limit}")]
     TooLarge {
         /// Bytes of the batch.
         size: usize,
@@ -87,22 +88,22 @@ pub enum AppendError {
         limit: usize,
     },
     /// Larger than `max.message.bytes` once its records are written as the topic stores them.
-    #[error("in the topic's compression.type the batch has more than the {limit} bytes of max.message.bytes")]
+    #[error("after recompression to the topic's compression.type, the batch exceeds the max.message.bytes of {limit}")]
     GrowsTooLarge {
         /// The limit.
         limit: usize,
     },
     /// The records take more than is looked at without compression.
-    #[error("the records of the batch take more than {limit} bytes without compression; send them in smaller batches")]
+    #[error("the batch exceeds {limit} bytes uncompressed; send smaller batches")]
     UnpacksTooLarge {
         /// The limit.
         limit: usize,
     },
     /// Nothing is wrong so far: the batch, to be appended by a thread that has time.
-    #[error("looking at the batch takes longer than others can wait")]
+    #[error("validating the batch requires a blocking thread")]
     TakesLong(Bytes),
     /// Larger than a segment may be.
-    #[error("the batch has {size} bytes and the topic's segment.bytes is {limit}")]
+    #[error("the batch is {size} bytes, which exceeds the topic's segment.bytes of {limit}")]
     LargerThanSegment {
         /// Bytes of the batch.
         size: usize,
@@ -118,10 +119,10 @@ pub enum AppendError {
         records: Vec<RecordError>,
     },
     /// A codec that this topic or release does not take.
-    #[error("the batch's compression is not supported here: {0}")]
+    #[error("unsupported compression: {0}")]
     UnsupportedCompression(String),
     /// The producer's epoch is older than one that was seen.
-    #[error("producer {producer_id} has epoch {epoch}, and {current} was seen already")]
+    #[error("producer {producer_id} is fenced: its epoch is {epoch}, but the current epoch is {current}")]
     InvalidProducerEpoch {
         /// Whose.
         producer_id: i64,
@@ -131,7 +132,7 @@ pub enum AppendError {
         current: i16,
     },
     /// The producer's sequence has a gap.
-    #[error("producer {producer_id} sent sequence {sequence} where {expected} was expected")]
+    #[error("producer {producer_id} sent out-of-order sequence {sequence}, expected {expected}")]
     OutOfOrderSequence {
         /// Whose.
         producer_id: i64,
@@ -151,7 +152,8 @@ pub enum AppendError {
     },
     /// A marker of a coordinator that another has followed.
     #[error(
-        "the coordinator with epoch {coordinator_epoch} ends a transaction of producer {producer_id}, and one with epoch {current} did so already"
+        "the transaction marker for producer {producer_id} has coordinator epoch {coordinator_epoch}, but the \
+         current coordinator epoch is {current}"
     )]
     TransactionCoordinatorFenced {
         /// Whose transaction.
@@ -162,16 +164,16 @@ pub enum AppendError {
         current: i32,
     },
     /// As many transactions are open in the log as it remembers producers.
-    #[error("{limit} transactions are open in the partition, and no more fit")]
+    #[error("the partition has reached its limit of {limit} open transactions")]
     TooManyTransactions {
         /// The limit.
         limit: usize,
     },
     /// Another leader epoch has begun, or this broker does not lead any more.
-    #[error("this broker does not lead the partition in that epoch")]
+    #[error("this broker is not the partition leader in that epoch")]
     NotLeader,
     /// The log has grown since the records were decided on.
-    #[error("somebody else has written to the partition meanwhile")]
+    #[error("the partition was written to concurrently")]
     WrittenSince,
     /// The disk.
     #[error(transparent)]
@@ -204,7 +206,7 @@ impl From<BatchError> for AppendError {
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// Below the log start or beyond the log end.
-    #[error("offset {offset} is outside {start}..={end}")]
+    #[error("offset {offset} is out of range: the log has offsets {start} to {end}")]
     OutOfRange {
         /// What was asked.
         offset: i64,

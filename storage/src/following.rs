@@ -91,7 +91,9 @@ impl PartitionLog {
         // The leader's log may begin inside a batch, which comes whole.
         let is_begun_before = before.is_none() && end == self.log_start_offset() && last >= end;
         if base < 0 || last < base || last == i64::MAX || (base < end && !is_begun_before) {
-            return Err(AppendError::Corrupt(format!("it has offsets {base} to {last}, and the log ends at {end}")));
+            return Err(AppendError::Corrupt(format!(
+                "it has offsets {base} to {last}, but the log end offset is {end}"
+            )));
         }
         Ok(())
     }

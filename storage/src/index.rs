@@ -143,7 +143,7 @@ impl<const N: usize> IndexFile<N> {
         if self.pending.len().is_multiple_of(PENDING_BYTES / N)
             && let Err(error) = self.write(disk)
         {
-            warn!(%error, "an index could not be written; it is tried again");
+            warn!(%error, "failed to write an index; retrying later");
         }
     }
 

@@ -42,7 +42,7 @@ pub(crate) fn visit_intact(
                 return Err("the offset does not belong to the segment".to_owned());
             }
             is_done = visit(batch, at).is_break();
-            if is_done { Err("the visit has ended".to_owned()) } else { Ok(()) }
+            if is_done { Err("the scan was stopped".to_owned()) } else { Ok(()) }
         })?;
         if is_done || ended.invalid.is_none() {
             return Ok(());

@@ -316,7 +316,7 @@ impl PartitionLog {
         self.publish_segments(segments);
         self.update_manifest();
         if !is_first && let Err(error) = recovery::remove_old_snapshots(disk, &self.dir, end) {
-            warn!(partition = %self.partition, %error, "old producer snapshots stay for now");
+            warn!(partition = %self.partition, %error, "failed to delete old producer snapshots");
         }
         Ok(next)
     }

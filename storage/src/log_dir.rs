@@ -35,8 +35,8 @@ pub(crate) const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
 const DELETE_SUFFIX: &str = "-delete";
 const STRAY_SUFFIX: &str = "-stray";
 /// What is said at each start while there are such directories.
-const STRAYS_KEPT: &str = "directories with records of no topic are kept; move each -stray directory elsewhere, or remove \
-                           it, when you are sure that nobody needs its records";
+const STRAYS_KEPT: &str = "found stray partition directories that belong to no topic; move or remove each -stray directory if you do not \
+     need its records";
 /// The longest file name that common file systems take, bytes.
 const NAME_MAX_BYTES: usize = 255;
 
@@ -301,7 +301,10 @@ impl LogDir {
         let suffix = if is_known || !may_have_records(disk, dir) { DELETE_SUFFIX } else { STRAY_SUFFIX };
         let aside = self.rename_away(partition, suffix, Duration::ZERO)?;
         self.shared.inventory.forget(disk, partition);
-        warn!(log = %dir.display(), aside = %aside.display(), "a directory is not of the topic of its name; it is put aside");
+        warn!(
+            log = %dir.display(), aside = %aside.display(),
+            "partition directory set aside: its topic id does not match the topic"
+        );
         Ok(())
     }
 
@@ -350,7 +353,7 @@ impl LogDir {
             if may_have_records(disk, &dir) {
                 kept.push(name);
             } else if let Err(error) = disk.remove_dir(&dir) {
-                warn!(dir = %dir.display(), %error, "a directory without records cannot be removed; it stays");
+                warn!(dir = %dir.display(), %error, "failed to remove an empty partition directory");
             }
         }
         if let Some(first) = kept.first() {
@@ -426,7 +429,10 @@ impl LogDir {
         self.shared.uncheckpointed_bytes.store(0, Ordering::Release);
         let logs = logs.inspect(|log| {
             if let Err(error) = log.keep_restart_point() {
-                warn!(partition = %log.partition(), %error, "a restart point could not be written; a start after a crash reads more");
+                warn!(
+                    partition = %log.partition(), %error,
+                    "failed to write a recovery point; crash recovery will take longer"
+                );
             }
         });
         self.shared.checkpoints.update(&*self.shared.disk, logs)?;
@@ -446,7 +452,10 @@ impl LogDir {
         let open = logs.iter().filter(|log| !log.is_complete()).count();
         let unchecked = self.unchecked().len();
         if open + unchecked > 0 {
-            warn!(dir = %self.path.display(), open, unchecked, "not all logs are complete; the next start checks them");
+            warn!(
+                dir = %self.path.display(), open, unchecked,
+                "some logs were not closed cleanly; they will be recovered at the next start"
+            );
             return Ok(());
         }
         let marker = self.path.join(CLEAN_SHUTDOWN_FILE);

@@ -52,7 +52,7 @@ impl LogDirState {
     /// Flushes, unless a flush has failed before.
     fn flush(&self, path: &Path, flush: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         if let Some(reason) = self.offline() {
-            let text = format!("not tried, because flushing {} failed: {}", reason.path.display(), reason.error);
+            let text = format!("not attempted, because flushing {} failed: {}", reason.path.display(), reason.error);
             return Err(io::Error::other(text));
         }
         let flushed = flush();
@@ -62,7 +62,11 @@ impl LogDirState {
             let reason = OfflineReason { path: path.to_owned(), error: error.to_string() };
             // Of several that fail at once, one tells.
             if self.offline.set(reason).is_ok() {
-                error!(path = %path.display(), %error, "flushing failed, so the log directory takes no more writes until the broker is restarted; what is there can be read. Check the disk (dmesg), then restart");
+                error!(
+                    path = %path.display(), %error,
+                    "flush failed; the log directory is read-only until the broker restarts; check the disk (dmesg), \
+                     then restart"
+                );
             }
         }
         flushed

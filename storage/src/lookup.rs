@@ -172,7 +172,7 @@ fn each_record(batch: &Batch<'_>, from: i64, mut visit: impl FnMut(Found) -> Con
         }
     });
     let Some(unreadable) = walked.err().filter(|_| !is_done) else { return };
-    debug!(offset = batch.base_offset(), error = %unreadable, "a batch does not unpack");
+    debug!(offset = batch.base_offset(), error = %unreadable, "failed to decompress a batch");
     if batch.last_offset() >= from {
         let _ = visit((batch.base_offset().max(from), batch.max_timestamp()));
     }

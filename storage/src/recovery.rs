@@ -198,7 +198,7 @@ fn begin_at(
     mut begun: Recovered,
 ) -> Result<Recovered, StorageError> {
     let start = begun.log_start_offset;
-    warn!(log = %dir.display(), start, "all records were deleted before the crash; the log begins anew behind them");
+    warn!(log = %dir.display(), start, "log reset to its start offset: all its records were deleted before the crash");
     manifest::remove(disk, dir)?;
     for segment in segments {
         segment.put_aside(disk)?;
@@ -285,7 +285,7 @@ fn replay(
         let mut is_first = true;
         let ended = scan(&*file, segment.path(), start..segment.size(), false, |batch, _| {
             if is_first && start > 0 && batch.base_offset() > from {
-                return Err("the index leads past the wanted batch".to_owned());
+                return Err("the index points past the requested batch".to_owned());
             }
             is_first = false;
             // Heard of now, as far as we know: a retry may be under way, whatever time the records carry.

@@ -93,7 +93,7 @@ impl Opening<'_> {
                 return Ok(Some((Arc::new(segment), end)));
             }
         }
-        warn!(segment = %segment.path().display(), "an index is missing or does not fit; it is rebuilt");
+        warn!(segment = %segment.path().display(), "rebuilding a missing or invalid index");
         Ok(None)
     }
 
@@ -141,7 +141,7 @@ impl Opening<'_> {
             return Err(corrupt(reason.clone()));
         }
         if let Some(next) = self.next.filter(|next| *next < end) {
-            return Err(corrupt(format!("it ends at offset {end}, and the next segment begins at {next}")));
+            return Err(corrupt(format!("it ends at offset {end}, but the next segment starts at {next}")));
         }
         if walked.has_aborts {
             self.rebuild_aborted(&segment, older)?;
@@ -212,7 +212,7 @@ impl Opening<'_> {
             })?;
             self.may_cut(&segment, ended.position, end, reason, length)?;
         } else if end < self.recovery_point {
-            self.may_cut(&segment, length, end, "records that were flushed are missing".to_owned(), length)?;
+            self.may_cut(&segment, length, end, "flushed records are missing".to_owned(), length)?;
         }
         epochs.save(self.disk, self.dir)?;
         segment.settle_indexes(self.disk)?;
@@ -242,11 +242,11 @@ impl Opening<'_> {
         let mut rewriter = Rewriter::default();
         let ended = scan(&*file, segment.path(), segment.size()..length, true, |batch, position| {
             if batch.base_offset() < end || batch.last_offset() < batch.base_offset() {
-                return Err(format!("offset {} comes after {end}", batch.base_offset()));
+                return Err(format!("offset {} is out of order after {end}", batch.base_offset()));
             }
             // The checksum does not cover the offset.
             if !segment.can_hold(batch.last_offset()) {
-                return Err(format!("offset {} does not belong here", batch.last_offset()));
+                return Err(format!("offset {} is out of range for the segment", batch.last_offset()));
             }
             end = batch.next_offset();
             // A closed segment was flushed successfully before the next one was created.
@@ -281,7 +281,11 @@ impl Opening<'_> {
             return Err(StorageError::Corrupt { path: segment.path().to_owned(), position, reason });
         }
         let bytes = length - position;
-        info!(segment = %segment.path().display(), position, bytes, reason, "the end of the log was not written whole before the crash; it is cut off. Nothing acknowledged with acks=all is in it");
+        info!(
+            segment = %segment.path().display(), position, bytes, reason,
+            "log truncated: removed an incomplete write after a crash; no records acknowledged with acks=all were \
+             affected"
+        );
         Ok(())
     }
 }

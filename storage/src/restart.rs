@@ -202,7 +202,10 @@ pub(crate) fn resume(
         if segment.resume(disk, &point, length)? {
             return Ok((Some(Resumed { segment, producers, point }), flushed));
         }
-        warn!(segment = %segment.path().display(), offset, "the files do not agree with a restart point; more of the log is read");
+        warn!(
+            segment = %segment.path().display(), offset,
+            "recovery point does not match the segment files; recovering from an earlier offset"
+        );
     }
     Ok((None, flushed))
 }

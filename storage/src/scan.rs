@@ -45,7 +45,7 @@ pub(crate) fn scan(
             // A batch larger than a block is mapped: its length may be rubbish, and memory is not there for that.
             let needed = announced(&block);
             if needed as u64 > left {
-                let invalid = Some(format!("a batch of {needed} bytes is announced, and {left} are there"));
+                let invalid = Some(format!("the batch header declares {needed} bytes, but only {left} remain"));
                 return Ok(ScanEnd { position, invalid });
             }
             let map = file.map(position, needed).map_err(read_error)?;
@@ -70,7 +70,7 @@ fn walk(
     let mut at = 0;
     while at < block.len() {
         match Batch::parse(&block[at..]) {
-            Ok(batch) if check_crc && !batch.is_crc_valid() => return (at, Some("the checksum is wrong".to_owned())),
+            Ok(batch) if check_crc && !batch.is_crc_valid() => return (at, Some("checksum mismatch".to_owned())),
             Ok(batch) => {
                 if let Err(reason) = visit(&batch, position + at as u64) {
                     return (at, Some(reason));

@@ -332,7 +332,7 @@ impl Segment {
             self.torn.store(true, Ordering::Release);
             // If this fails too, the next append tries again, and the next start cuts what is left.
             if let Err(error) = self.cut_torn(&*file, position) {
-                warn!(%error, "a batch that was not written whole could not be cut off");
+                warn!(%error, "failed to truncate a partially written batch");
             }
             return Err(StorageError::io("write", &self.path)(error));
         }

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use tracing::{info, warn};
+use tracing::{debug, warn};
 
 use crate::error::StorageError;
 use crate::log::{ALL_COMMITTED, PartitionLog, Writer, lock};
@@ -42,7 +42,8 @@ impl PartitionLog {
         let (stay, go) = segments.split_at(segments.partition_point(|segment| segment.base_offset() <= offset));
         let Some(active) = stay.last() else { return self.begin_with(&mut writer, start) };
         let kept = active.kept_below(&*self.shared.disk, offset)?;
-        info!(partition = %self.partition, from = end, to = kept.end_offset.max(start), "the log is cut off where its leader's goes on otherwise");
+        // The caller knows the cause, and logs it at a higher level.
+        debug!(partition = %self.partition, from = end, to = kept.end_offset.max(start), "truncating segments");
         if kept.end_offset < start {
             return self.begin_with(&mut writer, start);
         }
@@ -60,7 +61,7 @@ impl PartitionLog {
         let mut writer = lock(&self.writer);
         self.check_open()?;
         writer.office.check_follows()?;
-        info!(partition = %self.partition, offset, "the log begins anew, where its leader's does");
+        debug!(partition = %self.partition, offset, "resetting the log to a new start offset");
         self.begin_with(&mut writer, offset)
     }
 
@@ -118,7 +119,10 @@ impl PartitionLog {
         // It counts the entries of the indexes, which are to be in the files.
         let is_noted = active.write_indexes(disk).and_then(|()| self.write_last_snapshot(&writer.producers));
         if let Err(error) = is_noted {
-            warn!(partition = %self.partition, %error, "a restart point could not be written; a start after a crash reads more");
+            warn!(
+                partition = %self.partition, %error,
+                "failed to write a recovery point; crash recovery will take longer"
+            );
         }
         Ok(())
     }

@@ -55,7 +55,7 @@ pub(crate) fn prepare(
         other => other.into(),
     })?;
     if batch.size_bytes() != bytes.len() {
-        return Err(invalid("a produce request carries exactly one batch per partition".into()));
+        return Err(invalid("a produce request must contain exactly one batch per partition".into()));
     }
     if origin == AppendOrigin::Coordinator {
         return Ok(own(bytes));
@@ -106,20 +106,20 @@ fn invalid(reason: String) -> AppendError {
 
 fn check_header(batch: &Batch<'_>) -> Result<(), AppendError> {
     if batch.base_offset() != 0 {
-        return Err(invalid(format!("the base offset of a producer's batch is 0, not {}", batch.base_offset())));
+        return Err(invalid(format!("the base offset of a produced batch must be 0, not {}", batch.base_offset())));
     }
     if batch.is_control() {
-        return Err(invalid("only coordinators write control batches".into()));
+        return Err(invalid("clients must not write control batches".into()));
     }
     if batch.record_count() <= 0 {
-        return Err(invalid(format!("a batch has at least one record, not {}", batch.record_count())));
+        return Err(invalid(format!("a batch must contain at least one record, not {}", batch.record_count())));
     }
     if batch.last_offset_delta() != batch.record_count() - 1 {
         let (delta, count) = (batch.last_offset_delta(), batch.record_count());
-        return Err(invalid(format!("the last offset delta {delta} does not fit {count} records")));
+        return Err(invalid(format!("the last offset delta {delta} does not match the record count {count}")));
     }
     if batch.has_producer_id() && batch.base_sequence() < 0 {
-        return Err(invalid("a batch with a producer id has a sequence".into()));
+        return Err(invalid("a batch with a producer id must have a sequence number".into()));
     }
     Ok(())
 }
@@ -202,10 +202,10 @@ impl fmt::Display for Fault {
             Fault::NoKey => write!(f, "Compacted topic cannot accept message without key"),
             Fault::Timestamp(timestamp) => write!(
                 f,
-                "Timestamp {timestamp} is further from now than message.timestamp.before.max.ms or \
+                "Timestamp {timestamp} is outside the range that message.timestamp.before.max.ms and \
                  message.timestamp.after.max.ms allow"
             ),
-            Fault::AppendTime => write!(f, "Producers do not set the log append time"),
+            Fault::AppendTime => write!(f, "Producers must not set the timestamp type to LogAppendTime"),
         }
     }
 }
@@ -229,7 +229,7 @@ impl Faults {
     /// One wrong record refuses the batch, and one wrong time says of all that it is about time.
     fn refuse(self) -> Result<(), AppendError> {
         let Some((index, first)) = self.named.first() else { return Ok(()) };
-        let reason = format!("{} records of the batch are refused; record {index}: {first}", self.count);
+        let reason = format!("{} records in the batch were rejected; record {index}: {first}", self.count);
         let one = |(index, fault): &(u32, Fault)| RecordError { index: *index, reason: fault.to_string() };
         let records = self.named.iter().map(one).collect();
         Err(match self.has_timestamps {

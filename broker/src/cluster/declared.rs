@@ -27,7 +27,7 @@ impl Cluster {
         let found = match read(path.clone()).await {
             Ok(found) => found,
             Err(problem) => {
-                error!("no topic of ottla.topics.file was made: {problem}");
+                error!("failed to read ottla.topics.file; no topics were created: {problem}");
                 return;
             }
         };
@@ -45,15 +45,12 @@ impl Cluster {
                     failed += 1;
                     error!("{place}: {what}: {reason}");
                 }
-                Found::Skipped { what, place } => info!("{place}: left alone: {what}"),
+                Found::Skipped { what, place } => info!("{place}: skipped: {what}"),
             }
         }
         match failed {
-            0 => info!(path, unchanged, failed, "topics are as ottla.topics.file declares them"),
-            _ => info!(
-                path,
-                unchanged, failed, "topics are as ottla.topics.file declares them, but for those that failed"
-            ),
+            0 => info!(path, unchanged, failed, "applied ottla.topics.file"),
+            _ => info!(path, unchanged, failed, "applied ottla.topics.file with errors"),
         }
     }
 }
@@ -120,7 +117,7 @@ async fn change(cluster: &Arc<Cluster>, name: &str, changes: &[Change]) -> Resul
     }
     let count = changes.iter().find(|change| change.what == declared::PARTITIONS).and_then(|change| change.to.as_ref());
     if let Some(count) = count {
-        let not_a_number = || Refusal::new(ErrorCode::INVALID_PARTITIONS, format!("{count} is no number"));
+        let not_a_number = || Refusal::new(ErrorCode::INVALID_PARTITIONS, format!("{count} is not a valid number"));
         cluster.grow(name, count.parse().map_err(|_| not_a_number())?, None, false).await?;
     }
     match alteration {

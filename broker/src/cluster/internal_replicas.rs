@@ -73,7 +73,7 @@ impl Cluster {
                 continue;
             };
             if let Err(error) = self.propose(command).await {
-                warn!(topic = name, %error, "failed to raise the replication of an internal topic; retrying");
+                warn!(topic = name, %error, "failed to increase the replication factor of an internal topic; retrying");
             }
             proposed = true;
         }

@@ -67,8 +67,8 @@ impl MetadataBudget {
         }
         reserved.log_refusal();
         let message = format!(
-            "The request needs {growth_bytes} bytes of memory on broker {}, which has {available_bytes} left for metadata. \
-             Delete unused topics, ACLs or users, or raise ottla.memory.limit.",
+            "The request needs {growth_bytes} bytes of memory on broker {}, which has {available_bytes} bytes left \
+             for metadata. Delete unused topics, ACLs or users, or raise ottla.memory.limit.",
             self.node_id
         );
         let refusal = Refusal::new(ErrorCode::POLICY_VIOLATION, message);

@@ -6,6 +6,7 @@
 mod declared;
 mod internal_replicas;
 mod metadata_budget;
+mod partition_events;
 mod peer_keys;
 mod peers;
 mod producer_ids;
@@ -226,7 +227,8 @@ impl Cluster {
         if timeout(limit, gathered).await.is_err() && expected.is_some() {
             let known = self.image().brokers().count();
             warn!(
-                "{known} of the {wanted} listed nodes have registered as brokers; new topics get their replicas there"
+                "timed out waiting for brokers: {known} of the {wanted} listed nodes have registered; new topics are \
+                 placed on the registered brokers only"
             );
         }
     }
@@ -238,7 +240,9 @@ impl Cluster {
         if following.as_ref().is_some_and(|last| Arc::ptr_eq(last, &image)) {
             return false;
         }
-        *following = Some(Arc::clone(&image));
+        if let Some(previous) = following.replace(Arc::clone(&image)) {
+            partition_events::log(&previous, &image, self.node_id());
+        }
         self.metadata_budget.follow(&image);
         self.quotas.follow(&image);
         self.telemetry.follow(&image);
@@ -246,7 +250,7 @@ impl Cluster {
             Ok(config) => Arc::new(config),
             Err(error) => {
                 METADATA_ERRORS.add(1);
-                error!(%error, "a dynamic configuration is not in force");
+                error!(%error, "failed to apply the dynamic configuration; keeping the previous one");
                 Arc::clone(&self.config())
             }
         };

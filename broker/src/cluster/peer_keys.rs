@@ -52,7 +52,9 @@ impl PeerKeys {
                 found => match found.and_then(|found| Ok((found, read(&self.settings, self.secret.as_deref())?))) {
                     Ok((digest, security)) => (last.digest, last.security) = (digest, security),
                     // One file may be there, and the other not yet.
-                    Err(problem) => warn!("other nodes are reached with the certificates there were: {problem}"),
+                    Err(problem) => warn!(
+                        "failed to reload the inter-broker TLS certificates; keeping the previous ones: {problem}"
+                    ),
                 },
             }
         }

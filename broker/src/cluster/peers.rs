@@ -58,7 +58,9 @@ impl Peers {
         let connected = Connection::connect_as(address, &self.client_id, &self.keys.get().await).await;
         // Nothing else tells why nothing is replicated: whoever is asked answers, and refuses.
         connected.inspect_err(|error| match error {
-            ClientError::Login { .. } | ClientError::Tls { .. } => warn!("another broker cannot be reached: {error}"),
+            ClientError::Login { .. } | ClientError::Tls { .. } => {
+                warn!("failed to connect to another broker: {error}")
+            }
             _ => {}
         })
     }
@@ -114,8 +116,7 @@ impl Peers {
             Some(name) => broker.listener(name),
             None => broker.listeners.first(),
         });
-        let no_broker =
-            || ClientError::NoBroker { reason: format!("the cluster has no address of broker {broker_id}") };
+        let no_broker = || ClientError::NoBroker { reason: format!("no address is registered for broker {broker_id}") };
         let listener = listener.ok_or_else(no_broker)?;
         let (host, port) = (&listener.host, listener.port);
         Ok(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })

@@ -31,7 +31,7 @@ pub(super) fn check_schemas_kept(topic: &str, configs: &BTreeMap<String, String>
         return Ok(());
     }
     let message =
-        format!("{SCHEMAS_TOPIC} keeps every schema for ever: its {POLICY} must be {COMPACT}, and is {policy}");
+        format!("{SCHEMAS_TOPIC} must retain schemas indefinitely: its {POLICY} must be {COMPACT}, not {policy}");
     Err(Refusal::new(ErrorCode::INVALID_CONFIG, message))
 }
 
@@ -44,8 +44,8 @@ pub(crate) fn check_deletion(topic: &str, config: &BrokerConfig) -> Result<(), R
         return Ok(());
     }
     let message = format!(
-        "{SCHEMAS_TOPIC} has all schemas of the Schema Registry, without which records cannot be read; to delete it all the \
-         same, start the broker with ottla.registry.listener=none"
+        "{SCHEMAS_TOPIC} stores the Schema Registry's schemas, which consumers need to decode records; to delete it \
+         anyway, start the broker with ottla.registry.listener=none"
     );
     Err(Refusal::new(ErrorCode::POLICY_VIOLATION, message))
 }

@@ -63,9 +63,12 @@ impl Session {
         };
         let ms = |begun: Instant| begun.elapsed().as_millis() as u64;
         match timeout_at(begun + LEAVING_TIMEOUT, leaving).await {
-            Ok(true) => info!(ms = ms(begun), "others lead what this broker led"),
+            Ok(true) => info!(ms = ms(begun), "controlled shutdown completed: leadership moved to other brokers"),
             Ok(false) | Err(_) => {
-                warn!(ms = ms(begun), "stopping although others have not taken over what this broker leads");
+                warn!(
+                    ms = ms(begun),
+                    "controlled shutdown did not complete; stopping before leadership has moved to other brokers"
+                );
             }
         }
     }
@@ -166,7 +169,7 @@ fn replaced(cluster: &Cluster, code: ErrorCode) -> Option<String> {
             "another process has registered as broker {}, at {}:{}",
             run.broker_id, listener.host, listener.port
         ),
-        None => format!("broker {} is not registered any more", run.broker_id),
+        None => format!("broker {} is no longer registered", run.broker_id),
     };
-    Some(format!("{who} ({code}): give each node a node.id and a data directory of its own"))
+    Some(format!("{who} ({code}): give each node a unique node.id and its own data directory"))
 }

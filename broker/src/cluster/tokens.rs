@@ -38,7 +38,7 @@ impl Cluster {
         match self.propose(Command::RemoveDelegationTokens(ids)).await {
             Ok(_) => info!(count, "delegation tokens expired"),
             // The next round tries again.
-            Err(error) => warn!(%error, count, "delegation tokens that have expired are still there"),
+            Err(error) => warn!(%error, count, "failed to remove expired delegation tokens"),
         }
     }
 }

@@ -40,7 +40,7 @@ impl Cluster {
             };
             if let Err(code) = created {
                 is_full |= code == ErrorCode::POLICY_VIOLATION;
-                warn!(topic = name, error = %code, "a topic could not be created on first use");
+                warn!(topic = name, error = %code, "failed to auto-create topic");
                 refused.insert(name.clone(), code);
             }
         }
@@ -56,7 +56,10 @@ impl Cluster {
             let shape = shape(*partitions, *replication_factor);
             let configs = cleanup_policy.iter().map(|policy| ("cleanup.policy".to_string(), policy.clone())).collect();
             if let Err(error) = self.create(name, &shape, configs).await {
-                warn!(topic = name, partitions, replication_factor, %error, "a topic of create.topics could not be created");
+                warn!(
+                    topic = name, partitions, replication_factor, %error,
+                    "failed to create a topic listed in create.topics"
+                );
             }
         }
     }
@@ -88,7 +91,7 @@ impl Cluster {
     ) -> Result<(), Refusal> {
         keep_schemas(name, &mut configs)?;
         let assignments = self.place(&self.image(), shape, 0)?;
-        let id = new_id().map_err(|code| Refusal::new(code, "no random bytes for a topic id"))?;
+        let id = new_id().map_err(|code| Refusal::new(code, "failed to generate a random topic id"))?;
         let topic = NewTopic { name: name.into(), id, assignments, configs };
         validate_topic_configs(&self.config(), &topic.configs)?;
         let partitions = topic.assignments.len();
@@ -133,7 +136,7 @@ impl Cluster {
         let key = key.filter(|key| self.source.expected_brokers().is_some() || self.source.get(key).is_some());
         let possible = i16::try_from(brokers).unwrap_or(i16::MAX).max(1);
         if let Some(key) = key.filter(|_| wanted > possible) {
-            warn!("{key}={wanted} needs as many brokers; a new topic gets {possible}");
+            warn!("{key}={wanted} exceeds the number of brokers; using {possible} for the new topic");
         }
         wanted.min(possible)
     }
@@ -194,16 +197,16 @@ impl Cluster {
         let idle: Vec<_> = idle_changes(&alteration).into_iter().map(|(key, why)| (key.to_owned(), why)).collect();
         self.submit(Command::AlterConfigs(vec![alteration])).await?;
         for (key, why) in idle {
-            warn!(?resource, key, why, "a setting is taken and kept, and has no effect");
+            warn!(resource = resource.to_string(), key, why, "setting is stored but has no effect");
         }
         Ok(())
     }
 
     /// A command with one item.
     async fn submit(self: &Arc<Self>, command: Command) -> Result<(), Refusal> {
-        let not_taken = |code| Refusal::new(code, "the metadata log did not take the change");
+        let not_taken = |code| Refusal::new(code, "the change could not be committed to the metadata log");
         let applied = self.propose(command).await.map_err(not_taken)?;
-        let no_answer = || Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the metadata log gave no answer");
+        let no_answer = || Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result");
         applied.into_items().into_iter().next().unwrap_or_else(|| Err(no_answer()))
     }
 }

@@ -162,7 +162,11 @@ fn code_of(partition: &Partition, error: &ReadError) -> ErrorCode {
 }
 
 fn refused(partition: &Partition, error: &DownError) -> ErrorCode {
-    warn!(%partition, %error, "records cannot be converted for an old consumer; upgrade the consumer to 0.11 or newer, or set compression.type of the topic to another codec");
+    warn!(
+        %partition, %error,
+        "failed to down-convert records for an old consumer; upgrade the consumer to 0.11 or newer, or set the \
+         topic's compression.type to another codec"
+    );
     match error {
         DownError::Zstd => ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
         DownError::Batch(BatchError::Compression(CodecError::TooLarge { .. })) => ErrorCode::MESSAGE_TOO_LARGE,

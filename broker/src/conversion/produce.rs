@@ -29,7 +29,10 @@ impl Conversions {
                 partition.traffic().count(Flow::ProduceRequests, 1);
                 partition.traffic().count(Flow::FailedProduceRequests, 1);
                 partition.traffic().count(Flow::BytesRejected, size_bytes as u64);
-                warn!(%partition, %error, "messages of an old producer refused; check the producer and the network between");
+                warn!(
+                    %partition, %error,
+                    "rejected invalid messages from an old producer; check the producer and the network"
+                );
                 AppendFailure::new(code(&error), error.to_string())
             })
         };

@@ -104,9 +104,9 @@ async fn send<R: Request>(
     let answer = tokio::select! {
         answer = answer => answer,
         _ = images.wait_for(|image| !is_right(image)) => {
-            Err(ClientError::NoBroker { reason: "another broker has taken over".to_owned() })
+            Err(ClientError::NoBroker { reason: "leadership moved to another broker".to_owned() })
         }
     };
     // A broker that is gone is no news.
-    answer.inspect_err(|error| debug!(broker_id, api = R::NAME, %error, "another broker did not answer"))
+    answer.inspect_err(|error| debug!(broker_id, api = R::NAME, %error, "inter-broker request failed"))
 }

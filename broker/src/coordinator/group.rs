@@ -6,8 +6,11 @@ use bytes::Bytes;
 use protocol::{ErrorCode, Uuid};
 use re2::Pattern;
 use state::cluster::{Image, OFFSETS_TOPIC};
-use state::group::{GroupCoordinator, GroupRecord, GroupRequest, GroupResponse, TopicMatcher};
+use state::group::{
+    GroupCoordinator, GroupRecord, GroupRequest, GroupResponse, RebalanceEvent, RebalanceStage, TopicMatcher,
+};
 use storage::TxnMarker;
+use tracing::info;
 
 use super::coordinators::{Coordinators, index_of};
 use super::door::{Awaited, InTransaction};
@@ -55,7 +58,7 @@ impl Groups {
                     GROUP_LOADS.took(took);
                     machine.on_loaded(now);
                 },
-                |effect, _, _| match effect {},
+                |event, _, _| log_rebalance(&event),
             )
         };
         Arc::new(Groups { coordinators: Coordinators::new(cluster, OFFSETS_TOPIC, start) })
@@ -162,6 +165,19 @@ impl Groups {
         for receiver in self.submit_to_all(|| GroupRequest::TopicsDeleted(topics.clone())).await {
             // One that has to load again keeps them, as Apache Kafka's does, until they expire: nobody is told them.
             let _ = receiver.await;
+        }
+    }
+}
+
+fn log_rebalance(event: &RebalanceEvent) {
+    let RebalanceEvent { group_id: group, stage, epoch, members } = event;
+    match stage {
+        RebalanceStage::Started(reason) => {
+            info!(group, generation = epoch, members, reason = reason.to_string(), "group rebalance started");
+        }
+        RebalanceStage::Completed => info!(group, generation = epoch, members, "group rebalance completed"),
+        RebalanceStage::EpochBumped(reason) => {
+            info!(group, epoch, members, reason = reason.to_string(), "consumer group rebalance started");
         }
     }
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use protocol::records::{self, Batch};
 use state::machine::Machine;
 use tokio::time::Instant;
-use tracing::info;
+use tracing::{debug, info};
 
 use crate::error::PartitionError;
 use crate::partition::Partition;
@@ -62,6 +62,9 @@ pub(crate) trait RecordCodec<R>: Send + Sync + 'static {
     }
 }
 
+/// A load that takes this long delays clients noticeably.
+const SLOW_LOAD_MS: u64 = 100;
+
 /// What came of the log's records.
 #[derive(Default)]
 struct Loaded {
@@ -90,7 +93,7 @@ pub(super) async fn load<M: Machine, C: RecordCodec<M::Record>>(
                 let batch = batch.map_err(|error| damaged(error.to_string()))?;
                 // What it says is about to be believed, and no client checks it after us.
                 if !batch.is_crc_valid() {
-                    return Err(damaged("the checksum is wrong".to_owned()));
+                    return Err(damaged("checksum mismatch".to_owned()));
                 }
                 offset = batch.next_offset();
                 take(&batch, codec, machine, &mut loaded);
@@ -102,8 +105,12 @@ pub(super) async fn load<M: Machine, C: RecordCodec<M::Record>>(
         tokio::task::yield_now().await;
     }
     let Loaded { applied, skipped } = loaded;
-    if applied + skipped > 0 {
-        info!(partition = %partition, applied, skipped, ms = started.elapsed().as_millis() as u64, "coordinator loaded");
+    let ms = started.elapsed().as_millis() as u64;
+    // A broker loads up to a hundred of these at startup, so only the unusual ones are worth a line.
+    if skipped > 0 || ms >= SLOW_LOAD_MS {
+        info!(partition = %partition, applied, skipped, ms, "coordinator loaded");
+    } else if applied > 0 {
+        debug!(partition = %partition, applied, skipped, ms, "coordinator loaded");
     }
     Ok(())
 }

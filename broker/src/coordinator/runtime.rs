@@ -90,7 +90,7 @@ where
                     // Its topic was deleted, or the broker stops: nobody opens this log again.
                     return;
                 }
-                error!(partition = %led.partition, %error, "a coordinator cannot load its log; trying again");
+                error!(partition = %led.partition, %error, "coordinator failed to load its log; retrying");
                 // Whoever waits is told now (their receivers fail) instead of when their clients lose patience.
                 while queue.try_recv().is_ok() {}
                 if queue.is_closed() {
@@ -104,8 +104,8 @@ where
             let performing = Performing { _held: held };
             let perform = |effect| perform(effect, &door, performing.clone());
             match Shell::new((&led, &term_of_work), &clock, &codec, machine, &perform).run(&mut queue).await {
-                Ended::AppendFailed => {
-                    warn!(partition = %led.partition, "a coordinator could not write its log; it loads again");
+                Ended::AppendFailed(error) => {
+                    warn!(partition = %led.partition, %error, "coordinator append failed; reloading");
                     drop(performing);
                     // Nobody sends; it ends when the last one has let go.
                     performed.recv().await;
@@ -128,7 +128,8 @@ where
 /// Why a machine does not go on.
 enum Ended {
     Stopped,
-    AppendFailed,
+    /// With the cause, for the log.
+    AppendFailed(String),
     /// Another broker leads, or this one in another epoch.
     Deposed,
 }
@@ -139,7 +140,7 @@ impl Ended {
         match error {
             AppendError::Closed => Ended::Stopped,
             AppendError::NotLeader => Ended::Deposed,
-            _ => Ended::AppendFailed,
+            _ => Ended::AppendFailed(error.to_string()),
         }
     }
 
@@ -147,7 +148,8 @@ impl Ended {
     fn by_loss(durable: &Result<Durable, oneshot::error::RecvError>) -> Ended {
         match durable {
             Ok(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)) => Ended::Deposed,
-            _ => Ended::AppendFailed,
+            Ok(Err(code)) => Ended::AppendFailed(code.to_string()),
+            _ => Ended::AppendFailed("the append was abandoned".to_owned()),
         }
     }
 }

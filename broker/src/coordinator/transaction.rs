@@ -192,7 +192,7 @@ fn perform(transactions: &Weak<Transactions>, effect: TransactionEffect, door: &
             match transactions.cluster.next_producer_id().await {
                 Ok(producer_id) => submit(&door, TransactionRequest::ProducerId(producer_id)).await,
                 Err(error) => {
-                    warn!(%error, "a transaction that ran too long is aborted when there is a producer id for it")
+                    warn!(%error, "failed to allocate a producer id; the abort of a timed-out transaction is delayed")
                 }
             }
         })),

@@ -72,7 +72,7 @@ pub(crate) async fn create(context: Context, request: CreateAclsRequest) -> Crea
     let wanted: Vec<Result<AclBinding, Refusal>> = wanted.collect();
     let acls: Vec<AclBinding> = wanted.iter().flatten().cloned().collect();
     let mut created = propose_all(&context, acls).await.into_iter();
-    let no_answer = || Err(Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the metadata log gave no answer"));
+    let no_answer = || Err(Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result"));
     let result =
         |wanted: Result<AclBinding, Refusal>| match wanted.and_then(|_| created.next().unwrap_or_else(no_answer)) {
             Ok(()) => AclCreationResult { error_message: no_words(), ..Default::default() },
@@ -93,13 +93,14 @@ async fn propose_all(context: &Context, acls: Vec<AclBinding>) -> Vec<Result<(),
     };
     let by = context.connection.principal();
     for ((acl, is_closing), _) in acls.iter().zip(closing).zip(&created).filter(|(_, created)| created.is_ok()) {
-        info!(?acl, %by, "ACL created");
+        info!(%acl, %by, "ACL created");
         if is_closing {
             let (kind, principal) = (acl.kind.name(), &acl.principal);
             warn!(
                 kind,
                 principal,
-                "this ACL is the first for all resources of its kind: with allow.everyone.if.no.acl.found they were open to everybody, and nobody else may use them from now on; give the others ACLs too, or delete this one"
+                "first wildcard ACL for this resource type: allow.everyone.if.no.acl.found no longer applies to it, \
+                 so all other principals are denied; add ACLs for them, or delete this ACL"
             );
         }
     }
@@ -120,7 +121,7 @@ pub(crate) async fn delete(context: Context, request: DeleteAclsRequest) -> Dele
         },
     };
     let by = context.connection.principal();
-    deleted.iter().flatten().flatten().for_each(|acl| info!(?acl, %by, "ACL deleted"));
+    deleted.iter().flatten().flatten().for_each(|acl| info!(%acl, %by, "ACL deleted"));
     let mut deleted = deleted.map(Vec::into_iter);
     let result = |wanted: Result<AclFilter, Refusal>| {
         let of_filter = match &mut deleted {
@@ -154,7 +155,7 @@ fn may(context: &Context, operation: Operation) -> Result<(), Refusal> {
 }
 
 fn not_taken(code: ErrorCode) -> Refusal {
-    Refusal::new(code, "the metadata log did not take the change")
+    Refusal::new(code, "the change could not be committed to the metadata log")
 }
 
 fn invalid(message: impl Into<String>) -> Refusal {

@@ -23,7 +23,7 @@ pub(crate) async fn handle(context: Context, request: AlterClientQuotasRequest) 
         let entity = QuotaEntity(entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect());
         let outcome = match &permitted {
             Err(refusal) => Err(refusal.clone()),
-            Ok(()) if outcomes.contains_key(&entity) => invalid(format!("Ignoring duplicate entity {entity:?}")),
+            Ok(()) if outcomes.contains_key(&entity) => invalid(format!("Ignoring duplicate entity {entity}")),
             Ok(()) => alteration(&context, &entity, ops).map(|alteration| alterations.push(alteration)),
         };
         outcomes.insert(entity, outcome);
@@ -35,10 +35,19 @@ pub(crate) async fn handle(context: Context, request: AlterClientQuotasRequest) 
     AlterClientQuotasResponse { entries, ..Default::default() }
 }
 
+/// The changes as the log shows them: `producer_byte_rate=1000000,request_percentage=<removed>`.
+fn describe(changes: &BTreeMap<String, Option<QuotaValue>>) -> String {
+    let described = changes.iter().map(|(key, value)| match value {
+        Some(QuotaValue(value)) => format!("{key}={value}"),
+        None => format!("{key}=<removed>"),
+    });
+    described.collect::<Vec<_>>().join(",")
+}
+
 fn alteration(context: &Context, entity: &QuotaEntity, ops: Vec<OpData>) -> Result<QuotaAlteration, Refusal> {
     let mut changes = BTreeMap::new();
     for OpData { key, value, remove } in ops {
-        let message = format!("Duplicate quota key {key} not updating quota for this entity {entity:?}");
+        let message = format!("Duplicate quota key {key} not updating quota for this entity {entity}");
         if changes.insert(key, (!remove).then_some(QuotaValue(value))).is_some() {
             return invalid(message);
         }
@@ -56,15 +65,15 @@ async fn alter(context: &Context, alterations: Vec<QuotaAlteration>, outcomes: &
     let results = match context.broker.cluster().propose(Command::AlterClientQuotas(alterations.clone())).await {
         Ok(applied) => applied.into_items(),
         Err(code) => {
-            let refusal = Refusal::new(code, "the metadata log did not take the change");
+            let refusal = Refusal::new(code, "the change could not be committed to the metadata log");
             vec![Err(refusal); alterations.len()]
         }
     };
     for (alteration, result) in alterations.into_iter().zip(results) {
         match result {
             Ok(()) => {
-                let (entity, changes) = (&alteration.entity.0, &alteration.changes);
-                info!(?entity, ?changes, client_id = &*context.client_id, "quotas changed");
+                let (entity, changes) = (alteration.entity.to_string(), describe(&alteration.changes));
+                info!(entity, changes, client_id = &*context.client_id, "quotas changed");
             }
             Err(refusal) => {
                 outcomes.insert(alteration.entity, Err(refusal));

@@ -92,7 +92,7 @@ fn check(
             check_replicas(image, replicas)?;
             let (before, after) = (partition.replication_factor(), replicas.len());
             if !may_resize && before != after {
-                let message = format!("The partition has {before} replicas, and would have {after}.");
+                let message = format!("The reassignment would change the replication factor from {before} to {after}.");
                 return Err(Refusal::new(ErrorCode::INVALID_REPLICATION_FACTOR, message));
             }
             if !partition.is_reassigning() && *replicas == partition.replicas {
@@ -119,7 +119,7 @@ async fn reassign(context: &Context, moves: Vec<(Place, Reassignment)>) -> Vec<(
             outcomes.filter_map(|(place, outcome)| Some((place, outcome.err()?))).collect()
         }
         Err(code) => {
-            let refusal = Refusal::new(code, "the metadata log did not take the change");
+            let refusal = Refusal::new(code, "the change could not be committed to the metadata log");
             places.into_iter().map(|place| (place, refusal.clone())).collect()
         }
     }
@@ -132,8 +132,8 @@ fn log(context: &Context, responses: &[ReassignableTopicResponse]) {
         for answered in &topic.partitions {
             let partition = answered.partition_index;
             match &answered.error_message {
-                Some(reason) => info!(topic = name, partition, client_id, reason, "partition not moved"),
-                None => info!(topic = name, partition, client_id, "partition moves, or is where it shall be"),
+                Some(reason) => info!(topic = name, partition, client_id, reason, "partition reassignment rejected"),
+                None => info!(topic = name, partition, client_id, "partition reassignment accepted"),
             }
         }
     }

@@ -49,7 +49,7 @@ fn refuse_those_of_settings(context: &Context, users: &mut Users) {
     let config = context.broker.config();
     for (user, outcome) in users.iter_mut().filter(|(user, _)| config.users.contains_key(*user)) {
         if outcome.as_ref().is_ok_and(|changes| changes.values().any(Option::is_some)) {
-            let message = format!("The password of {user} stands in the settings of the brokers: change it there");
+            let message = format!("The password of {user} is defined in the broker configuration; change it there");
             *outcome = Err(Refusal::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, message));
         }
     }
@@ -79,7 +79,7 @@ fn credential(upsertion: &ScramCredentialUpsertion) -> Result<StoredScram, Refus
     };
     let salted = &upsertion.salted_password;
     if salted.len() != length {
-        let message = format!("A salted password has {length} bytes in {mechanism}, this one {}", salted.len());
+        let message = format!("A {mechanism} salted password must be {length} bytes long, not {}", salted.len());
         return Err(Refusal::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, message));
     }
     let made = ScramCredential::of_salted_password(mechanism, salted, upsertion.salt.to_vec(), iterations);
@@ -100,7 +100,9 @@ async fn alter(context: &Context, users: Users) -> BTreeMap<String, Result<(), R
     }
     let results = match context.broker.cluster().propose(Command::AlterScramCredentials(alterations.clone())).await {
         Ok(applied) => applied.into_items(),
-        Err(code) => vec![Err(Refusal::new(code, "the metadata log did not take the change")); alterations.len()],
+        Err(code) => {
+            vec![Err(Refusal::new(code, "the change could not be committed to the metadata log")); alterations.len()]
+        }
     };
     let by = context.connection.principal();
     for (ScramAlteration { user, changes }, result) in alterations.into_iter().zip(results) {
@@ -109,7 +111,7 @@ async fn alter(context: &Context, users: Users) -> BTreeMap<String, Result<(), R
             let names = |some: &[(&i8, &Option<StoredScram>)]| {
                 some.iter().map(|(id, _)| if **id == 1 { "SCRAM-SHA-256" } else { "SCRAM-SHA-512" }).collect::<Vec<_>>()
             };
-            info!(user, set = ?names(&set), removed = ?names(&removed), %by, "SCRAM credentials changed");
+            info!(user, set = names(&set).join(","), removed = names(&removed).join(","), %by, "SCRAM credentials changed");
         }
         outcomes.insert(user, result);
     }

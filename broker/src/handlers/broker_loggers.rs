@@ -78,7 +78,8 @@ pub(crate) fn alter(context: &Context, wanted: AlterConfigsResource, validate_on
     }
     if !validate_only {
         logging::change(&changes);
-        info!(?changes, client_id = &*context.client_id, "log levels changed");
+        let levels = changes.iter().map(|(name, level)| format!("{name}={}", level.as_deref().unwrap_or("<default>")));
+        info!(changes = levels.collect::<Vec<_>>().join(","), client_id = &*context.client_id, "log levels changed");
     }
     Ok(())
 }

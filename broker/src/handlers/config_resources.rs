@@ -108,7 +108,7 @@ pub(crate) fn resource(context: &Context, resource_type: i8, name: &str) -> Resu
         BROKER => match name.parse::<i32>() {
             Ok(id) if context.broker.image().broker(id).is_some() => Ok(ConfigResource::Broker(id)),
             _ => {
-                let message = format!("There is no broker with id '{name}'.");
+                let message = format!("Broker '{name}' does not exist.");
                 Err(Refusal::new(ErrorCode::INVALID_REQUEST, message))
             }
         },
@@ -121,7 +121,7 @@ pub(crate) fn resource(context: &Context, resource_type: i8, name: &str) -> Resu
         }
         GROUP => Ok(ConfigResource::Group(name.to_owned())),
         other => {
-            let message = format!("configurations of resource type {other} are not served");
+            let message = format!("resource type {other} is not supported");
             Err(Refusal::new(ErrorCode::INVALID_REQUEST, message))
         }
     }

@@ -95,7 +95,7 @@ fn validate(context: &Context, topic: CreatableTopic, ahead: usize) -> Result<Ne
         assignments: &assignments,
     };
     let assignments = context.broker.cluster().place(&image, &shape, ahead);
-    let id = new_id().map_err(|code| Refusal::new(code, "no random bytes for a topic id"))?;
+    let id = new_id().map_err(|code| Refusal::new(code, "failed to generate a random topic id"))?;
     // A topic that exists is told so even when its shape or configuration would be wrong too.
     if image.topic(&topic.name).is_some() {
         return Err(Refusal::new(ErrorCode::TOPIC_ALREADY_EXISTS, format!("Topic '{}' already exists.", topic.name)));
@@ -114,7 +114,7 @@ async fn create(context: &Context, valid: Vec<NewTopic>) -> Vec<CreatableTopicRe
     let results = match context.broker.cluster().propose(Command::CreateTopics(valid.clone())).await {
         Ok(applied) => applied.into_items(),
         Err(code) => {
-            let refusal = Refusal::new(code, "the metadata log did not take the topic");
+            let refusal = Refusal::new(code, "the topic could not be committed to the metadata log");
             return valid.into_iter().map(|new| refused(new.name, refusal.clone())).collect();
         }
     };

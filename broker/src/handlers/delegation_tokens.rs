@@ -215,7 +215,7 @@ async fn propose(context: &Context, command: Command) -> Result<(), ErrorCode> {
     // The answer has no room for words.
     let refused = applied.into_items().into_iter().find_map(Result::err);
     refused.map_or(Ok(()), |refusal| {
-        warn!(reason = refusal.message, by = %context.connection.principal(), "delegation token not changed");
+        warn!(reason = refusal.message, by = %context.connection.principal(), "delegation token request rejected");
         Err(refusal.error)
     })
 }

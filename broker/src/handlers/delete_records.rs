@@ -86,7 +86,10 @@ async fn remember(context: &Context) -> bool {
     match written {
         Ok(Ok(())) => true,
         Ok(Err(error)) => {
-            error!(%error, "deleted records may come back after a crash: the checkpoint could not be written");
+            error!(
+                %error,
+                "failed to write the log start offset checkpoint; deleted records may reappear after a crash"
+            );
             false
         }
         Err(_) => false,

@@ -144,8 +144,8 @@ async fn delete(context: &Context, results: &mut [DeletableTopicResult], doomed:
             let deleted = doomed.values().map(|place| &results[*place]).filter(|result| !result.error_code.is_error());
             let named = deleted.filter_map(|result| Some((result.name.clone()?, result.topic_id)));
             let topics: Vec<(String, Uuid)> = named.collect();
-            let names: Vec<&String> = topics.iter().map(|(name, _)| name).collect();
-            info!(topics = ?names, client_id = &*context.client_id, "topics deleted");
+            let names: Vec<&str> = topics.iter().map(|(name, _)| name.as_str()).collect();
+            info!(topics = names.join(","), client_id = &*context.client_id, "topics deleted");
             context.broker.groups().topics_deleted(topics).await;
         }
         Err(code) => {

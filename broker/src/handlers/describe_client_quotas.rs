@@ -60,18 +60,18 @@ fn filter(components: Vec<ComponentData>) -> Result<BTreeMap<String, Match>, Ref
         }
         let wanted = match (match_type, r#match) {
             (EXACT, Some(name)) => Match::Name(Some(name)),
-            (EXACT, None) => return invalid("Exact match asked for, but no name given to match.".into()),
+            (EXACT, None) => return invalid("An exact match requires an entity name.".into()),
             (DEFAULT, None) => Match::Name(None),
             (SPECIFIED, None) => Match::Any,
             (DEFAULT | SPECIFIED, Some(name)) => {
-                return invalid(format!("The name {name} was given, but the match type asks for none."));
+                return invalid(format!("The match type does not take an entity name, but {name} was given."));
             }
             (other, _) => return invalid(format!("Unknown match type {other}")),
         };
         filter.insert(entity_type, wanted);
     }
     if filter.contains_key(IP) && filter.len() > 1 {
-        return invalid("Addresses cannot be matched together with users or client ids.".into());
+        return invalid("IP filters cannot be combined with user or client id filters.".into());
     }
     Ok(filter)
 }

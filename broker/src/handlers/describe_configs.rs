@@ -34,9 +34,7 @@ pub(crate) async fn handle(context: Context, request: DescribeConfigsRequest) ->
             BROKER => broker(&context, &resource.resource_name),
             CLIENT_METRICS => client_metrics(&context, &resource.resource_name),
             GROUP => group(&context, &resource.resource_name),
-            other => {
-                Err((ErrorCode::INVALID_REQUEST, format!("configurations of resource type {other} are not served")))
-            }
+            other => Err((ErrorCode::INVALID_REQUEST, format!("resource type {other} is not supported"))),
         };
         let (error_code, error_message, rows) = match described {
             Ok(rows) => (ErrorCode::NONE, None, rows),

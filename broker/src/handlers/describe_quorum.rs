@@ -71,8 +71,8 @@ fn asks_for_metadata(topics: &[RequestedTopicData]) -> bool {
 
 fn refused(topics: Vec<RequestedTopicData>, error_code: ErrorCode) -> DescribeQuorumResponse {
     let message = match error_code {
-        ErrorCode::NOT_LEADER_OR_FOLLOWER => "This node does not lead the metadata quorum.",
-        _ => "Only partition 0 of __cluster_metadata can be described, and nothing beside it.",
+        ErrorCode::NOT_LEADER_OR_FOLLOWER => "This node is not the leader of the metadata quorum.",
+        _ => "The request must name only partition 0 of __cluster_metadata.",
     };
     let partition = |asked: RequestedPartitionData| PartitionData {
         partition_index: asked.partition_index,

@@ -119,7 +119,8 @@ async fn elect(
     }
     let count = elected.values().filter(|outcome| outcome.is_ok()).count();
     if count > 0 {
-        info!(?kind, partitions = count, client_id = &*context.client_id, "leaders elected");
+        let kind = if kind == ElectionKind::Preferred { "preferred" } else { "unclean" };
+        info!(kind, partitions = count, client_id = &*context.client_id, "leaders elected");
     }
     elected
 }

@@ -76,12 +76,17 @@ async fn find(context: &Context, key_type: i8, key: &str) -> Found {
             Some((host, port)) => {
                 Found { error_code: ErrorCode::NONE, error_message: None, node_id, host, port: i32::from(port) }
             }
-            None => Found::error(ErrorCode::COORDINATOR_NOT_AVAILABLE, "the coordinator has no listener of this name"),
+            None => {
+                Found::error(ErrorCode::COORDINATOR_NOT_AVAILABLE, "the coordinator has no listener with this name")
+            }
         },
         // The only one that every client takes for "ask again".
         Err(ErrorCode::REQUEST_TIMED_OUT | ErrorCode::NOT_CONTROLLER | ErrorCode::INVALID_REPLICATION_FACTOR) => {
-            Found::error(ErrorCode::COORDINATOR_NOT_AVAILABLE, "the topic that keeps it could not be created yet")
+            Found::error(
+                ErrorCode::COORDINATOR_NOT_AVAILABLE,
+                "the coordinator's internal topic could not be created yet",
+            )
         }
-        Err(code) => Found::error(code, "the topic that keeps it is not available"),
+        Err(code) => Found::error(code, "the coordinator's internal topic is not available"),
     }
 }

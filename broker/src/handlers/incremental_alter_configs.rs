@@ -66,7 +66,7 @@ fn operation(
         APPEND | SUBTRACT => {
             let of_clients = matches!(resource, ConfigResource::ClientMetrics(_));
             if of_clients || !config::is_list(&config.name) {
-                let why = if of_clients { "is only set as a whole" } else { "is not a list" };
+                let why = if of_clients { "can only be set as a whole" } else { "is not a list" };
                 let message = format!("Can't append or subtract: {} {why}", config.name);
                 return Err(Refusal::new(ErrorCode::INVALID_CONFIG, message));
             }

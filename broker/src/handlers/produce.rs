@@ -248,7 +248,7 @@ fn resolve_one(
         return Err(AppendFailure::code(ErrorCode::INVALID_TOPIC_EXCEPTION));
     }
     if batch.is_empty() && !is_set {
-        return Err(AppendFailure::new(ErrorCode::INVALID_RECORD, "a produce request must carry a record batch"));
+        return Err(AppendFailure::new(ErrorCode::INVALID_RECORD, "a produce request must contain a record batch"));
     }
     if let Some(failure) = malformed {
         return Err(failure);
@@ -257,7 +257,7 @@ fn resolve_one(
         if header.codec() == Codec::Zstd && context.version < FIRST_ZSTD_VERSION {
             return Err(AppendFailure::new(
                 ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
-                "zstd needs produce version 7 or newer",
+                "zstd requires Produce version 7 or newer",
             ));
         }
         if header.is_transactional() && !has_transactional_id {
@@ -281,7 +281,10 @@ fn not_one_batch(bytes: &[u8]) -> Option<AppendFailure> {
         (Ok(_), Some(Ok(_))) => ErrorCode::INVALID_RECORD,
         _ => return None,
     };
-    Some(AppendFailure::new(code, "a partition takes one record batch of format version 2 at a time"))
+    Some(AppendFailure::new(
+        code,
+        "a produce request must contain exactly one record batch of format version 2 per partition",
+    ))
 }
 
 /// Sees to it that transactional batches may be appended: their partitions are in the transaction, or become part of it.
@@ -299,7 +302,7 @@ async fn admit_transactions(
     }
     let Some((producer_id, producer_epoch)) = producers.pop_first() else { return };
     if !producers.is_empty() {
-        let message = "the transactional records of a request come from more than one producer";
+        let message = "the transactional records in a request must have the same producer id";
         let failure = AppendFailure::new(ErrorCode::INVALID_PRODUCER_ID_MAPPING, message);
         let answers = response.responses.iter_mut().flat_map(|topic| &mut topic.partition_responses);
         answers.for_each(|answer| fail(answer, failure.clone(), -1));
@@ -428,7 +431,11 @@ fn answer_none(context: &Context, response: &ProduceResponse) -> Later<ProduceRe
         Some((topic, answer)) => {
             let (client, client_id) = (context.connection.peer, &*context.client_id);
             let (partition, error, more) = (answer.index, answer.error_code, failed.count());
-            warn!(%client, client_id, topic, partition, more, %error, "connection closed: a produce with acks=0 was refused and its records are lost; use acks=1 or all to learn of it in the client");
+            warn!(
+                %client, client_id, topic, partition, more, %error,
+                "connection closed: a produce request with acks=0 failed and its records are lost; use acks=1 or \
+                 acks=all so that the client sees the error"
+            );
             Later::Close
         }
     }

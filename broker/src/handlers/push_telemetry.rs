@@ -24,9 +24,12 @@ async fn push(context: &Context, request: PushTelemetryRequest) -> Result<(), Er
     let admitted = context.broker.telemetry().admit(&context.telemetry_client(), request, max_bytes, now_ms);
     let push = admitted.inspect_err(|error| match *error {
         ErrorCode::TELEMETRY_TOO_LARGE => {
-            warn!(client_id, %id, max_bytes, "a client's metrics are larger than telemetry.max.bytes; raise it, or subscribe to fewer");
+            warn!(
+                client_id, %id, max_bytes,
+                "client metrics exceed telemetry.max.bytes; raise it, or subscribe to fewer metrics"
+            );
         }
-        error => debug!(client_id, %id, %error, "a client's metrics were refused"),
+        error => debug!(client_id, %id, %error, "client metrics rejected"),
     })?;
     let max_bytes = context.broker.config().limits.push_bytes.max(max_bytes);
     let reading = READING.acquire().await.expect("it is never closed");
@@ -38,6 +41,9 @@ async fn push(context: &Context, request: PushTelemetryRequest) -> Result<(), Er
     });
     // A panic in it was reported by the panic hook already.
     kept.await.unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR)).inspect_err(|error| {
-        warn!(client_id, %id, %error, max_bytes, "a client's metrics could not be read: OpenTelemetry's MetricsData is expected, of at most max_bytes uncompressed");
+        warn!(
+            client_id, %id, %error, max_bytes,
+            "failed to decode client metrics: expected OpenTelemetry MetricsData of at most max_bytes uncompressed"
+        );
     })
 }

@@ -13,8 +13,9 @@ use crate::login::Choice;
 /// Says which mechanisms there are. Without one of them the connection ends.
 pub(crate) async fn handle(context: Context, request: SaslHandshakeRequest) -> Later<SaslHandshakeResponse> {
     let Some(session) = &context.connection.session else {
-        let reason = "it wants to log in, and this listener has no SASL: set security.protocol to PLAINTEXT or SSL in the \
-                      client, or map the listener to SASL_PLAINTEXT or SASL_SSL in listener.security.protocol.map";
+        let reason = "the client requested SASL, but this listener has no SASL: set security.protocol to PLAINTEXT \
+                      or SSL in the client, or map the listener to SASL_PLAINTEXT or SASL_SSL in \
+                      listener.security.protocol.map";
         context.connection.door.note_refusal(context.connection.peer, reason);
         return Later::Now(answer(ErrorCode::ILLEGAL_SASL_STATE, Vec::new()));
     };

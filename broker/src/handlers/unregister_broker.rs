@@ -18,7 +18,7 @@ pub(crate) async fn handle(context: Context, request: UnregisterBrokerRequest) -
             UnregisterBrokerResponse::default()
         }
         Err(Refusal { error: error_code, message }) => {
-            warn!(broker_id, client_id, reason = message, "broker not unregistered");
+            warn!(broker_id, client_id, reason = message, "failed to unregister broker");
             UnregisterBrokerResponse { error_code, error_message: Some(message), ..Default::default() }
         }
     }
@@ -27,8 +27,8 @@ pub(crate) async fn handle(context: Context, request: UnregisterBrokerRequest) -
 async fn unregister(context: &Context, broker_id: i32) -> Result<(), Refusal> {
     context.check_cluster(Operation::Alter)?;
     context.broker.image().check_unregistration(broker_id)?;
-    let not_taken = |code| Refusal::new(code, "the metadata log did not take the change");
+    let not_taken = |code| Refusal::new(code, "the change could not be committed to the metadata log");
     let applied = context.broker.cluster().propose(Command::UnregisterBroker(broker_id)).await.map_err(not_taken)?;
-    let no_answer = Err(Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the metadata log gave no answer"));
+    let no_answer = Err(Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result"));
     applied.into_items().into_iter().next().unwrap_or(no_answer)
 }

@@ -31,7 +31,7 @@ pub(crate) async fn handle(context: Context, request: UpdateFeaturesRequest) -> 
         return UpdateFeaturesResponse { results, ..Default::default() };
     };
     let (feature, level, client_id) = (&update.feature, update.max_version_level, &*context.client_id);
-    info!(feature, level, client_id, reason, "features not updated");
+    info!(feature, level, client_id, reason, "feature update rejected");
     let message = format!(
         "The update failed for all features since the following feature had an error: Invalid update version {level} for \
          feature {feature}. {reason}"
@@ -62,7 +62,7 @@ fn refusal(update: &FeatureUpdateKey, node_id: i32) -> Option<String> {
     if !known.levels.contains(&level) {
         return Some(format!("Local controller {node_id} only supports versions {min}-{max}"));
     }
-    (level != known.level).then(|| format!("Level {} is the one that this release works with.", known.level))
+    (level != known.level).then(|| format!("This release only supports level {}.", known.level))
 }
 
 #[cfg(test)]
@@ -83,11 +83,11 @@ mod tests {
         assert_eq!(refused(1, 1), "Local controller 7 does not support this feature.");
         let transactions = |level| refused_of("transaction.version", level, 1);
         assert_eq!(transactions(3), "Local controller 7 only supports versions 0-2");
-        assert_eq!(transactions(1), "Level 2 is the one that this release works with.");
+        assert_eq!(transactions(1), "This release only supports level 2.");
         assert_eq!(transactions(2), "");
         let metadata = |level| refused_of("metadata.version", level, 2);
         assert_eq!(metadata(0), "Local controller 7 only supports versions 7-30");
-        assert_eq!(metadata(29), "Level 30 is the one that this release works with.");
+        assert_eq!(metadata(29), "This release only supports level 30.");
         assert_eq!(metadata(30), "");
     }
 }

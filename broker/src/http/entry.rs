@@ -76,7 +76,11 @@ impl Exchange {
         }
         let Some(shown) = head.field("authorization") else {
             let is_known = !by_certificate.is_anonymous();
-            return if is_known { Ok(by_certificate) } else { Err(self.ask("a name and a password are needed")) };
+            return if is_known {
+                Ok(by_certificate)
+            } else {
+                Err(self.ask("authentication required: send a username and password"))
+            };
         };
         let login = || {
             let starting = Refusal { status: 503, why: "authentication is unavailable until the broker has started" };
@@ -92,7 +96,7 @@ impl Exchange {
             Ok(principal) => Ok(principal),
             Err(wait) => {
                 sleep(wait).await;
-                Err(self.ask("the name or the password is wrong"))
+                Err(self.ask("invalid username or password"))
             }
         }
     }
@@ -105,7 +109,8 @@ impl Exchange {
     fn forbid(&self, client: &Client, operation: Operation) -> Response {
         let (principal, operation) = (&client.principal, operation.name());
         let why = format!(
-            "{principal} lacks the right {operation} on the cluster; the broker's log has the command that gives it"
+            "{principal} lacks the {operation} permission on the cluster; the broker log shows the command that \
+             grants it"
         );
         self.site.routes.refusal(403, &why)
     }

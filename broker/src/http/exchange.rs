@@ -24,12 +24,12 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Bodies up to this size are part of a connection's fixed cost, so that small requests never wait for a byte budget.
 const UNCOUNTED_BYTES: usize = 16 << 10;
 
-const BUSY: Refusal = Refusal { status: 503, why: "too many requests are in progress; try again" };
+const BUSY: Refusal = Refusal { status: 503, why: "too many requests are in progress; retry later" };
 const TOO_MANY_STREAMS: Refusal = Refusal {
     status: 503,
     why: "too many tails, searches or downloads are open; close one, or raise ottla.memory.limit",
 };
-const TOO_LARGE: Refusal = Refusal { status: 413, why: "the body is larger than what is taken here" };
+const TOO_LARGE: Refusal = Refusal { status: 413, why: "the request body is too large" };
 
 /// What the requests of one connection share.
 #[derive(Clone)]
@@ -72,7 +72,7 @@ impl Exchange {
             self.slot.enter(Phase::Body);
             let read = timeout(BODY_TIMEOUT, self.read_body(incoming, terms.body_max_bytes)).await;
             self.slot.enter(Phase::Working);
-            let read = read.unwrap_or(Err(Refusal { status: 408, why: "the body did not come in time" }));
+            let read = read.unwrap_or(Err(Refusal { status: 408, why: "timed out reading the request body" }));
             body = read.map_err(|refusal| self.refuse(refusal))?;
             *unread = None;
             // A response may echo the request, so the body's share of the budget covers that too.
@@ -92,14 +92,16 @@ impl Exchange {
     /// The budget is charged as bytes arrive, so that announcing a large body reserves nothing.
     async fn read_body(&self, incoming: &mut Incoming, max_bytes: usize) -> Result<Bytes, Refusal> {
         if max_bytes == 0 {
-            return Err(Refusal { status: 413, why: "no body is taken here" });
+            return Err(Refusal { status: 413, why: "this endpoint does not accept a request body" });
         }
         let announced = incoming.size_hint().exact().map_or(Ok(max_bytes), usize::try_from);
         let most_bytes = announced.ok().filter(|bytes| *bytes <= max_bytes).ok_or(TOO_LARGE)?;
         let (mut body, mut permit) = (Vec::new(), BytePermit::empty(Arc::clone(&self.site.request_budget)));
         while let Some(frame) = poll_fn(|context| Pin::new(&mut *incoming).poll_frame(context)).await {
-            let frame =
-                frame.map_err(|_| Refusal { status: 400, why: "the body is truncated or its chunks are invalid" })?;
+            let frame = frame.map_err(|_| Refusal {
+                status: 400,
+                why: "the request body is truncated or has invalid chunked encoding",
+            })?;
             let Some(data) = frame.data_ref() else { continue };
             let length = body.len() + data.len();
             if length > most_bytes {

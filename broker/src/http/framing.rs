@@ -76,7 +76,8 @@ impl FramingCheck {
             headers.get_all(name).iter().any(|value| !value.as_bytes().eq_ignore_ascii_case(expected))
         };
         if hosts > 1 || self.lengths_of_head + codings > 1 {
-            let why = "a request may have one Host, and either one Content-Length or one Transfer-Encoding";
+            let why = "a request may have only one Host header, and either one Content-Length or one Transfer-Encoding \
+                 header";
             Err(Refusal { status: 400, why })
         } else if is_other(TRANSFER_ENCODING, b"chunked") {
             Err(Refusal { status: 501, why: "the only supported Transfer-Encoding is chunked" })

@@ -43,17 +43,20 @@ impl Guard {
         };
         if !(is_exempt || is_address(name) || is_localhost(name) || (circumstances.is_known_host)(name)) {
             return Err(foreign(
-                "the name in the address is not known to be this broker's; if it is, add it to ottla.http.hosts",
+                "the Host header is not a known name of this broker; to allow it, add it to ottla.http.hosts",
             ));
         }
         if head.is_read_only() {
             return Ok(());
         }
         if self.origins && !is_same_site(head, host) {
-            return Err(foreign("a page of another site asks for it"));
+            return Err(foreign("cross-origin request rejected"));
         }
         if self.json && head.has_body() && !head.field("content-type").is_some_and(is_json) {
-            return Err(Refusal { status: 415, why: "the body has to be JSON, and Content-Type has to say so" });
+            return Err(Refusal {
+                status: 415,
+                why: "the request body must be JSON, with Content-Type: application/json",
+            });
         }
         Ok(())
     }

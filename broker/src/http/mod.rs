@@ -63,6 +63,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// A listener that serves, until this is dropped.
 pub(crate) struct HttpServer {
     address: SocketAddr,
+    url: String,
     accepting: Vec<JoinHandle<()>>,
     #[cfg(test)]
     site: Arc<Site>,
@@ -136,7 +137,7 @@ pub(crate) fn serve(
         Ok(bound) => bound,
         Err(error) if !config.is_explicit => {
             let HttpService { key, lacks, .. } = config.service;
-            warn!(address = %config, %error, "{lacks}: the port cannot be had; set {key} to a free one, or to none");
+            warn!(address = %config, %error, "{lacks}: cannot bind the port; set {key} to a free port, or to none");
             return Ok(None);
         }
         Err(error) => return Err(error),
@@ -155,17 +156,33 @@ pub(crate) fn serve(
         response_budget: ByteBudget::new(share(BODY_MEMORY_DIVISOR)),
     });
     let scheme = if site.certificates.is_some() { "HTTPS" } else { "HTTP" };
-    info!(%address, "{} over {scheme}", config.service.offers);
+    info!(%address, "serving {} over {scheme}", config.service.offers);
+    let url = url_of(scheme, address);
     let accepting = sockets.into_iter().map(|socket| tokio::spawn(accept(socket, Arc::clone(&site))));
     Ok(Some(HttpServer {
         address,
+        url,
         accepting: accepting.collect(),
         #[cfg(test)]
         site,
     }))
 }
 
+/// The URL that a browser on this machine opens. A wildcard address cannot be browsed to.
+fn url_of(scheme: &str, address: SocketAddr) -> String {
+    let scheme = scheme.to_ascii_lowercase();
+    match address.ip().is_unspecified() {
+        true => format!("{scheme}://localhost:{}/", address.port()),
+        false => format!("{scheme}://{address}/"),
+    }
+}
+
 impl HttpServer {
+    /// Its root URL, for the startup log.
+    pub(crate) fn url(&self) -> &str {
+        &self.url
+    }
+
     /// Where it listens; the first address if there are two.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
@@ -183,7 +200,11 @@ async fn accept(socket: TcpListener, site: Arc<Site>) {
         let (stream, peer) = match socket.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
-                warn!(%error, "cannot accept a connection for HTTP; if it says too many open files, raise the limit (ulimit -n)");
+                warn!(
+                    %error,
+                    "failed to accept an HTTP connection; if the cause is too many open files, raise the limit \
+                     (ulimit -n)"
+                );
                 tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
             }

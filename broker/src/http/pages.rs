@@ -41,7 +41,7 @@ impl Pages {
             return self.console(request).await;
         }
         if !["GET", "HEAD"].contains(&request.method()) {
-            return Response::text(405, "only GET and HEAD are answered here\n").with("Allow", "GET, HEAD");
+            return Response::text(405, "method not allowed; use GET or HEAD\n").with("Allow", "GET, HEAD");
         }
         match request.path() {
             // Whoever answers lives: what is wrong with the disk is not healed by killing the process again and again.
@@ -60,7 +60,7 @@ impl Pages {
             "/" => Response::text(200, INDEX),
             path => match ::console::ASSETS.iter().find(|asset| path.strip_prefix('/') == Some(asset.path)) {
                 Some(asset) => file(asset, request),
-                None => Response::text(404, format!("there is no such page; there are:\n{INDEX}")),
+                None => Response::text(404, format!("page not found; available pages:\n{INDEX}")),
             },
         }
     }
@@ -69,7 +69,7 @@ impl Pages {
     async fn console(&self, request: &Request) -> Response {
         if request.header("Sec-Fetch-Site").is_some_and(|site| !["same-origin", "none"].contains(&site)) {
             // It could not read the answer, but tell from its time what is in a topic.
-            return Response::text(403, "a page of another site asks for it\n");
+            return Response::text(403, "cross-origin request rejected\n");
         }
         if self.health.broker().is_some_and(|broker| broker.config().roles() == Roles::Controller) {
             return Response::text(404, "this node is controller-only: open the console on a broker\n");
@@ -78,13 +78,14 @@ impl Pages {
             return console::answer(&self.health, request).await;
         }
         if !self.nobody_logs_in() {
-            let why = "Kafka's clients log in to this broker, and ottla.http.login=none lets nobody do so here: with \
-                       ottla.http.login=pages users see what they may\n";
+            let why = "this broker authenticates Kafka clients, but HTTP authentication is disabled \
+                 (ottla.http.login=none); set ottla.http.login=pages to let users log in to the console\n";
             return Response::text(403, why);
         }
         if !is_here(request) {
-            let why = "nobody logs in here, so topics are shown on this machine only: come by kubectl port-forward or ssh -L, or \
-                       let users log in with OTTLA_USERS=alice:secret or ottla.http.login=pages\n";
+            let why = "HTTP authentication is disabled, so topic data is served to localhost only; connect through kubectl \
+                 port-forward or ssh -L, or enable authentication with OTTLA_USERS=alice:secret or \
+                 ottla.http.login=pages\n";
             return Response::text(403, why);
         }
         console::answer(&self.health, request).await

@@ -25,10 +25,10 @@ impl Schemas {
 
     async fn page(&self, request: &Request) -> Answer {
         let Some(broker) = self.health.serving() else {
-            return Answer::error(503, 50301, "The broker starts or stops");
+            return Answer::error(503, 50301, "The broker is starting or shutting down");
         };
         let Ok(body) = std::str::from_utf8(&request.body) else {
-            return Answer::error(400, 400, "The body is not UTF-8");
+            return Answer::error(400, 400, "The request body is not valid UTF-8");
         };
         let text = |name: &str| request.header(name).map(str::to_owned);
         let asked = Asked {

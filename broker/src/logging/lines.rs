@@ -34,7 +34,7 @@ impl Lines {
     }
 
     fn write_left_out(&self, writer: &mut Writer<'_>, count: u64) -> fmt::Result {
-        let message = format!("{count} lines like the next one were left out");
+        let message = format!("suppressed {count} log lines like the next one");
         if self.is_json {
             write!(writer, "{{\"time\":\"")?;
             SystemTime.format_time(writer)?;
@@ -86,7 +86,7 @@ fn cut(text: &str) -> Cow<'_, str> {
         return Cow::Borrowed(text);
     }
     let kept = text.floor_char_boundary(TEXT_MAX_BYTES);
-    Cow::Owned(format!("{}… and {} bytes more", &text[..kept], text.len() - kept))
+    Cow::Owned(format!("{}… and {} more bytes", &text[..kept], text.len() - kept))
 }
 
 /// Fields as members of an object that is open. The message is one of them.
@@ -149,6 +149,6 @@ mod tests {
         assert_eq!(cut("short"), "short");
         let long = format!("x{}", "ä".repeat(TEXT_MAX_BYTES));
         let cut = cut(&long);
-        assert!(cut.len() < TEXT_MAX_BYTES + 40 && cut.ends_with("… and 4098 bytes more"), "{}", cut.len());
+        assert!(cut.len() < TEXT_MAX_BYTES + 40 && cut.ends_with("… and 4098 more bytes"), "{}", cut.len());
     }
 }

@@ -183,7 +183,10 @@ impl Memory {
             }
             return Ok(chunks);
         }
-        let _thread = self.response_spills.try_acquire().map_err(|_| io::Error::other("the disk is too slow"))?;
+        let _thread = self
+            .response_spills
+            .try_acquire()
+            .map_err(|_| io::Error::other("too many responses are waiting for the disk"))?;
         blocking(|| {
             let mut file = self.spill_file()?;
             chunks.into_iter().try_for_each(|chunk| file.write_all(&chunk))?;

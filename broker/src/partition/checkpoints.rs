@@ -45,7 +45,10 @@ pub(crate) async fn keep_checkpoints(partitions: Arc<Partitions>, mut stop: watc
         if let Ok(Err(error)) = written
             && partitions.log_dir().state().offline().is_none()
         {
-            error!(%error, "checkpoints could not be written; a restart after a crash will take longer. Check the disk and its free space");
+            error!(
+                %error,
+                "failed to write checkpoints; crash recovery will take longer; check the disk and its free space"
+            );
         }
     }
 }

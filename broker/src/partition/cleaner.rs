@@ -96,7 +96,7 @@ impl Shared {
                         }
                         done_with.insert(key_of(&partition));
                         CLEANING.failures.add(1);
-                        error!(%partition, %error, "a log could not be compacted; nothing of it is lost. Check the disk");
+                        error!(%partition, %error, "log compaction failed; no records are lost; check the disk");
                     }
                 }
                 age.at(partitions.clock().now());
@@ -117,7 +117,7 @@ impl Shared {
         CLEANING.before_bytes.add(before_bytes);
         CLEANING.after_bytes.add(after_bytes);
         CLEANING.busy_ms.add(ms);
-        info!(%partition, keys, before_bytes, after_bytes, ms, "compacted");
+        info!(%partition, keys, before_bytes, after_bytes, ms, "log compacted");
         Ok(true)
     }
 

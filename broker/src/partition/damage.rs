@@ -73,7 +73,10 @@ impl Partitions {
         }
         match partition.is_replicated() {
             true => {
-                error!(%partition, reason, "replica is corrupt; it is fetched again as soon as another replica can take over")
+                error!(
+                    %partition, reason,
+                    "replica is corrupt; it will be fetched again once another replica can take over"
+                )
             }
             false => {
                 error!(%partition, reason, "replica is corrupt and has no peer to repair it from; restore the file from a backup")
@@ -109,11 +112,18 @@ impl Partitions {
     pub(super) fn mark_offline(&self, topic: &Topic, index: i32, error: &StorageError) {
         let partition = name_of(topic, index);
         if topic.partition(index).is_some_and(|state| state.replicas.len() > 1) {
-            error!(%partition, %error, "a partition is offline: its log cannot be opened; it is repaired from another replica");
+            error!(
+                %partition, %error,
+                "partition offline: failed to open its log; it will be repaired from another replica"
+            );
         } else {
             let consent = self.log_dir().accept_loss_file(&partition);
             let consent = consent.display();
-            error!(%partition, %error, "a partition is offline: its log cannot be opened; restore the file from a backup, or accept the loss by creating the file {consent}, then restart");
+            error!(
+                %partition, %error,
+                "partition offline: failed to open its log; restore the file from a backup, or accept the loss by \
+                 creating the file {consent}, then restart"
+            );
         }
         self.offline.insert((topic.id, index), Offline::Unreported);
         self.replicas().request_repair();

@@ -73,9 +73,14 @@ impl DiskSpace {
         if (self.refused_bytes.swap(refused_bytes, Ordering::AcqRel) > 0) == admitted {
             let (dir, reserve) = (self.path.display(), self.reserve_bytes);
             if admitted {
-                info!(%dir, free, "there is space again; producers are served");
+                info!(%dir, free, "disk space recovered; accepting produce requests again");
             } else {
-                error!(%dir, free, reserve, "the disk is nearly full, so producers are refused and try again; delete topics or records, lower retention.ms, retention.bytes or ottla.log.retention.total.bytes, or make the volume larger");
+                error!(
+                    %dir, free, reserve,
+                    "the disk is nearly full; rejecting produce requests with a retriable error; delete topics or \
+                     records, lower retention.ms, retention.bytes or ottla.log.retention.total.bytes, or expand the \
+                     volume"
+                );
             }
         }
         admitted

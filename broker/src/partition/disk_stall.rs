@@ -57,7 +57,7 @@ pub(crate) async fn watch_disk(partitions: Arc<Partitions>, mut stop: watch::Rec
             let since = Instant::now();
             watchdog.until_responsive().await;
             *lock(&partitions.disk.stall) = None;
-            info!(stalled_ms = since.elapsed().as_millis() as u64, "the disk responds again; this broker resumes");
+            info!(stalled_ms = since.elapsed().as_millis() as u64, "disk recovered from a stall; this broker resumes");
         }
     };
     tokio::select! {

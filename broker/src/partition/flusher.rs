@@ -122,7 +122,7 @@ impl Flusher {
         let both = thread(move || {
             awaited.run(None);
             if apart.join().is_err() {
-                error!("what nobody waited for was perhaps not flushed: its thread ended with a panic");
+                error!("the background flush thread panicked; some records may not have been flushed");
             }
         })?;
         Ok((flusher, both))
@@ -266,7 +266,7 @@ impl Crew {
         match thread(move || work.run()) {
             Ok(hand) => self.hands.push(hand),
             Err(error) => {
-                warn!(%error, "no thread for flushing several files at once");
+                warn!(%error, "failed to start a thread for parallel flushing");
                 return false;
             }
         }
@@ -331,7 +331,7 @@ fn flush(partition: &Arc<Partition>) {
         Err(_) if partition.is_offline() => {}
         // The file could not be opened: nothing is lost yet.
         Err(error) => {
-            error!(%partition, %error, "a log could not be flushed; it is tried again within a second");
+            error!(%partition, %error, "log flush failed; retrying within a second");
             partition.flush_later();
         }
     }

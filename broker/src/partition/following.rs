@@ -146,11 +146,17 @@ impl Partition {
                 self.log.begin_at(offset)?;
             }
             FollowerStep::TruncateTo(offset) => {
-                info!(partition = %self, offset, end = log.end, "records that were never committed are dropped: the leader has others");
+                info!(
+                    partition = %self, offset, end = log.end,
+                    "log truncated: uncommitted records diverged from the leader's log"
+                );
                 self.log.truncate_to(offset)?;
             }
             FollowerStep::BeginAt(offset) => {
-                info!(partition = %self, offset, end = log.end, "all records are dropped: the leader's log begins behind them");
+                info!(
+                    partition = %self, offset, end = log.end,
+                    "log truncated fully: it ends before the leader's log start offset"
+                );
                 self.log.begin_at(offset)?;
             }
         }

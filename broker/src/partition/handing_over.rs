@@ -40,7 +40,10 @@ impl Partitions {
         let is_shared = |partition: &Arc<Partition>| partition.is_led() && partition.is_replicated();
         let led: Vec<_> = self.all().into_iter().filter(is_shared).collect();
         if !have_followers_all(&led).await {
-            warn!("others lack some of the last records that this broker led; those written with acks=1 may be lost");
+            warn!(
+                "followers did not catch up before the leadership transfer; the latest records written with acks=1 \
+                 may be lost"
+            );
         }
     }
 }

@@ -36,7 +36,10 @@ pub(crate) async fn housekeeping(partitions: Arc<Partitions>, mut stop: watch::R
         let was_doubted = age.is_doubted();
         let (worker, now_ms) = (Arc::clone(&partitions), age.at(partitions.clock().now()).wall_ms);
         if age.is_doubted() && !was_doubted {
-            warn!("the clock has jumped ahead, so nothing is deleted by it for an hour; set it if it is wrong");
+            warn!(
+                "the system clock jumped forward; time-based retention is paused for an hour; correct the clock if \
+                 it is wrong"
+            );
         }
         let work = tokio::task::spawn_blocking(move || {
             // Nothing may be changed any more in a directory that does not keep what it is told.
@@ -53,7 +56,7 @@ pub(crate) async fn housekeeping(partitions: Arc<Partitions>, mut stop: watch::R
             if (retention || checkpoint)
                 && let Err(error) = worker.checkpoint()
             {
-                error!(%error, "checkpoints could not be written; a restart after a crash will take longer");
+                error!(%error, "failed to write checkpoints; crash recovery will take longer");
             }
         });
         // A panic in it was reported by the panic hook already.
@@ -85,7 +88,7 @@ fn apply_retention(partitions: &Partitions, now_ms: i64) {
         match partition.log().apply_retention(now_ms) {
             // Closed: its topic was deleted meanwhile.
             Ok(_) | Err(StorageError::Closed) => {}
-            Err(error) => error!(%partition, %error, "old segments could not be deleted"),
+            Err(error) => error!(%partition, %error, "retention failed to delete old segments"),
         }
     }
 }

@@ -119,7 +119,7 @@ impl Partitions {
         let (_, index) = partition.key();
         let Some(state) = topic.partition(index).filter(|_| self.is_of_this_run(image)) else { return };
         if let Err(error) = partition.follow(image, topic, state) {
-            error!(%partition, %error, "a partition has no leader: its log cannot take note that this broker is it; check the disk");
+            error!(%partition, %error, "failed to become leader: cannot start the leader epoch; check the disk");
         }
     }
 

@@ -16,7 +16,7 @@ use dashmap::DashMap;
 use protocol::{ErrorCode, Uuid};
 use state::cluster::{Image, Topic};
 use storage::{LogDir, StorageError, TopicPartition};
-use tracing::{error, info, warn};
+use tracing::{debug, error, info, warn};
 
 use super::damage::{Offline, Repairs};
 use super::{DiskSpace, Flusher, Partition, Replicas, SharedDisk, TotalRetention};
@@ -81,9 +81,13 @@ impl Partitions {
         match self.log_dir.set_aside(partition)? {
             Some(dir) => {
                 let dir = dir.display();
-                warn!(%partition, %dir, "a partition on disk belongs to no topic; it is set aside, remove it when you are sure");
+                warn!(
+                    %partition, %dir,
+                    "stray partition directory set aside: it belongs to no topic; remove it if you do not need its \
+                     records"
+                );
             }
-            None => info!(%partition, "a partition on disk belongs to no topic, and has no records; it is deleted"),
+            None => info!(%partition, "deleting an empty stray partition directory: it belongs to no topic"),
         }
         Ok(())
     }
@@ -274,7 +278,10 @@ impl Partitions {
         };
         let log = match opened {
             Err(error @ StorageError::Corrupt { .. }) if may_accept() && self.log_dir.is_loss_accepted(&name) => {
-                warn!(partition = %name, %error, "opening a damaged log without its lost records, as the operator has accepted");
+                warn!(
+                    partition = %name, %error,
+                    "opening a damaged log without its lost records: the operator accepted the loss"
+                );
                 self.log_dir.accept_loss(&name, open)?
             }
             opened => opened?,
@@ -306,9 +313,13 @@ impl Partitions {
         self.open.remove(&(partition.topic_id, partition.index));
         partition.abandon();
         match self.log_dir.delete_log(&partition.log) {
-            Ok(()) => info!(%partition, "deleted"),
+            // Deleting a topic is logged once, not for each of its partitions.
+            Ok(()) => debug!(%partition, "partition log deleted"),
             Err(error) => {
-                error!(%partition, %error, "a deleted partition's files could not be moved away; they are removed at the next start")
+                error!(
+                    %partition, %error,
+                    "failed to rename the directory of a deleted partition; it will be removed at the next start"
+                )
             }
         }
     }
@@ -317,7 +328,11 @@ impl Partitions {
     /// little left. Blocks on the disk.
     pub(crate) fn remove_deleted(&self) {
         if let Err(error) = self.try_remove_deleted() {
-            error!(%error, "deleted files could not be removed; partitions are tried again within a minute, segments at the next start");
+            error!(
+                %error,
+                "failed to remove deleted files; retrying within a minute for partitions, and at the next start for \
+                 segments"
+            );
         }
     }
 

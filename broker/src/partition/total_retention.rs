@@ -84,7 +84,7 @@ impl TotalRetention {
                     freed_bytes,
                     total_bytes,
                     limit_bytes,
-                    "all logs together were too large; the oldest segments are deleted"
+                    "deleted the oldest segments: total log size exceeded ottla.log.retention.total.bytes"
                 );
             }
         }
@@ -94,7 +94,9 @@ impl TotalRetention {
             warn!(
                 total_bytes,
                 limit_bytes,
-                "all logs together exceed ottla.log.retention.total.bytes, and what is left is not deleted: active segments, internal topics, topics without delete in cleanup.policy. Lower segment.bytes or segment.ms, add delete to cleanup.policy, delete topics, or raise the limit"
+                "total log size exceeds ottla.log.retention.total.bytes, and only active segments, internal topics \
+                 and topics without delete in cleanup.policy remain; lower segment.bytes or segment.ms, add delete \
+                 to cleanup.policy, delete topics, or raise the limit"
             );
         }
     }
@@ -125,7 +127,11 @@ impl TotalRetention {
                         // Its topic was deleted meanwhile.
                         let is_gone = matches!(error, StorageError::Closed);
                         if !is_gone && self.failure_said.is_due(Instant::now()) {
-                            error!(%partition, %error, "old segments could not be deleted, so those of other partitions go; check the disk");
+                            error!(
+                                %partition, %error,
+                                "retention failed to delete old segments; deleting from other partitions instead; \
+                                 check the disk"
+                            );
                         }
                     }
                 }

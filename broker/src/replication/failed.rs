@@ -31,7 +31,8 @@ pub(super) async fn give_up(cluster: Arc<Cluster>, mut stop: watch::Receiver<boo
         if given_up > 0 {
             warn!(
                 partitions = given_up,
-                "the disk takes no more records of them, and other brokers go on without this one; check the disk (dmesg), then restart"
+                "disk writes failed; these partitions failed over to other brokers; check the disk (dmesg), then \
+                 restart"
             );
         }
     }

@@ -126,7 +126,10 @@ impl Fetcher {
             let Err(error) = ended else { continue };
             if failures == 0 {
                 let partitions = self.followed.len();
-                warn!(broker = self.source, partitions, %error, "partitions cannot be fetched from their leader; trying again until it is back or another leads");
+                warn!(
+                    broker = self.source, partitions, %error,
+                    "replica fetch failed; retrying until the leader recovers or a new leader is elected"
+                );
             }
             failures += 1;
             tokio::select! {
@@ -186,7 +189,7 @@ impl Fetcher {
                     waiting.pop_front();
                     ClientError::check("fetching as a replica", answer.error_code, None)?;
                     if std::mem::take(failures) > 0 {
-                        info!(broker = self.source, "partitions are fetched from their leader again");
+                        info!(broker = self.source, "replica fetch recovered");
                     }
                     session.id = answer.session_id;
                     self.take(answer, asked_in, &connection).await?;
@@ -311,7 +314,7 @@ impl Fetcher {
                     }
                     ErrorCode::KAFKA_STORAGE_ERROR | ErrorCode::CORRUPT_MESSAGE => unreadable.push((partition, asked)),
                     code => {
-                        debug!(%partition, %code, "refused by its leader");
+                        debug!(%partition, %code, "the leader rejected a replica fetch");
                         self.let_rest(key);
                     }
                 }
@@ -356,11 +359,11 @@ impl Fetcher {
                 Some(Err(error)) => {
                     let followed = self.followed.get_mut(&partition.key());
                     if followed.is_some_and(|followed| followed.troubles.are_unwritten()) {
-                        error!(%partition, %error, "what the leader has cannot be written; trying again");
+                        error!(%partition, %error, "failed to append records from the leader; retrying");
                         let (topic_id, partition) = partition.key();
                         unwritten.push(PartitionId { topic_id, partition });
                     } else {
-                        debug!(%partition, %error, "it still cannot be written");
+                        debug!(%partition, %error, "appending records from the leader failed again");
                     }
                     self.let_rest(partition.key());
                 }

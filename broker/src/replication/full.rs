@@ -42,7 +42,7 @@ pub(super) async fn step_down(cluster: Arc<Cluster>, mut stop: watch::Receiver<b
             left += leave(&cluster, partitions).await;
         }
         if left > 0 {
-            warn!(partitions = left, "the disk is nearly full, so other brokers lead what this one has led");
+            warn!(partitions = left, "the disk is nearly full; moved partition leadership to other brokers");
             (pause, next_pause) = (next_pause, PAUSE_MAX.min(next_pause * 2));
         }
     }

@@ -79,7 +79,8 @@ async fn ask(cluster: &Arc<Cluster>, wishes: Vec<Wish>) -> Vec<Arc<Partition>> {
         partition.isr_answered(&change, outcome);
         if let Err(error) = outcome {
             FAILED_ISR_UPDATES.add(1);
-            debug!(%partition, %error, isr = ?change.isr, "the ISR is not what the leader wants");
+            let isr = || change.isr.iter().map(|member| member.broker_id).collect::<Vec<_>>();
+            debug!(%partition, %error, isr = ?isr(), "ISR update failed");
             unsettled.push(partition);
         }
     }

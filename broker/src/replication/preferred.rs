@@ -28,7 +28,7 @@ pub(super) async fn give_back(cluster: Arc<Cluster>, mut stop: watch::Receiver<b
             moved += elect(&cluster, partitions).await;
         }
         if moved > 0 {
-            info!(partitions = moved, "others that are to lead first lead again");
+            info!(partitions = moved, "leadership moved back to preferred replicas");
         }
     }
 }

@@ -119,7 +119,7 @@ impl Known {
                     return Ok(offset);
                 }
                 if !batch.is_crc_valid() {
-                    return Err(damaged("the checksum is wrong".to_owned()));
+                    return Err(damaged("checksum mismatch".to_owned()));
                 }
                 if !batch.is_control() {
                     take_batch(&mut registry, &batch, partition, &self.memory)?;
@@ -146,7 +146,7 @@ fn take_batch(
         }
         Err(DecompressError::Batch(error)) => {
             let offset = batch.base_offset();
-            warn!(%partition, offset, %error, "schemas are skipped: their records cannot be unpacked");
+            warn!(%partition, offset, %error, "skipping schemas: failed to decompress their records");
             return Ok(());
         }
     };

@@ -91,7 +91,7 @@ struct NotNow;
 impl From<PartitionError> for NotNow {
     fn from(error: PartitionError) -> NotNow {
         if !matches!(error, PartitionError::Closed) {
-            warn!(%error, "the topic of schemas cannot be read");
+            warn!(%error, "failed to read the _schemas topic");
         }
         NotNow
     }
@@ -128,8 +128,7 @@ impl SchemaRegistry {
             }
         };
         let nobody = |_| {
-            let why =
-                "Nobody leads the topic _schemas, the broker that does cannot be reached, or too few others follow it";
+            let why = "The _schemas topic has no leader, its leader is unreachable, or it has too few in-sync replicas";
             Response::error(500, 50004, why)
         };
         timeout(PATIENCE, answered).await.unwrap_or_else(nobody)
@@ -222,7 +221,8 @@ impl SchemaRegistry {
         // Whoever else begins to write after this writes a record before he decides anything, and `next_offset` is taken.
         if let Some(other) = uncontained(self.other_writer()).await? {
             let why = format!(
-                "The Schema Registry at {other} writes to the same topic: ask it, or stop it, and this one takes over"
+                "The Schema Registry at {other} writes to the same topic; send the request there, or stop it so that \
+                 this registry takes over"
             );
             return Ok(Response::error(500, 50003, &why));
         }
@@ -270,7 +270,7 @@ impl SchemaRegistry {
                 return Ok(Some(Response::schema_too_large()));
             }
             Err(error) => {
-                warn!(%partition, %error, "a schema could not be written");
+                warn!(%partition, %error, "failed to write a schema");
                 return Ok(Some(Response::error(500, 50001, &format!("Register operation failed: {error}"))));
             }
         };
@@ -332,7 +332,7 @@ impl SchemaRegistry {
             return handle(&request);
         }
         let who = caller.principal.as_str();
-        Outcome::Answer(Response::error(403, 40301, &format!("{who} is not allowed to do this")))
+        Outcome::Answer(Response::error(403, 40301, &format!("{who} is not authorized to perform this operation")))
     }
 
     /// Whether this broker knows that a subject has a schema. It may be so and not be known here yet.

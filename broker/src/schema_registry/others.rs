@@ -65,7 +65,7 @@ impl SchemaRegistry {
 fn writer(metadata: &Bytes) -> Option<String> {
     if metadata.is_empty() {
         // They agree on it right now.
-        return Some("an address yet unknown".to_owned());
+        return Some("an unknown address".to_owned());
     }
     let member: Member = serde_json::from_slice(metadata).ok()?;
     let Member { host, port, scheme, master_eligibility } = member;

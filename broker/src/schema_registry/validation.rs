@@ -62,7 +62,7 @@ impl SchemaRegistry {
                 break;
             }
             let Some(id) = id else {
-                refused.push((index, Some(format!("the {} does not begin with the id of a schema", part.name()))));
+                refused.push((index, Some(format!("the {} does not start with a schema id", part.name()))));
                 continue;
             };
             let names = if part == Part::Key { wanted.of_keys } else { wanted.of_values };
@@ -74,10 +74,8 @@ impl SchemaRegistry {
             }
             let fits = |subject: &String| names.is_none_or(|names| part.fits(names, topic, subject));
             if !subjects[&id].iter().any(fits) {
-                refused.push((
-                    index,
-                    Some(format!("the Schema Registry has no schema of its {} for {topic}", part.name())),
-                ));
+                refused
+                    .push((index, Some(format!("the schema id of the {} is not registered for {topic}", part.name()))));
             }
         }
         if refused.is_empty() {
@@ -85,8 +83,8 @@ impl SchemaRegistry {
         }
         let (_, first) = &refused[0];
         let message = format!(
-            "records of {topic} were refused, the first because {}: use a serializer with a schema registry, or switch off \
-             confluent.value.schema.validation and its twin for keys",
+            "schema validation rejected records for {topic}: {}; use a Schema Registry serializer, or disable \
+             confluent.value.schema.validation and confluent.key.schema.validation",
             first.as_deref().unwrap_or_default()
         );
         // librdkafka shows its users the code alone.
@@ -165,7 +163,7 @@ fn named(batch: &[u8], wanted: SchemaValidation, memory: &Memory) -> Result<Vec<
         }
         match seen.len() <= SCHEMAS_MAX {
             true => Ok(()),
-            false => Err(AppendFailure::new(ErrorCode::INVALID_RECORD, "a batch names at most 1000 schemas")),
+            false => Err(AppendFailure::new(ErrorCode::INVALID_RECORD, "a batch may reference at most 1000 schemas")),
         }
     };
     for (index, record) in (0..).zip(records.iter()) {

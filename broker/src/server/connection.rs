@@ -87,7 +87,7 @@ async fn serve_tls(
             debug!(client = %peer, listener = info.listener.name, %error, "connection lost during the TLS handshake");
             return;
         }
-        Err(_) => return door.refuse(peer, "the TLS handshake took more than 10 s"),
+        Err(_) => return door.refuse(peer, "the TLS handshake timed out after 10 s"),
     };
     if let Some(name) = server_name {
         info.came_to(&name);
@@ -140,7 +140,10 @@ async fn converse<R: Source, W: Sink + Send>(
     match drained {
         Ok(()) => answers.finish().await,
         Err(error) if error.kind() == io::ErrorKind::TimedOut => {
-            warn!(client = %info.peer, listener = %info.listener.name, "connection closed: the client asked and did not read the answer for connections.max.idle.ms");
+            warn!(
+                client = %info.peer, listener = %info.listener.name,
+                "connection closed: the client did not read its response within connections.max.idle.ms"
+            );
         }
         Err(_) => {}
     }
@@ -179,7 +182,7 @@ async fn begin<R: Source, W: Sink + Send>(
     }
     // One that is silent holds a connection that others may want.
     timeout_at(deadline, logging_in).await.unwrap_or_else(|_| {
-        info.door.refuse(info.peer, "the client did not log in within 10 s");
+        info.door.refuse(info.peer, "the client did not authenticate within 10 s");
         Ok(false)
     })
 }
@@ -337,16 +340,26 @@ fn log_end(info: &ConnectionInfo, error: &ReadError) {
             info!(%client, %listener, "connection closed: idle for connections.max.idle.ms")
         }
         ReadError::Idle { inside: true } => {
-            warn!(%client, %listener, "connection closed: a request stopped arriving half way; check the client or the network between")
+            warn!(
+                %client, %listener,
+                "connection closed: timed out reading the rest of a request; check the client and the network"
+            )
         }
         ReadError::CutShort { announced, got } => {
             warn!(%client, %listener, announced, got, "connection closed by the client in the middle of a request")
         }
         ReadError::NegativeSize(size) => {
-            warn!(%client, %listener, size, "connection closed: a request announced a negative size; the client does not speak the Kafka protocol")
+            warn!(
+                %client, %listener, size,
+                "connection closed: negative request size; the client does not speak the Kafka protocol"
+            )
         }
         ReadError::TooLarge { announced, limit } if info.is_stranger() => {
-            warn!(%client, %listener, announced, limit, "connection closed: a client that has not logged in sends more than sasl.server.max.receive.size; raise it if that is its token")
+            warn!(
+                %client, %listener, announced, limit,
+                "connection closed: an unauthenticated client sent a request larger than \
+                 sasl.server.max.receive.size; raise it if the client uses large tokens"
+            )
         }
         ReadError::TooLarge { announced, limit } => {
             warn!(%client, %listener, announced, limit, "connection closed: a request is larger than socket.request.max.bytes; raise it, or lower the client's batch size, if this is a Kafka client")

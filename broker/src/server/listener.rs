@@ -59,7 +59,10 @@ pub(crate) fn bind_tcp(listener: &Listener) -> io::Result<(SocketAddr, Vec<TcpLi
             (Err(error), _) if is_family_missing(&error) => missing = Some(error),
             // Another program may have the port for IPv6 alone. Clients that come by IPv4 can be served all the same.
             (Err(error), Some(_)) => {
-                warn!(%address, %error, "not listening here; clients that use this address reach another program, or none")
+                warn!(
+                    %address, %error,
+                    "failed to listen on this address; clients that use it will not reach this broker"
+                )
             }
             (Err(error), None) => return Err(error),
         }
@@ -108,20 +111,26 @@ async fn accept(broker: Arc<Broker>, door: Arc<Door>, socket: TcpListener, mut s
         let (stream, peer) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                warn!(%error, "cannot accept a connection; if it says too many open files, raise the limit (ulimit -n)");
+                warn!(
+                    %error,
+                    "failed to accept a connection; if the cause is too many open files, raise the limit (ulimit -n)"
+                );
                 tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
             }
         };
         let Some(place) = broker.connections().admit(peer.ip(), &broker.config()) else {
             TRAFFIC.refused.add(1);
-            warn!(client = %peer, "connection refused: max.connections or max.connections.per.ip is reached");
+            warn!(client = %peer, "connection refused: max.connections or max.connections.per.ip reached");
             continue;
         };
         if let Some(pause) = broker.quotas().connected(peer.ip(), broker.clock().now().monotonic_ms) {
             TRAFFIC.throttled.add(1);
             let ms = pause.as_millis() as u64;
-            warn!(client = %peer, ms, "connection refused: its address opens more than its quota connection_creation_rate");
+            warn!(
+                client = %peer, ms,
+                "connection refused: the client's IP address exceeded its connection_creation_rate quota"
+            );
             // Closed at once, it would be opened again at once. It keeps its place meanwhile, so they have a bound.
             tokio::spawn(async move {
                 tokio::time::sleep(pause).await;

@@ -46,12 +46,12 @@ impl Stranger {
         let protocol = protocol_of(listener);
         let elsewhere = |has_tls: bool| {
             let other = config.listeners.iter().find(|other| other.security.tls.is_some() == has_tls);
-            other.map(|other| format!("; listener {} speaks {}", other.name, protocol_of(other))).unwrap_or_default()
+            other.map(|other| format!("; listener {} uses {}", other.name, protocol_of(other))).unwrap_or_default()
         };
         match self {
             Stranger::Tls if listener.security.sasl.is_some() => format!(
-                "the client speaks TLS to a listener without it: set security.protocol={protocol} (Dapr: disableTls: true) \
-                 in the client{}",
+                "the client speaks TLS to a listener without TLS: set security.protocol={protocol} (Dapr: \
+                 disableTls: true) in the client{}",
                 elsewhere(true)
             ),
             Stranger::Tls => format!(
@@ -65,7 +65,8 @@ impl Stranger {
                 elsewhere(false)
             ),
             Stranger::Http => {
-                "the client speaks HTTP to the Kafka port: point it at the HTTP port of the service it wants".to_owned()
+                "the client speaks HTTP to the Kafka port: use the HTTP port of the console or the Schema Registry"
+                    .to_owned()
             }
         }
     }

@@ -129,13 +129,17 @@ fn distrusted(wanted: Option<&str>, tls: &ServerTls) -> String {
         && !certificates.iter().any(|certificate| certificate.fits(wanted))
     {
         let names: Vec<&str> = certificates.iter().flat_map(|known| &known.names).map(String::as_str).collect();
-        let names = if names.is_empty() { "no name at all".to_owned() } else { names.join(", ") };
-        return format!("the client came to {wanted}, and the certificate has {names}: make one that has both");
+        let names = if names.is_empty() { "no names".to_owned() } else { names.join(", ") };
+        return format!(
+            "the client connected to {wanted}, but the certificate is valid for {names}: issue a certificate that \
+             includes that host name"
+        );
     }
     let signed = certificates.first().map(|known| format!(" {} (fingerprint {})", known.issuer, known.fingerprint));
     format!(
-        "the client does not trust the certificate of this listener: give it the CA{}, as ssl.truststore.* (Java), \
-         ssl.ca.location (librdkafka), caCert (Dapr); without a name in its address the certificate needs that address",
+        "the client does not trust the certificate of this listener: configure the CA{} in ssl.truststore.* (Java), \
+         ssl.ca.location (librdkafka) or caCert (Dapr); if the client connects by IP address, the certificate must \
+         include that address",
         signed.unwrap_or_default()
     )
 }

@@ -79,7 +79,7 @@ fn refuse_partitions(path: &Path) -> Result<(), BrokerError> {
     let Some(partition) = LogDir::any_partition(&OsDisk, path)? else { return Ok(()) };
     Err(BrokerError::Config(format!(
         "process.roles is controller, but the data directory {} holds partitions, such as {partition}: start with \
-         process.roles=broker,controller and move them away with kafka-reassign-partitions first",
+         process.roles=broker,controller and move them to other brokers with kafka-reassign-partitions first",
         path.display()
     )))
 }
@@ -111,7 +111,7 @@ async fn listen_for_joiner(source: ConfigSource, has_observers: bool) -> Result<
         raft::wait_for_joiner(config.quorum(None), members).await?;
     }
     let path = config.data_dir().join(JOINED_FILE);
-    let note = b"Other nodes have joined this one, so it starts as a member of their cluster.\n";
+    let note = b"Other nodes have joined this node, so it starts as a cluster member.\n";
     Ok(blocking(move || files::write_file(&OsDisk, &path, note)).await??)
 }
 

@@ -38,8 +38,8 @@ pub(super) fn bind_controllers(
         if listener.port != 0 && config.listeners.iter().any(|other| other.port == listener.port) {
             let port = listener.port;
             return Err(BrokerError::Config(format!(
-                "the nodes of a cluster reach each other on a port of its own, and {port} is the one for clients: leave the \
-                 ports out of the list of nodes, or say 9093"
+                "the controller listener needs its own port, but {port} is a client port: omit the ports from the \
+                 list of nodes, or use 9093"
             )));
         }
         let mut bound = server::bind_tcp(&listener);
@@ -58,7 +58,7 @@ pub(super) fn bind_controllers(
     }
     let own = membership.own.as_ref().map(|own| (own.host.clone(), own.port));
     let advertised =
-        own.or(reached).ok_or_else(|| BrokerError::Config("there is no controller listener".to_owned()))?;
+        own.or(reached).ok_or_else(|| BrokerError::Config("no controller listener is configured".to_owned()))?;
     let (nodes, secret) = (membership.nodes.clone(), membership.cluster_secret());
     let tls = member_tls(membership, certificates).map_err(BrokerError::Config)?;
     Ok(Members { sockets, advertised, nodes, secret, peer_check: config.peer_check(), tls })
@@ -71,8 +71,12 @@ fn member_tls(membership: &Membership, certificates: &[Arc<Certificates>]) -> Re
     let Some(certificates) = certificates.iter().find(is_theirs).map(Arc::clone) else { return Ok(None) };
     let keys = PeerKeys::load(&membership.security, None)?;
     let tls = |keys: &PeerKeys| keys.look().tls.as_ref().map(|tls| tls.config());
-    let first =
-        tls(&keys).ok_or_else(|| format!("listener {} has TLS, and its nodes have none", certificates.listener()))?;
+    let first = tls(&keys).ok_or_else(|| {
+        format!(
+            "listener {} uses TLS, but connections to other nodes are not configured for TLS",
+            certificates.listener()
+        )
+    })?;
     Ok(Some(MemberTls {
         server: Box::new(move || certificates.tls().config()),
         client: Box::new(move || tls(&keys).unwrap_or_else(|| Arc::clone(&first))),

@@ -34,7 +34,7 @@ pub(super) async fn register(
     listeners: &[BoundListener],
     log_dir: &LogDir,
 ) -> Result<i64, BrokerError> {
-    let incarnation_id = new_id().map_err(|_| io::Error::other("no random bytes"))?;
+    let incarnation_id = new_id().map_err(|_| io::Error::other("failed to generate random bytes"))?;
     // Nobody else counts on the records of a node that is alone.
     let is_counted_on = config.membership.is_some();
     let runs = if is_counted_on { log_dir.runs()? } else { Vec::new() };
@@ -72,7 +72,8 @@ pub(super) async fn register(
             Ok(epoch) => {
                 if is_older {
                     warn!(
-                        "the data directory is an older copy, or its last run was killed while it stopped: what it may lack comes from the other brokers"
+                        "the data directory is an older copy, or the broker was killed during shutdown; missing \
+                         records will be fetched from other brokers"
                     );
                 }
                 if lost_power && reports_by_partition {
@@ -89,7 +90,7 @@ pub(super) async fn register(
             Err(refusal) => return Err(BrokerError::Refused(refusal.message)),
         }
     }
-    Err(BrokerError::Refused(format!("{refused} Give each node a node.id of its own.")))
+    Err(BrokerError::Refused(format!("{refused} Give each node a unique node.id.")))
 }
 
 /// Reports the replicas that acknowledge records before flushing them. The others have lost nothing that was committed.
@@ -115,6 +116,16 @@ fn is_older_copy(last: &BrokerRegistration, runs: &[Uuid], log_dir: &LogDir) -> 
     let is_unknown = !runs.is_empty() && !runs.contains(&last.incarnation_id);
     // A copy that was made while the broker ran does not know that it stopped.
     is_unknown || last.in_controlled_shutdown && !log_dir.was_clean()
+}
+
+/// The `HOST:PORT` that clients use for a listener, for the startup log.
+pub(super) fn bootstrap_address(config: &BrokerConfig, bound: &BoundListener) -> String {
+    let Listener { host, port, .. } = advertised(config, bound);
+    match host.parse::<std::net::IpAddr>() {
+        Ok(ip) if ip.is_unspecified() => format!("localhost:{port}"),
+        Ok(ip) => std::net::SocketAddr::new(ip, port).to_string(),
+        Err(_) => format!("{host}:{port}"),
+    }
 }
 
 /// Where others find a listener: as it is advertised, or where it listens, or by the name that the cluster has for this

@@ -127,7 +127,7 @@ impl Telemetry {
             Ok(parsed) => Some(parsed),
             Err(refusal) => {
                 self.not_in_force.add(1);
-                warn!(name, %refusal, "a client metrics subscription is not in force; alter or delete it");
+                warn!(name, %refusal, "ignoring an invalid client metrics subscription; alter or delete it");
                 None
             }
         };

@@ -42,9 +42,9 @@ pub(super) async fn check(node: &Node, caller: &Hello, origin: Origin) -> Result
     // The more specific reason, if the caller has a copy of a running node's directory.
     node.connections.check_not_duplicate(caller).await?;
     Err(Unwelcome::Stranger(format!(
-        "node {} refused node {} at {}: without a cluster secret only the configured controllers and existing members are \
-         admitted, and the caller does not answer at any of their addresses. To add a node, set ottla.cluster.secret to the same \
-         value on every node",
+        "node {} refused node {} at {}: without a cluster secret only the configured controllers and existing \
+         members are admitted, and the connecting node does not respond at any of their addresses. To add a node, \
+         set ottla.cluster.secret to the same value on every node",
         node.me.node_id, caller.node_id, caller.address
     )))
 }

@@ -12,7 +12,7 @@ use crate::types::{LogId, Member, RaftId, diverge, generation, is_quorum, node_i
 use crate::wal::WalPosition;
 
 const RECOVER: &str =
-    "if the missing data will not come back, run `ottla cluster recover` on the node with the newest data";
+    "if the missing data cannot be restored, run `ottla cluster recover` on the node with the newest data";
 
 /// One node and what it reports.
 #[derive(Clone, Debug)]
@@ -96,7 +96,7 @@ pub(super) fn contradiction(own: &Report, own_id: RaftId, durable: WalPosition, 
         let proof = if witnessed.is_some_and(|witnessed| *witnessed > durable) {
             "has seen a later state of this node's metadata log"
         } else if peer.generations_of(own.member.node_id).any(|(id, _)| generation(*id) > generation(own_id)) {
-            "knows a later generation of this node"
+            "has seen a later generation of this node"
         } else if own.is_sole_voter() && peer.last_log_id() > own.last_log_id() {
             "has a longer metadata log than its only voter"
         } else {
@@ -163,16 +163,16 @@ fn decide_with_controller(own: &Report, controller: &Report) -> Decision {
     let own_id = own.member.directory_id.as_str();
     if own.committed().is_some() && generations().next().is_none() {
         return Decision::Stop(format!(
-            "the active controller, node {controller_id}, does not know node.id={node_id}, although this node has been a \
-             member: the controllers have lost their data. This node's files are unchanged. Restore the controllers' data \
-             directories, or empty this node's to join them"
+            "the active controller, node {controller_id}, has no record of node.id={node_id}, although this node has \
+             been a member: the controllers have lost their data. This node's files are unchanged. Restore the \
+             controllers' data directories, or empty this node's data directory to join them"
         ));
     }
     let is_member = generations().any(|id| id == own_id);
     if !is_member && generations().next().is_some() && !generations().any(|id| is_same_directory(id, own_id)) {
         return Decision::Stop(format!(
-            "node {controller_id} knows another data directory of node.id={node_id}, which has taken the place of this one: \
-             use that, or an empty one"
+            "node {controller_id} has registered another data directory for node.id={node_id}, which replaced this \
+             one: use that directory, or an empty one"
         ));
     }
     match is_member && own.condition() == Condition::Intact {
@@ -194,7 +194,7 @@ fn rebuild(evidence: &Evidence<'_>, longest: &Report) -> Result<Decision, String
     };
     if let Some(report) = all().filter(is_voter).find(is_unbounded) {
         return Err(format!(
-            "no majority of the voters is intact, and node {} cannot say what it had",
+            "no majority of the voters is intact, and the last log position of node {} is unknown",
             report.member.node_id
         ));
     }

@@ -31,7 +31,7 @@ impl Node {
         let steps = async {
             self.await_committed(core, &reason).await?;
             self.verify_image(core).await?;
-            *lock(&reason) = Some("this node has not become a voter again yet".to_owned());
+            *lock(&reason) = Some("this node has not been promoted back to voter yet".to_owned());
             self.await_vote(core).await;
             self.fence_brokers_of_original(core).await
         };
@@ -46,7 +46,7 @@ impl Node {
         loop {
             match self.committed().await {
                 Ok(index) => {
-                    *lock(reason) = Some(format!("this node does not have entry {index} of the log yet"));
+                    *lock(reason) = Some(format!("this node has not replicated metadata log entry {index} yet"));
                     let mut images = core.published.subscribe();
                     let caught_up = images.wait_for(|image| image.applied_index() >= index);
                     if timeout(LOG_POLL_INTERVAL, caught_up).await.is_ok() {

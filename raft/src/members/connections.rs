@@ -170,7 +170,7 @@ impl Connections {
                 }
                 Ok(connection) => {
                     // Quietly: somebody else has the address now, as after a disk was lost.
-                    let message = format!("node {} answers at {address} now", connection.peer.node_id);
+                    let message = format!("{address} now belongs to node {}", connection.peer.node_id);
                     self.line(&address).keep(connection);
                     failed.get_or_insert(CallError::Unreachable(io::Error::new(ErrorKind::ConnectionRefused, message)));
                 }
@@ -178,7 +178,7 @@ impl Connections {
             }
         }
         Err(failed.unwrap_or_else(|| {
-            let message = format!("nobody knows where node {} listens", member.node_id);
+            let message = format!("the address of node {} is unknown", member.node_id);
             CallError::Unreachable(io::Error::new(ErrorKind::AddrNotAvailable, message))
         }))
     }
@@ -228,8 +228,8 @@ impl Connections {
         let Some(known) = known.filter(|known| !known.is_same_process(caller)) else { return Ok(()) };
         match tokio::time::timeout(DUPLICATE_PROBE_TIMEOUT, self.connect(&known.address)).await {
             Ok(Ok(connection)) if connection.peer.is_same_process(&known) => Err(Unwelcome::Duplicate(format!(
-                "node {} is already running at {}, and the node at {} has a copy of its data directory. To test a backup, \
-                 give it a list of nodes that names no node of the running cluster",
+                "node {} is already running at {}, and the node at {} has a copy of its data directory. To test a \
+                 backup, start it with a list of nodes that excludes the running cluster",
                 known.node_id, known.address, caller.address
             ))),
             _ => Ok(()),
@@ -284,7 +284,10 @@ impl Connections {
         if peer.has_proven_secret {
             self.me.rollout.complete(peer.node_id);
         } else if !self.me.waives_secret(peer) {
-            return Err(io::Error::new(ErrorKind::PermissionDenied, "the node has not proven the cluster secret"));
+            return Err(io::Error::new(
+                ErrorKind::PermissionDenied,
+                "the node has not authenticated with the cluster secret",
+            ));
         }
         if !peer.uses_envelopes() {
             return message.json(kind);
@@ -508,7 +511,7 @@ where
 
 /// Tries all addresses of a name. Refused is what nobody listens at, whatever address is taken.
 async fn open(found: &[SocketAddr]) -> io::Result<TcpStream> {
-    let mut failed = io::Error::new(ErrorKind::NotFound, "the name has no address");
+    let mut failed = io::Error::new(ErrorKind::NotFound, "the host name did not resolve to an address");
     for (i, address) in found.iter().enumerate() {
         match TcpStream::connect(*address).await {
             Ok(stream) => return Ok(stream),

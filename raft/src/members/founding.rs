@@ -83,7 +83,7 @@ impl Node {
             };
             self.me.set_recovery(Some(round.recovery()));
             self.belong_to(cluster_id, generation(id)).await?;
-            tracing::info!(cluster_id, "joins the cluster that node {} knows", peer.node_id);
+            tracing::info!(cluster_id, "joining the existing cluster of node {}", peer.node_id);
             return Ok(Some(Settled::Joins));
         }
         Ok(None)
@@ -98,13 +98,13 @@ impl Node {
             match call.await.map(|answer| answer.reply) {
                 Ok(Reply::Joined(id)) => return Ok(id),
                 Ok(Reply::NotLeader(Some(leader))) => target = Target::Member(leader),
-                Ok(Reply::NotLeader(None)) => return Err("the cluster has no leader".to_owned()),
+                Ok(Reply::NotLeader(None)) => return Err("the cluster has no active controller".to_owned()),
                 Ok(Reply::Refused(reason)) => return Err(reason),
-                Ok(_) => return Err("the reply is not one to this request".to_owned()),
+                Ok(_) => return Err("unexpected response type".to_owned()),
                 Err(error) => return Err(error.to_string()),
             }
         }
-        Err("the leader changes".to_owned())
+        Err("the active controller is changing".to_owned())
     }
 
     /// Founds a cluster, if that is for this node to do, and all others agree.
@@ -113,14 +113,16 @@ impl Node {
             return Ok(None);
         }
         if !round.has_me {
-            waiting.reason =
-                Some("this node is not in the list, and those that are have not founded a cluster".to_owned());
+            waiting.reason = Some(
+                "this node is not in the list of nodes, and the listed nodes have not bootstrapped a cluster yet"
+                    .to_owned(),
+            );
             return Ok(None);
         }
         let mine = self.known().unwrap_or_default().nodes;
         if let Some((peer, _)) = round.answered.iter().find(|(_, known)| known.nodes != mine) {
             waiting.reason = Some(format!(
-                "node {} was told another list of nodes: set the same controller.quorum.bootstrap.servers on all",
+                "node {} has a different list of nodes: set the same controller.quorum.bootstrap.servers on all nodes",
                 peer.node_id
             ));
             return Ok(None);
@@ -130,12 +132,14 @@ impl Node {
         let members: BTreeMap<RaftId, Member> =
             others.chain([me.clone()]).map(|member| (raft_id(member.node_id, 0), member)).collect();
         if members.len() < self.connections.list().len() {
-            let twice = "two entries of the list lead to the same node.id: give each node its own, and name each once";
+            let twice = "two entries in the list of nodes have the same node.id: give each node a unique node.id, and list \
+                 each node once";
             waiting.reason = Some(twice.to_owned());
             return Ok(None);
         }
         if let Some(first) = members.values().next().filter(|first| **first != me) {
-            waiting.reason = Some(format!("node {} is to found the cluster: its log says why it waits", first.node_id));
+            waiting.reason =
+                Some(format!("waiting for node {} to bootstrap the cluster; see its log for the cause", first.node_id));
             return Ok(None);
         }
         let known = || round.answered.iter().find_map(|(_, known)| known.cluster_id.clone());
@@ -154,12 +158,12 @@ impl Node {
                     return Ok(None);
                 }
                 _ => {
-                    waiting.reason = Some(format!("node {} has not said whether it agrees", peer.node_id));
+                    waiting.reason = Some(format!("node {} has not confirmed the bootstrap yet", peer.node_id));
                     return Ok(None);
                 }
             }
         }
-        tracing::info!(cluster_id, voters = members.len(), "founds a cluster");
+        tracing::info!(cluster_id, voters = members.len(), "bootstrapping a new cluster");
         self.me.set_recovery(Some(round.recovery()));
         Ok(Some(Settled::Founds(members)))
     }
@@ -168,7 +172,8 @@ impl Node {
     async fn belong_to(&self, cluster_id: &str, generation: u32) -> Result<(), RaftError> {
         let own = self.me.cluster_id.get_or_init(|| cluster_id.to_owned());
         if own != cluster_id {
-            let reason = format!("this node belongs to cluster {own}, and the others to cluster {cluster_id}");
+            let reason =
+                format!("this node belongs to cluster {own}, but the other nodes belong to cluster {cluster_id}");
             return Err(RaftError::Config(reason));
         }
         let (disk, dir) = (Arc::clone(&self.disk), self.dir.clone());
@@ -187,7 +192,7 @@ impl Node {
 /// Agrees to belong to a cluster that is about to be founded.
 pub(super) async fn agree(node: &Node, cluster_id: String) -> Reply {
     if node.known().is_none_or(|known| known.has_log) {
-        return Reply::Refused(format!("node {} may have a log already", node.me.node_id));
+        return Reply::Refused(format!("node {} may already have a metadata log", node.me.node_id));
     }
     match node.belong_to(&cluster_id, 0).await {
         Ok(()) => Reply::Agreed,

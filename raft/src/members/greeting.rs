@@ -291,8 +291,8 @@ impl Identity {
         };
         let (ahead, behind) = if ahead_ms > 0 { (other.node_id, self.node_id) } else { (self.node_id, other.node_id) };
         Some(format!(
-            "the clock of node {ahead} is {unit} ahead of that of node {behind}: set them, with chrony or systemd-timesyncd; \
-             until then records, offsets and tokens expire early or late, depending on who leads"
+            "clock skew: the clock of node {ahead} is {unit} ahead of node {behind}, so records, offsets and tokens \
+             may expire early or late; synchronize the clocks with chrony or systemd-timesyncd"
         ))
     }
 
@@ -302,14 +302,14 @@ impl Identity {
             && mine != theirs
         {
             return Err(Unwelcome::AnotherCluster(format!(
-                "node {id} belongs to cluster {mine}, and node {other_id} at {address} to cluster {theirs}: a node that \
-                 shall join another cluster needs an empty data directory and no cluster id of its own; one that shall \
-                 not, another list of nodes (controller.quorum.bootstrap.servers)"
+                "cluster id mismatch: node {id} belongs to cluster {mine}, but node {other_id} at {address} belongs \
+                 to cluster {theirs}. To move a node to another cluster, give it an empty data directory and no \
+                 cluster id; otherwise correct its list of nodes (controller.quorum.bootstrap.servers)"
             )));
         }
         if id == other_id && !self.is_myself(other) {
             return Err(Unwelcome::Stranger(format!(
-                "two nodes have node.id={id}, here and at {address}: give each its own"
+                "two nodes have node.id={id}, this node and the one at {address}: give each node a unique node.id"
             )));
         }
         Ok(())
@@ -434,10 +434,10 @@ mod tests {
         for (ahead_ms, words) in [
             (0, None),
             (5_000, None),
-            (30_000, Some("node 2 is seconds ahead of that of node 1:")),
-            (-30_000, Some("node 1 is seconds ahead of that of node 2:")),
-            (5_400_000, Some("node 2 is hours ahead of that of node 1:")),
-            (i64::MIN / 2, Some("node 1 is days ahead of that of node 2:")),
+            (30_000, Some("node 2 is seconds ahead of node 1,")),
+            (-30_000, Some("node 1 is seconds ahead of node 2,")),
+            (5_400_000, Some("node 2 is hours ahead of node 1,")),
+            (i64::MIN / 2, Some("node 1 is days ahead of node 2,")),
         ] {
             let doubts = [one.doubt_clocks(&said_by(&two, ahead_ms)), two.doubt_clocks(&said_by(&one, -ahead_ms))];
             assert_eq!(doubts[0], doubts[1]);

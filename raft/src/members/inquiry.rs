@@ -128,6 +128,6 @@ impl Waiting {
         self.log_at = Instant::now() + LOG_INTERVAL;
         let missing = round.missing.iter().map(|(address, error)| format!("{address}: {error}"));
         let reasons: Vec<String> = reason.into_iter().chain(missing).collect();
-        tracing::warn!("waits for other nodes of the metadata quorum: {}", reasons.join("; "));
+        tracing::warn!("waiting for other nodes of the metadata quorum: {}", reasons.join("; "));
     }
 }

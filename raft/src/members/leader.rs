@@ -148,7 +148,7 @@ impl Node {
     /// How far the log was committed when this was called, by the leader's word.
     pub(super) async fn committed(&self) -> Result<u64, String> {
         let Some(core) = self.core() else { return Err("this node is starting".to_owned()) };
-        let Some((id, leader)) = self.leader() else { return Err("nobody leads".to_owned()) };
+        let Some((id, leader)) = self.leader() else { return Err("no active controller".to_owned()) };
         let reply = if id == core.id {
             self.committed_here(core).await
         } else {
@@ -159,7 +159,7 @@ impl Node {
         match reply {
             Reply::Committed(index) => Ok(index),
             Reply::Refused(reason) => Err(reason),
-            _ => Err("the leader changes".to_owned()),
+            _ => Err("the active controller is changing".to_owned()),
         }
     }
 

@@ -61,7 +61,7 @@ async fn accept(node: Arc<Node>, socket: TcpListener, callers: Arc<Callers>, mut
                 tokio::spawn(meet(Arc::clone(&node), (stream, address), place, stop.clone()));
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection of another node");
+                tracing::warn!(%error, "failed to accept a connection on the controller listener");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -97,8 +97,8 @@ async fn meet(
         Err(error) => match error.tls_failure() {
             Some(reason) => warnings.refused(origin, address, &format!("TLS handshake failed: {reason}")),
             None if matches!(&error, CallError::Unreachable(error) if error.kind() == ErrorKind::InvalidData) => {
-                let reason = "it does not speak the protocol between nodes: Kafka clients must connect to a broker's listener, \
-                              and all nodes need the same security protocol on this one";
+                let reason = "the peer does not speak the Ottla controller protocol: Kafka clients must connect \
+                              to a broker's listener, and all nodes need the same security protocol on this one";
                 warnings.refused(origin, address, reason);
             }
             None => tracing::debug!(%address, %error, "controller connection closed before the handshake"),
@@ -146,7 +146,7 @@ async fn serve(node: &Arc<Node>, peer: Hello, role: Role, mut wire: Wire, mut st
         _ = stop.changed() => return,
         served = served => {
             if let Err(error) = served {
-                tracing::debug!(node = peer.node_id, %error, "a connection with another node broke");
+                tracing::debug!(node = peer.node_id, %error, "connection to another node lost");
             }
         }
     }

@@ -161,12 +161,23 @@ async fn rule(node: &Arc<Node>, core: &Core) {
             tracing::info!(version = core.published.image().metadata_version().0, "metadata version raised");
         }
         for command in node.office.decide(&core.published.image()) {
-            tracing::info!("the controller decides: {command:?}");
+            log_decision(&command);
             let proposals = core.proposals.clone();
             // Each finds what the one before it left, whichever that is.
             tokio::spawn(async move { proposals.propose(command).await });
         }
     }
+}
+
+/// Logs a change of a broker's state that the controller is about to propose.
+fn log_decision(command: &Command) {
+    let (run, action) = match command {
+        Command::FenceBroker(run) => (run, "fencing broker: its session expired, or it asked to be fenced"),
+        Command::UnfenceBroker(run) => (run, "unfencing broker: it has caught up with the metadata log"),
+        Command::StopBroker(run) => (run, "starting the controlled shutdown of a broker"),
+        _ => return,
+    };
+    tracing::info!(broker_id = run.broker_id, broker_epoch = run.broker_epoch, "{action}");
 }
 
 /// Tells all nodes. When it is applied here, so is everything before it.

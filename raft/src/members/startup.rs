@@ -238,7 +238,10 @@ impl Node {
                 Some(log) => log,
                 None => {
                     let path = set_aside(disk, &directory.dir, None)?;
-                    tracing::warn!(path = %path.display(), "moved the old metadata log aside; it is fetched again from the controller");
+                    tracing::warn!(
+                        path = %path.display(),
+                        "moved the old metadata log aside; fetching it again from the controller"
+                    );
                     Log::open(config, &directory.dir)?
                 }
             };

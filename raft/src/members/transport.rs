@@ -33,7 +33,7 @@ impl Transport for Tcp {
                 Reply::Vote(response) => Ok(PeerReply::Vote(Ok(response))),
                 Reply::Snapshot(response) => Ok(PeerReply::Snapshot(Ok(response))),
                 Reply::Refused(reason) => Ok(PeerReply::Refused(reason)),
-                _ => Err(io::Error::other("the reply is not one to this request")),
+                _ => Err(io::Error::other("unexpected response type")),
             }
         })
     }

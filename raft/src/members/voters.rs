@@ -49,7 +49,7 @@ pub(super) async fn admit(node: &Node, core: &Core, member: Member) -> Reply {
         Some((id, before)) => {
             if *id == core.id || node.connections.probe(before).await.is_ok() {
                 return Reply::Refused(format!(
-                    "node.id={} is taken by a node that is there: give each its own",
+                    "node.id={} is in use by a running node: give each node a unique node.id",
                     member.node_id
                 ));
             }
@@ -59,7 +59,7 @@ pub(super) async fn admit(node: &Node, core: &Core, member: Member) -> Reply {
     let id = raft_id(member.node_id, next);
     match change(core, || ChangeMembers::AddNodes(BTreeMap::from([(id, member.clone())]))).await {
         Ok(()) => {
-            tracing::info!(node = member.node_id, generation = next, "a node has joined the metadata quorum");
+            tracing::info!(node = member.node_id, generation = next, "node joined the metadata quorum");
             node.came.notify_one();
             Reply::Joined(id)
         }
@@ -110,7 +110,7 @@ pub(super) async fn run(node: Arc<Node>, core: Core, mut stop: watch::Receiver<b
                 Ok(Tended::Changed) => {}
                 Ok(Tended::Waits) => tokio::time::sleep(PAUSE).await,
                 Err(reason) => {
-                    tracing::debug!(reason, "the membership of the metadata quorum was not changed");
+                    tracing::debug!(reason, "metadata quorum membership change failed");
                     tokio::time::sleep(PAUSE).await;
                 }
             }
@@ -139,7 +139,11 @@ async fn tend(node: &Node, core: &Core, metrics: &Metrics) -> Result<Tended, Str
     }
     let members: BTreeMap<RaftId, Member> = membership.nodes().map(|(id, member)| (*id, member.clone())).collect();
     if let Some((id, moved)) = members.iter().find_map(|(id, member)| Some((*id, moved(node, core, *id, member)?))) {
-        tracing::info!(node = moved.node_id, address = ?moved.address, "a member of the metadata quorum has moved");
+        tracing::info!(
+            node = moved.node_id,
+            address = moved.address.as_ref().map(tracing::field::display),
+            "metadata quorum member changed its address"
+        );
         change(core, || ChangeMembers::SetNodes(BTreeMap::from([(id, moved.clone())]))).await?;
         return Ok(Tended::Changed);
     }
@@ -163,7 +167,7 @@ async fn tend(node: &Node, core: &Core, metrics: &Metrics) -> Result<Tended, Str
     }
     change(core, || ChangeMembers::ReplaceAllVoters(next.clone())).await?;
     let nodes: Vec<i32> = next.iter().map(|id| members[id].node_id).collect();
-    tracing::info!(voters = ?nodes, "the metadata quorum has other voters");
+    tracing::info!(voters = ?nodes, "metadata quorum voters changed");
     Ok(Tended::Changed)
 }
 
@@ -202,8 +206,8 @@ async fn listed(
     }
     if let Some((peer, _)) = round.answered.iter().find(|(_, known)| known.nodes != mine) {
         let reason = format!(
-            "the voters stay as they are, because nodes {} and {} were told different lists of nodes: set the same \
-             controller.quorum.bootstrap.servers on all",
+            "not changing the voters: nodes {} and {} have different lists of nodes; set the same \
+             controller.quorum.bootstrap.servers on all nodes",
             node.me.node_id, peer.node_id
         );
         node.connections.warnings.tell(About::Called(peer.address.clone()), &reason);

@@ -84,7 +84,7 @@ impl Wire {
         let (length, expected) = frame::split_header(header);
         let size = length as usize;
         if size == 0 || size > bytes_max {
-            return Err(Error::new(ErrorKind::InvalidData, "this is not what a node says"));
+            return Err(Error::new(ErrorKind::InvalidData, "the peer does not speak the Ottla controller protocol"));
         }
         // Grows with what comes, not with what the length says.
         let mut body = Vec::new();
@@ -101,7 +101,7 @@ impl Wire {
             return Err(ErrorKind::UnexpectedEof.into());
         }
         if frame::checksum(length, &body) != expected {
-            return Err(Error::new(ErrorKind::InvalidData, "the checksum of a message does not match"));
+            return Err(Error::new(ErrorKind::InvalidData, "message checksum mismatch"));
         }
         Ok(Some(Message { body }))
     }
@@ -124,7 +124,7 @@ impl Message {
     /// What it says, if it is of that kind.
     pub(super) fn json<T: DeserializeOwned>(&self, kind: u8) -> Result<T> {
         if self.kind() != kind {
-            return Err(Error::new(ErrorKind::InvalidData, "a message came where another was expected"));
+            return Err(Error::new(ErrorKind::InvalidData, "unexpected message type"));
         }
         Ok(serde_json::from_slice(self.payload())?)
     }

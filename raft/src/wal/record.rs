@@ -114,9 +114,9 @@ pub(crate) fn decode(kind: u8, payload: &[u8]) -> Result<Record, &'static str> {
         TRUNCATE_FROM => Record::TruncateFrom(input.u64()?),
         PURGE_UP_TO => Record::PurgeUpTo(input.log_id()?),
         COMMITTED => Record::Committed(input.log_id()?),
-        _ => return Err("it holds a kind of record that this release does not know"),
+        _ => return Err("unknown record type"),
     };
-    if input.0.is_empty() { Ok(record) } else { Err("a record is longer than its kind allows") }
+    if input.0.is_empty() { Ok(record) } else { Err("a record is too long for its type") }
 }
 
 /// Reads an entry as a whole.
@@ -128,7 +128,7 @@ pub(crate) fn decode_entry(payload: &[u8]) -> Result<Entry, String> {
         BLANK => EntryPayload::Blank,
         PROPOSAL => EntryPayload::Normal(serde_json::from_slice(input.0).map_err(|e| e.to_string())?),
         MEMBERSHIP => EntryPayload::Membership(serde_json::from_slice(input.0).map_err(|e| e.to_string())?),
-        _ => return Err("it holds a kind of entry that this release does not know".to_owned()),
+        _ => return Err("unknown entry type".to_owned()),
     };
     Ok(Entry { log_id, payload })
 }
@@ -137,7 +137,7 @@ struct Input<'a>(&'a [u8]);
 
 impl Input<'_> {
     fn take<const N: usize>(&mut self) -> Result<[u8; N], &'static str> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or("a record is shorter than its kind allows")?;
+        let (taken, rest) = self.0.split_first_chunk().ok_or("a record is too short for its type")?;
         self.0 = rest;
         Ok(*taken)
     }
@@ -148,7 +148,7 @@ impl Input<'_> {
 
     fn log_id(&mut self) -> Result<LogId, &'static str> {
         if self.0.len() < LOG_ID_BYTES {
-            return Err("a record is shorter than its kind allows");
+            return Err("a record is too short for its type");
         }
         let (term, node_id, index) = (self.u64()?, self.u64()?, self.u64()?);
         Ok(OpenraftLogId::new(CommittedLeaderId::new(term, node_id), index))

@@ -154,16 +154,16 @@ impl Replay<'_> {
         record: Result<Record, &'static str>,
     ) -> Result<Result<u64, &'static str>, RaftError> {
         let Ok(Record::FileHeader { version, number, follows }) = record else {
-            return Ok(Err("the file does not begin with its header"));
+            return Ok(Err("the file header is missing"));
         };
         check_version(path, version)?;
         if number_in_name(path) != Some(number) {
-            return Ok(Err("the file was written under another number"));
+            return Ok(Err("the sequence number in the header does not match the file name"));
         }
         // An old file may have stayed where those after it are gone; then the entries tell whether any are missing.
         let is_next = self.paths.last_key_value().is_some_and(|(last, _)| last + 1 == number);
         if is_next && follows != self.ledger.checksum() {
-            return Ok(Err("the file does not follow the one before it"));
+            return Ok(Err("the file does not continue the previous log file"));
         }
         self.ledger.note_file(number, 0);
         self.paths.insert(number, path.to_owned());
@@ -180,10 +180,10 @@ impl Replay<'_> {
             Record::PurgeUpTo(log_id) => self.ledger.note_purge(log_id),
             Record::Entry(log_id) => {
                 if self.ledger.end_index().is_some_and(|end| end != log_id.index) {
-                    let reason = format!("entry {} does not follow the one before it", log_id.index);
+                    let reason = format!("entry {} is out of sequence", log_id.index);
                     return Err(corrupt(path, position, reason));
                 }
-                let too_far = |_| corrupt(path, position, "the file is larger than any that is written");
+                let too_far = |_| corrupt(path, position, "the file exceeds the maximum log file size");
                 let offset = u32::try_from(position).map_err(too_far)?;
                 let size = u32::try_from(size).map_err(too_far)?;
                 self.ledger.note_entry(log_id, Position { file, offset, size, seed });
@@ -195,7 +195,7 @@ impl Replay<'_> {
     /// Reads the last file, cuts off what is torn, and leaves it ready to be written to.
     fn read_last_file(&mut self, path: &Path, is_first: bool) -> Result<(ActiveFile, u64), RaftError> {
         let end = self.read_file(path)?;
-        let number = number_in_name(path).ok_or_else(|| corrupt(path, 0, "the name of the file has no number"))?;
+        let number = number_in_name(path).ok_or_else(|| corrupt(path, 0, "the file name has no sequence number"))?;
         let file = self.open(path)?;
         let length = file.len().map_err(RaftError::io("read", path))?;
         self.check_only_unflushed_is_missing(path, number, &end)?;
@@ -206,7 +206,7 @@ impl Replay<'_> {
         if bytes == 0 {
             // The crash came between creating the file and flushing its head.
             if is_first && number > 0 {
-                return Err(corrupt(path, 0, "the file is empty, and those before it are gone"));
+                return Err(corrupt(path, 0, "the file is empty, and the earlier log files are missing"));
             }
             let head = self.ledger.head(number);
             file.write_at(&head, 0).map_err(RaftError::io("write", path))?;
@@ -238,7 +238,8 @@ impl Replay<'_> {
         if !is_damaged {
             return Ok(());
         }
-        let reason = format!("{}, and the log was flushed beyond this point", end.bad.unwrap_or("the file ends"));
+        let reason =
+            format!("{}, and the log was flushed beyond this point", end.bad.unwrap_or("unexpected end of file"));
         Err(corrupt(path, end.position, reason))
     }
 
@@ -250,7 +251,7 @@ impl Replay<'_> {
             && first != expected
         {
             let path = ledger.position(first).and_then(|at| self.paths.get(&at.file));
-            let reason = format!("the log begins at entry {first}, where entry {expected} is needed");
+            let reason = format!("the log starts at entry {first}, but entry {expected} is required");
             return Err(corrupt(path.map_or(last_file, PathBuf::as_path), 0, reason));
         }
         ledger.last = match ledger.end_index().and_then(|end| ledger.position(end - 1)) {
@@ -259,7 +260,8 @@ impl Replay<'_> {
         };
         if ledger.committed > ledger.last {
             // Not flushed on its own, so after a crash it may tell of entries that were lost.
-            tracing::warn!(committed = ?ledger.committed, last = ?ledger.last, "the metadata log lost its unflushed end");
+            let (committed, last) = (ledger.committed.map(|id| id.index), ledger.last.map(|id| id.index));
+            tracing::warn!(committed, last, "the metadata log lost unflushed entries in a crash");
             ledger.committed = ledger.last;
         }
         let last = ledger.last;
@@ -290,7 +292,7 @@ fn read_log_id(disk: &dyn Disk, dir: &Path, position: Position) -> Result<LogId,
         disk.open(&path, false).and_then(|file| read_record(&*file, position)).map_err(RaftError::io("read", &path))?;
     match frame::decode(&bytes, position.seed).map(|(kind, payload)| record::decode(kind, payload)) {
         Ok(Ok(Record::Entry(log_id))) => Ok(log_id),
-        _ => Err(corrupt(&path, u64::from(position.offset), "an entry changed while it was read")),
+        _ => Err(corrupt(&path, u64::from(position.offset), "an entry changed while it was being read")),
     }
 }
 

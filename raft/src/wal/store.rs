@@ -51,7 +51,7 @@ impl WalStore {
             tracing::warn!(
                 bytes = recovered.cut_bytes,
                 dir = %dir.display(),
-                "cut the unfinished end off the metadata log: the last stop was not a clean one"
+                "truncated an incomplete write at the end of the metadata log after an unclean shutdown"
             );
         }
         let written_end = recovered.ledger.next_index().unwrap_or(0);
@@ -150,11 +150,11 @@ fn load_from_disk(file: &dyn DiskFile, index: u64, position: Position) -> io::Re
     let bytes = recovery::read_record(file, position)?;
     let entry = match frame::decode(&bytes, position.seed) {
         Ok((record::ENTRY, payload)) => record::decode_entry(payload).map_err(io::Error::other)?,
-        Ok(_) => return Err(io::Error::other("another record stands in its place")),
+        Ok(_) => return Err(io::Error::other("found another record type at its position")),
         Err(frame::ReadError::Bad(reason)) => return Err(io::Error::other(reason)),
         Err(frame::ReadError::Io(error)) => return Err(error),
     };
-    if entry.log_id.index == index { Ok(entry) } else { Err(io::Error::other("another entry stands in its place")) }
+    if entry.log_id.index == index { Ok(entry) } else { Err(io::Error::other("found another entry at its position")) }
 }
 
 impl RaftLogReader<TypeConfig> for WalStore {
@@ -224,7 +224,8 @@ impl RaftLogStorage<TypeConfig> for WalStore {
             let size = bytes.len() - start;
             if size > frame::HEADER_BYTES + frame::MAX_RECORD_BYTES {
                 // Recovery would take it for garbage.
-                let message = format!("entry {} has {size} bytes, more than a record can have", entry.log_id.index);
+                let message =
+                    format!("entry {} is {size} bytes, which exceeds the maximum record size", entry.log_id.index);
                 return Err(write_failed(io::Error::new(io::ErrorKind::InvalidInput, message)));
             }
             sizes.push(u32::try_from(size).map_err(write_failed)?);
@@ -265,7 +266,8 @@ fn check_contiguous(next: Option<u64>, entries: &[Entry]) -> io::Result<()> {
     let mut next = next.or_else(|| entries.first().map(|entry| entry.log_id.index));
     for entry in entries {
         if next != Some(entry.log_id.index) {
-            let message = format!("entry {} does not follow the log, which goes on at {next:?}", entry.log_id.index);
+            let (index, expected) = (entry.log_id.index, next.unwrap_or_default());
+            let message = format!("entry {index} is out of sequence: expected entry {expected}");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
         }
         next = next.map(|next| next + 1);

@@ -192,7 +192,11 @@ impl WriterThread {
         if self.failure.is_none()
             && let Err(error) = self.write_with_checkpoint(&jobs)
         {
-            tracing::error!(%error, dir = %self.dir.display(), "the metadata log cannot be written, so the broker stops; check the disk (dmesg) and its free space, then start it again");
+            tracing::error!(
+                %error, dir = %self.dir.display(),
+                "failed to write the metadata log; stopping the broker; check the disk (dmesg) and its free space, \
+                 then restart"
+            );
             self.failure = Some((error.kind(), error.to_string()));
         }
         jobs
@@ -258,7 +262,7 @@ impl WriterThread {
             for number in job.plan.obsolete {
                 let path = path(&self.dir, number);
                 if let Err(error) = self.disk.remove_file(&path) {
-                    tracing::warn!(%error, path = %path.display(), "an old file of the metadata log stays");
+                    tracing::warn!(%error, path = %path.display(), "failed to delete an old metadata log file");
                 }
             }
         }

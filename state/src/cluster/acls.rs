@@ -37,6 +37,14 @@ pub struct AclBinding {
     pub permission: Permission,
 }
 
+impl std::fmt::Display for AclBinding {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let AclBinding { kind, name, pattern, principal, host, operation, permission } = self;
+        let (permission, operation, kind, pattern) = (permission.name(), operation.name(), kind.name(), pattern.name());
+        write!(f, "({permission} {principal} {operation} on {kind}:{pattern}:{name} from host {host})")
+    }
+}
+
 impl AclBinding {
     /// Whether it is about that resource.
     pub fn covers(&self, resource: Resource<'_>) -> bool {
@@ -68,10 +76,12 @@ impl AclBinding {
         }
         let texts = [&self.name, principal, &self.host];
         if texts.iter().any(|text| text.contains(char::is_control)) {
-            return invalid("Names, principals and hosts cannot have control characters.".to_owned());
+            return invalid("Resource names, principals and hosts must not contain control characters.".to_owned());
         }
         if texts.iter().map(|text| text.len()).sum::<usize>() > TEXT_MAX_BYTES {
-            return invalid(format!("Name, principal and host can have {TEXT_MAX_BYTES} bytes together."));
+            return invalid(format!(
+                "The resource name, principal and host must not exceed {TEXT_MAX_BYTES} bytes in total."
+            ));
         }
         Ok(())
     }
@@ -172,7 +182,10 @@ impl Image {
             return Ok(());
         }
         if self.acls.len() >= ACLS_MAX {
-            let message = format!("There are {ACLS_MAX} ACLs already; prefixes and `*` need fewer.");
+            let message = format!(
+                "The limit of {ACLS_MAX} ACLs has been reached. Use prefixed or wildcard ACLs to reduce their \
+                 number."
+            );
             return Err(Refusal::new(ErrorCode::POLICY_VIOLATION, message));
         }
         self.acls.insert(Arc::new(acl.clone()), ());

@@ -94,7 +94,7 @@ impl Image {
     fn allocate_producer_ids(&mut self, run: BrokerRun, count: i32) -> Result<ProducerIdBlock, Refusal> {
         self.check_run(run)?;
         if count < 1 {
-            let message = format!("A block of {count} producer ids is not one.");
+            let message = format!("Invalid producer id block size {count}.");
             return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
         }
         let first = self.next_producer_id;

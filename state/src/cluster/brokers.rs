@@ -22,7 +22,7 @@ enum Kept {
 impl Image {
     pub(super) fn register_broker(&mut self, new: &RegisterBroker) -> Result<i64, Refusal> {
         if new.broker_id < 0 {
-            let message = format!("{} is not a broker id: they start at 0.", new.broker_id);
+            let message = format!("Invalid broker id {}: it must not be negative.", new.broker_id);
             return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
         }
         let mut kept = if new.lost_records { Kept::Beginnings } else { Kept::Everything };
@@ -31,7 +31,7 @@ impl Image {
                 return Ok(old.epoch);
             }
             if old.epoch != new.replaces_epoch {
-                let message = format!("Broker {} has registered meanwhile, with epoch {}.", old.broker_id, old.epoch);
+                let message = format!("Broker {} has since registered with epoch {}.", old.broker_id, old.epoch);
                 return Err(Refusal::new(ErrorCode::DUPLICATE_BROKER_REGISTRATION, message));
             }
             if old.directory_id != new.directory_id {
@@ -64,7 +64,7 @@ impl Image {
         };
         let Some(other) = self.brokers().find(is_taken) else { return Ok(()) };
         let message = format!(
-            "Broker {} has the data directory {} already. Give broker {} an empty one, not a copy.",
+            "Broker {} is already registered with directory id {}. Give broker {} an empty data directory, not a copy.",
             other.broker_id, new.directory_id, new.broker_id
         );
         Err(Refusal::new(ErrorCode::INVALID_REGISTRATION, message))
@@ -162,7 +162,7 @@ impl Image {
                 Err(Refusal::new(ErrorCode::BROKER_ID_NOT_REGISTERED, message))
             }
             Some(broker) if !broker.fenced => {
-                let message = format!("Broker {broker_id} is alive: stop it first.");
+                let message = format!("Broker {broker_id} is still running: stop it first.");
                 Err(Refusal::new(ErrorCode::INVALID_REQUEST, message))
             }
             Some(_) => Ok(()),

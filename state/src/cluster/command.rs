@@ -393,11 +393,14 @@ impl Applied {
     pub fn into_deleted_acls(self) -> Result<Vec<Vec<AclBinding>>, Refusal> {
         match self {
             Applied::DeletedAcls(result) => result,
-            other => Err(other.not("a deletion of access rules")),
+            other => Err(other.not("an ACL deletion")),
         }
     }
 
     fn not(&self, expected: &str) -> Refusal {
-        Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, format!("{self:?} is not the outcome of {expected}"))
+        Refusal::new(
+            ErrorCode::UNKNOWN_SERVER_ERROR,
+            format!("The controller returned an unexpected result for {expected}."),
+        )
     }
 }

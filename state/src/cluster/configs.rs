@@ -69,7 +69,7 @@ impl Image {
     fn check_resource(&self, resource: &ConfigResource) -> Result<(), Refusal> {
         match resource {
             ConfigResource::Topic(name) if self.topic(name).is_none() => {
-                let message = format!("There is no topic '{name}'.");
+                let message = format!("The topic '{name}' does not exist.");
                 Err(Refusal::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message))
             }
             ConfigResource::Broker(id) if self.broker(*id).is_none() => {
@@ -95,8 +95,10 @@ impl Image {
         let is_subscription = matches!(resource, ConfigResource::ClientMetrics(_));
         let is_new = self.configs(resource).is_none() && !configs.is_empty();
         if is_subscription && is_new && self.client_metrics().count() >= CLIENT_METRICS_MAX {
-            let message =
-                format!("There are {CLIENT_METRICS_MAX} client metrics subscriptions already; delete others.");
+            let message = format!(
+                "The limit of {CLIENT_METRICS_MAX} client metrics subscriptions has been reached. Delete unused \
+                     subscriptions."
+            );
             return Err(Refusal::new(ErrorCode::POLICY_VIOLATION, message));
         }
         Ok(())

@@ -34,7 +34,7 @@ impl Image {
             if partition.leader == leader.broker_id {
                 return Ok(());
             }
-            let message = format!("The ISR is as asked, and {} leads now.", partition.leader);
+            let message = format!("The ISR was updated, and broker {} is now the leader.", partition.leader);
             Err(Refusal::new(ErrorCode::NEW_LEADER_ELECTED, message))
         };
         self.change_each(partitions, |asked| asked.partition, change)
@@ -85,7 +85,7 @@ impl Image {
         if asked.leader_epoch > epochs.0 || asked.partition_epoch > epochs.1 {
             return refused(
                 ErrorCode::NOT_CONTROLLER,
-                format!("Only {epochs:?} are known here: a newer leader knows."),
+                format!("The request is newer than leader epoch {} and partition epoch {}.", epochs.0, epochs.1),
             );
         }
         if asked.leader_epoch < epochs.0 {
@@ -96,7 +96,10 @@ impl Image {
             && ids.iter().all(|id| partition.replicas.contains(id))
             && ids.iter().collect::<BTreeSet<_>>().len() == ids.len();
         if partition.leader != leader || !is_possible {
-            let message = format!("Leader {leader} asks for the ISR {ids:?}, where {partition:?}.");
+            let message = format!(
+                "Broker {leader} proposed the ISR {ids:?}, but the partition has leader {} and replicas {:?}.",
+                partition.leader, partition.replicas
+            );
             return refused(ErrorCode::INVALID_REQUEST, message);
         }
         if asked.partition_epoch < epochs.1 {
@@ -104,7 +107,10 @@ impl Image {
         }
         let is_eligible = |run: &&BrokerRun| self.is_active(run.broker_id) && self.check_run(**run).is_ok();
         match asked.isr.iter().find(|run| !is_eligible(run)) {
-            Some(run) => refused(ErrorCode::INELIGIBLE_REPLICA, format!("{run:?} is fenced, stopping, or over.")),
+            Some(run) => refused(
+                ErrorCode::INELIGIBLE_REPLICA,
+                format!("Broker {} is fenced, is shutting down, or has a stale epoch.", run.broker_id),
+            ),
             None => Ok(()),
         }
     }
@@ -158,8 +164,8 @@ impl Image {
             let promised = copies(partition).min(next.min_isr(rules.min_isr));
             if copies(&next) < promised || (next.isr.is_empty() && !partition.isr.is_empty()) {
                 let message = format!(
-                    "Of the replicas that would be left, {:?}, only {:?} are in sync. Wait until more are, or keep \
-                     some of {:?}.",
+                    "Of the remaining replicas {:?}, only {:?} would be in sync. Wait for more replicas to catch up, \
+                     or keep some of {:?}.",
                     next.replicas, next.isr, partition.isr
                 );
                 return Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
@@ -174,7 +180,10 @@ impl Image {
         let change = |image: &Image, rules: ElectionRules, partition: &mut PartitionState, asked: &Reassignment| {
             let target = asked.replicas.as_deref().unwrap_or_default();
             if partition.is_reassigning() || !target.starts_with(&partition.replicas) {
-                return Err(Refusal::new(ErrorCode::REASSIGNMENT_IN_PROGRESS, "The replicas have changed meanwhile."));
+                return Err(Refusal::new(
+                    ErrorCode::REASSIGNMENT_IN_PROGRESS,
+                    "The replica assignment was changed concurrently.",
+                ));
             }
             image.check_replicas(target)?;
             let mut next = partition.clone();

@@ -48,7 +48,7 @@ pub fn place_topic(
     let replication =
         if shape.replication_factor == -1 { defaults.replication_factor } else { shape.replication_factor };
     if partitions < 1 {
-        let message = format!("A topic has at least one partition, not {partitions}.");
+        let message = format!("The number of partitions must be at least 1, not {partitions}.");
         return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, message));
     }
     let partitions = usize::try_from(partitions).unwrap_or(usize::MAX);
@@ -71,8 +71,8 @@ pub fn place_more_partitions(
     check_more_partitions(topic, count)?;
     if is_internal(&topic.name) {
         let message = format!(
-            "'{}' stays as it was created: where a group or a transaction is kept follows from the number of its \
-             partitions, and nothing would be found again.",
+            "Cannot add partitions to '{}': groups and transactions are mapped to coordinators by its partition \
+             count, so their stored state would be lost.",
             topic.name
         );
         return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, message));
@@ -107,7 +107,7 @@ pub fn check_replicas(image: &Image, replicas: &[i32]) -> Result<(), Refusal> {
 
 fn check_chosen(image: &Image, shape: &TopicShape<'_>) -> Result<Vec<Vec<i32>>, Refusal> {
     if shape.partitions != -1 || shape.replication_factor != -1 {
-        let message = "With an assignment, the number of partitions and the replication factor must be left out (-1).";
+        let message = "With a manual assignment, the number of partitions and the replication factor must be -1.";
         return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
     }
     if shape.assignments.len() > MAX_PARTITIONS_PER_COMMAND {
@@ -159,7 +159,7 @@ fn place(
     }
     let alive = candidates.iter().filter(|broker| !broker.is_fenced).count();
     if alive == 0 {
-        return refused("All brokers are fenced: none could lead.".to_owned());
+        return refused("All brokers are fenced, so no leader can be assigned.".to_owned());
     }
     let start = usize::try_from(seed % alive as u64).unwrap_or(0);
     let replicas_of = |partition| {

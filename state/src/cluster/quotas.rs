@@ -27,6 +27,13 @@ pub const IP: &str = "ip";
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct QuotaEntity(pub BTreeMap<String, Option<String>>);
 
+impl std::fmt::Display for QuotaEntity {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let parts = self.0.iter().map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or("<default>")));
+        f.write_str(&parts.collect::<Vec<_>>().join(","))
+    }
+}
+
 /// A limit: bytes or mutations or connections per second, or percent of a processor.
 ///
 /// Compared bit by bit, as two images are.
@@ -92,7 +99,8 @@ impl Image {
             }
         }
         if self.quotas.len() >= QUOTA_ENTITIES_MAX && self.quotas.get(&alteration.entity).is_none() {
-            let message = format!("{QUOTA_ENTITIES_MAX} entities have quotas already; take away those of others.");
+            let message =
+                format!("The limit of {QUOTA_ENTITIES_MAX} quota entities has been reached. Delete unused quotas.");
             return Err(Refusal::new(ErrorCode::POLICY_VIOLATION, message));
         }
         Ok(())

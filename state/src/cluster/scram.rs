@@ -98,7 +98,8 @@ impl Image {
             }
         }
         if self.scram.len() >= SCRAM_USERS_MAX && self.scram.get(&**user).is_none() {
-            let message = format!("{SCRAM_USERS_MAX} users have credentials already; take away those of others.");
+            let message =
+                format!("The limit of {SCRAM_USERS_MAX} SCRAM users has been reached. Delete unused credentials.");
             return Err(Refusal::new(ErrorCode::POLICY_VIOLATION, message));
         }
         Ok(())
@@ -130,11 +131,11 @@ fn unacceptable(message: impl Into<String>) -> Result<(), Refusal> {
 fn check_user(user: &str) -> Result<(), Refusal> {
     match user {
         "" => unacceptable("Username must not be empty"),
-        "*" => unacceptable("Username must not be *, which is everybody in access rules"),
+        "*" => unacceptable("Username must not be *, which is the ACL wildcard"),
         _ if user.len() > USER_MAX_BYTES => {
-            unacceptable(format!("Username must not have more than {USER_MAX_BYTES} bytes"))
+            unacceptable(format!("Username must not be longer than {USER_MAX_BYTES} bytes"))
         }
-        _ if user.contains(char::is_control) => unacceptable("Username must not have control characters"),
+        _ if user.contains(char::is_control) => unacceptable("Username must not contain control characters"),
         _ => Ok(()),
     }
 }
@@ -147,7 +148,7 @@ fn check_credential(credential: &StoredScram) -> Result<(), Refusal> {
         return unacceptable("Too many iterations");
     }
     if credential.salt.len() > SALT_MAX_BYTES {
-        return unacceptable(format!("The salt must not have more than {SALT_MAX_BYTES} bytes"));
+        return unacceptable(format!("The salt must not be longer than {SALT_MAX_BYTES} bytes"));
     }
     Ok(())
 }

@@ -41,7 +41,7 @@ pub(crate) mod bytes {
         let digit = |digit: &u8| char::from(*digit).to_digit(16).map(|value| value as u8);
         let (pairs, rest) = text.as_bytes().as_chunks::<2>();
         let bytes: Option<Vec<u8>> = pairs.iter().map(|[high, low]| Some(digit(high)? << 4 | digit(low)?)).collect();
-        bytes.filter(|_| rest.is_empty()).ok_or_else(|| D::Error::custom("bytes are written as pairs of digits"))
+        bytes.filter(|_| rest.is_empty()).ok_or_else(|| D::Error::custom("expected pairs of hexadecimal digits"))
     }
 }
 

@@ -65,17 +65,24 @@ impl Image {
     pub(super) fn create_token(&mut self, token: &DelegationToken) -> Result<(), Refusal> {
         match self.token(&token.id) {
             Some(old) if **old == *token => return Ok(()),
-            Some(_) => return Err(Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, "Another token has that id.")),
+            Some(_) => {
+                return Err(Refusal::new(
+                    ErrorCode::UNKNOWN_SERVER_ERROR,
+                    "A delegation token with this id already exists.",
+                ));
+            }
             None => {}
         }
         let texts = [&token.id, &token.owner, &token.requester].into_iter().chain(&token.renewers);
         if texts.map(String::len).sum::<usize>() > TEXT_MAX_BYTES {
-            let message = format!("Owner, requester and renewers can have {TEXT_MAX_BYTES} bytes together.");
+            let message = format!("The owner, requester and renewers must not exceed {TEXT_MAX_BYTES} bytes in total.");
             return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
         }
         if self.tokens.len() >= TOKENS_MAX {
-            let message =
-                format!("There are {TOKENS_MAX} delegation tokens already; expire some, or make them shorter.");
+            let message = format!(
+                "The limit of {TOKENS_MAX} delegation tokens has been reached. Expire unused tokens, or shorten \
+                     their lifetime."
+            );
             return Err(Refusal::new(ErrorCode::POLICY_VIOLATION, message));
         }
         self.tokens.insert(token.id.as_str().into(), Arc::new(token.clone()));
@@ -85,7 +92,10 @@ impl Image {
     /// It ends then, and never after it may at all.
     pub(super) fn renew_token(&mut self, id: &str, expiry_timestamp_ms: i64) -> Result<(), Refusal> {
         let Some(token) = self.token(id) else {
-            return Err(Refusal::new(ErrorCode::DELEGATION_TOKEN_NOT_FOUND, format!("There is no token {id}.")));
+            return Err(Refusal::new(
+                ErrorCode::DELEGATION_TOKEN_NOT_FOUND,
+                format!("Delegation token {id} does not exist."),
+            ));
         };
         let expiry_timestamp_ms = expiry_timestamp_ms.min(token.max_timestamp_ms);
         let token = DelegationToken { expiry_timestamp_ms, ..(**token).clone() };

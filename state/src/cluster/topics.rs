@@ -27,11 +27,11 @@ impl Image {
             return Err(Refusal::new(ErrorCode::INVALID_TOPIC_EXCEPTION, message));
         }
         if new.id.is_zero() || self.topic_by_id(new.id).is_some() {
-            let message = format!("{} cannot be the id of a new topic.", new.id);
+            let message = format!("{} is not a valid id for a new topic.", new.id);
             return Err(Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, message));
         }
         if new.assignments.is_empty() {
-            return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, "A topic has at least one partition."));
+            return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, "A topic must have at least one partition."));
         }
         if new.assignments.len() > MAX_PARTITIONS_PER_COMMAND {
             return Err(too_many_partitions());
@@ -47,7 +47,8 @@ impl Image {
             self.check_replicas(replicas)?;
             if replicas.len() != replication {
                 return invalid(format!(
-                    "The replicas {replicas:?} are {}, where other partitions of the topic have {replication}.",
+                    "The assignment {replicas:?} has {} replica(s), but the other partitions of the topic have \
+                     {replication}.",
                     replicas.len()
                 ));
             }
@@ -160,5 +161,5 @@ pub fn too_many_partitions() -> Refusal {
 }
 
 pub(super) fn unknown_topic_id(id: Uuid) -> Refusal {
-    Refusal::new(ErrorCode::UNKNOWN_TOPIC_ID, format!("There is no topic with the id {id}."))
+    Refusal::new(ErrorCode::UNKNOWN_TOPIC_ID, format!("No topic has the id {id}."))
 }

@@ -30,6 +30,7 @@ mod expiry;
 mod fetch;
 mod footprint;
 mod offsets;
+mod rebalance_event;
 mod record;
 mod record_format;
 mod registry;
@@ -51,6 +52,7 @@ pub use consumer::{
     ConsumerRecord, CurrentAssignment, MemberState, OwnedPartitions, PatternCompiler, ResolvedPattern, Sight,
     TopicMatcher, Topics,
 };
+pub use rebalance_event::{RebalanceEvent, RebalanceReason, RebalanceStage};
 pub use record::*;
 pub use record_format::UnknownRecord;
 pub use request::*;
@@ -401,14 +403,14 @@ impl GroupCoordinator {
 
 /// What a coordinator without patterns makes of one.
 fn no_patterns(_: &str) -> Result<TopicMatcher, String> {
-    Err("there are none here".to_owned())
+    Err("regular expression subscriptions are not supported".to_owned())
 }
 
 impl Machine for GroupCoordinator {
     type Request = GroupRequest;
     type Response = GroupResponse;
     type Record = GroupRecord;
-    type Effect = std::convert::Infallible;
+    type Effect = RebalanceEvent;
 
     fn handle(&mut self, now: Now, from: ReplyTo, request: GroupRequest) -> Output<Self> {
         self.sweep.start(now.monotonic_ms, self.config.offsets_retention_check_interval_ms);
@@ -471,6 +473,7 @@ impl Machine for GroupCoordinator {
             if let Some(out) = expired {
                 all.records.extend(out.records);
                 all.replies.extend(out.replies);
+                all.effects.extend(out.effects);
             }
             // The groups that are left are due as before. See the contract: what one group logs is not to be torn.
             if all.records.iter().map(GroupRecord::size_bytes).sum::<usize>() > EXPIRY_BYTES_MAX {

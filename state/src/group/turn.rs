@@ -3,7 +3,7 @@
 use protocol::ErrorCode;
 
 use super::classic::{join_failed, sync_failed};
-use super::{GroupConfig, GroupCoordinator, GroupRecord, GroupResponse, GroupTotals};
+use super::{GroupConfig, GroupCoordinator, GroupRecord, GroupResponse, GroupTotals, RebalanceEvent, RebalanceStage};
 use crate::machine::{Now, Output, Reply, ReplyTo, When};
 
 /// Handed down to whatever decides, so that no function takes six arguments.
@@ -37,6 +37,11 @@ impl Turn<'_> {
 
     pub(crate) fn log(&mut self, record: GroupRecord) {
         self.out.records.push(record);
+    }
+
+    /// Reports a step of a rebalance, for the broker's log.
+    pub(crate) fn report(&mut self, group_id: &str, stage: RebalanceStage, epoch: i32, members: usize) {
+        self.out.effects.push(RebalanceEvent { group_id: group_id.to_owned(), stage, epoch, members });
     }
 
     /// The monotonic moment `ms` from now. A negative duration, which a client may send, counts as none.

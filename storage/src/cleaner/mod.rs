@@ -171,7 +171,7 @@ impl PartitionLog {
         }
         self.cleaner.cleaned_offset.store(end, Ordering::Release);
         self.shared.checkpoints.set_cleaned(&*self.shared.disk, &self.partition, end)?;
-        debug!(partition = %self.partition, ?done, "compacted");
+        debug!(partition = %self.partition, end_offset = done.end_offset, "cleaner checkpoint advanced");
         Ok(Some(done))
     }
 

@@ -185,7 +185,10 @@ fn add(map: &mut OffsetMap, batch: &Batch<'_>, range: &Range<i64>, log: &Partiti
             return Some(Stop::Failed(StorageError::io("spill to", log.path())(error)));
         }
         Err(DecompressError::Batch(error)) => {
-            warn!(partition = %log.partition, offset = batch.base_offset(), %error, "a batch cannot be unpacked; compaction keeps it");
+            warn!(
+                partition = %log.partition, offset = batch.base_offset(), %error,
+                "failed to decompress a batch; compaction keeps it unchanged"
+            );
             return None;
         }
     };

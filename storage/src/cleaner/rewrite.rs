@@ -160,7 +160,10 @@ impl Rewrite<'_> {
             Err(DecompressError::Spill(error)) => return Err(StorageError::io("spill to", self.log.path())(error)),
             Err(DecompressError::Batch(error)) => {
                 let offset = batch.base_offset();
-                warn!(partition = %self.log.partition, offset, %error, "a batch cannot be unpacked; compaction keeps it");
+                warn!(
+                    partition = %self.log.partition, offset, %error,
+                    "failed to decompress a batch; compaction keeps it unchanged"
+                );
                 Verdict::Keep
             }
         };
@@ -281,7 +284,7 @@ fn copy(
     mut builder: BatchBuilder,
     stays: impl Fn(&Record<'_>) -> bool,
 ) -> Result<BytesMut, BatchError> {
-    let out_of_order = |_| BatchError::InvalidRecord { index: 0, reason: "offsets inside a batch ascend" };
+    let out_of_order = |_| BatchError::InvalidRecord { index: 0, reason: "offsets within a batch must increase" };
     if records.uncompressed_bytes() > BUFFERED_MAX_BYTES {
         records.iter().try_for_each(|record| record.map(drop))?;
         return builder.build_from(records.iter().map_while(Result::ok).filter(&stays)).map_err(out_of_order);
@@ -309,7 +312,7 @@ impl Output<'_> {
         let position = self.written + self.buffer.len() as u64;
         // Compressed anew a batch may have grown; so far that a segment of them is too large has no cause but damage.
         if position + batch.len() as u64 > i32::MAX as u64 || !self.to.can_hold(extent.last_offset) {
-            let reason = "its batches do not fit into a segment when they are compressed again".to_owned();
+            let reason = "its batches exceed the segment size after recompression".to_owned();
             return Err(StorageError::Corrupt { path: self.to.path().to_owned(), position, reason });
         }
         self.buffer.extend_from_slice(batch);

@@ -55,7 +55,10 @@ impl PartitionLog {
         self.update_manifest();
         for segment in old {
             if let Err(error) = self.remove_aside(segment) {
-                warn!(partition = %self.partition, %error, "a compacted segment's old files stay until the next start");
+                warn!(
+                    partition = %self.partition, %error,
+                    "failed to delete the old files of a compacted segment; they will be removed at the next start"
+                );
             }
         }
         Ok(true)
@@ -110,7 +113,7 @@ pub(crate) fn finish_interrupted(
     let logs = of_suffix(".log");
     for base in swaps.into_iter().filter(|base| *base < undecided) {
         let end = end_of(disk, dir, base, now_ms)?;
-        info!(log = %dir.display(), base, end, "compaction was interrupted; it is finished");
+        info!(log = %dir.display(), base, end, "completing an interrupted log compaction");
         for replaced in logs.iter().copied().filter(|other| (base..end.max(base + 1)).contains(other)) {
             for suffix in [".index", ".timeindex", ".txnindex", ".log"] {
                 remove_file(disk, &dir.join(file_name(replaced, suffix)))?;
@@ -138,7 +141,7 @@ fn end_of(disk: &dyn Disk, dir: &Path, base: i64, now_ms: i64) -> Result<i64, St
     let mut end = base;
     let ended = scan(&*file, &path, 0..length, true, |batch, _| {
         if batch.base_offset() < end || !bounds.can_hold(batch.last_offset()) {
-            return Err(format!("offset {} does not belong here", batch.base_offset()));
+            return Err(format!("offset {} is out of range for the segment", batch.base_offset()));
         }
         end = batch.next_offset();
         Ok(())

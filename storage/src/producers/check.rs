@@ -58,7 +58,7 @@ impl Producers {
             self.check_sequence(known, batch)?;
         }
         if !batch.is_transactional() && known.is_some_and(|known| known.txn_first_offset.is_some()) {
-            let reason = "it has a transaction open here, and the batch is not part of it";
+            let reason = "a non-transactional batch was sent while a transaction is open in this partition";
             return Err(AppendError::InvalidTxnState { producer_id, reason });
         }
         Ok(Sequence::New)
@@ -67,7 +67,7 @@ impl Producers {
     /// Whether a transaction may begin in this log.
     fn check_begin(&self, producer_id: i64, check: TransactionCheck) -> Result<(), AppendError> {
         if !self.verifications.allow(producer_id, check) {
-            let reason = "it has no transaction open here, and its coordinator was not asked, or a marker came since";
+            let reason = "no transaction is open in this partition, and none was verified since the last marker";
             return Err(AppendError::InvalidTxnState { producer_id, reason });
         }
         if self.open.len() >= self.limit {

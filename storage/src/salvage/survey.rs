@@ -164,6 +164,7 @@ fn longest_run(segments: Vec<SegmentFile>, rules: Rules, set_aside: &mut Vec<Set
     let longest = (0..runs.len()).filter(|place| span(&runs[*place]) >= 0).max_by_key(|place| span(&runs[*place]));
     let kept = longest.map(|place| runs.remove(place)).unwrap_or_default();
     let others = runs.iter().flatten();
-    set_aside.extend(others.map(|segment| segment.whole("records are missing between it and those that are kept")));
+    set_aside
+        .extend(others.map(|segment| segment.whole("records are missing between this segment and the retained ones")));
     kept
 }

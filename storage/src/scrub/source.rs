@@ -65,7 +65,7 @@ impl<'a> Source<'a> {
         self.block.resize((range.end - range.start) as usize, 0);
         // One more attempt tells a bad sector from a passing error.
         let (count, problem) = match self.read().or_else(|_| self.read()) {
-            Ok(count) => (count, "the file is shorter than what was written to it".to_owned()),
+            Ok(count) => (count, "the file is truncated".to_owned()),
             Err(error) if is_data_loss(&error) => (0, format!("it cannot be read: {error}")),
             Err(error) => return Err(Interrupt::Failed(StorageError::io("read", self.path)(error))),
         };

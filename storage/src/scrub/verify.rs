@@ -136,7 +136,7 @@ impl<'a> Verifier<'a> {
             return Ok(Err("the last batch is incomplete".to_owned()));
         }
         let (header, size) = match Batch::parse_header(self.source.bytes(position..self.bounds.bytes, HEADER_LEN)?) {
-            Ok((_, size)) if size as u64 > left => return Ok(Err(format!("a batch of {size} bytes does not fit"))),
+            Ok((_, size)) if size as u64 > left => return Ok(Err(format!("invalid batch size of {size} bytes"))),
             Ok(parsed) => parsed,
             Err(error) => return Ok(Err(error.to_string())),
         };
@@ -148,7 +148,7 @@ impl<'a> Verifier<'a> {
             let piece = &block[..(bytes.end - at).min(block.len() as u64) as usize];
             (crc, at) = (crc32c::crc32c_append(crc, piece), at + piece.len() as u64);
         }
-        Ok(if crc == stored_crc { Ok(Checked { bytes, offsets, epoch }) } else { Err("the CRC is wrong".to_owned()) })
+        Ok(if crc == stored_crc { Ok(Checked { bytes, offsets, epoch }) } else { Err("CRC mismatch".to_owned()) })
     }
 
     /// Why the fields outside the CRC cannot be right.

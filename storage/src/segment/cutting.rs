@@ -98,7 +98,7 @@ impl Segment {
         let ended = scan(&*file, &self.path, from..self.size(), true, |batch, position| {
             if batch.last_offset() >= offset {
                 is_reached = true;
-                return Err("no batch begins where the index says".to_owned());
+                return Err("the index does not point to the start of a batch".to_owned());
             }
             let extent = Extent::of(batch);
             if extent.max_timestamp > kept.max_timestamp {

@@ -69,7 +69,7 @@ impl Segment {
     /// The same when something has failed already, which is what must be told.
     pub(crate) fn discard_after_failure(&self, disk: &dyn Disk) {
         if let Err(error) = self.discard(disk) {
-            warn!(%error, "a segment that was not rewritten whole stays for now; the next start removes it");
+            warn!(%error, "failed to delete a partially rewritten segment; it will be removed at the next start");
         }
     }
 

@@ -33,7 +33,10 @@ impl Segment {
             Err(StorageError::Corrupt { reason, .. }) if position > intact.start => {
                 // An index is only a short cut: if it leads astray, the batches themselves show the way.
                 if !self.astray.swap(true, Ordering::AcqRel) {
-                    warn!(segment = %self.path.display(), position, reason, "reading from the segment's start instead");
+                    warn!(
+                        segment = %self.path.display(), position, reason,
+                        "index lookup failed; scanning from the start of the segment"
+                    );
                 }
                 self.read_from(&*file, budget, intact.clone(), intact.start, wanted)
             }
@@ -42,7 +45,7 @@ impl Segment {
         let valid = batches(&bytes).map_while(|batch| batch.ok().filter(Batch::is_crc_valid));
         let valid_bytes: usize = valid.map(|batch| batch.size_bytes()).sum();
         if valid_bytes == 0 && !bytes.is_empty() {
-            let reason = "the CRC is wrong".to_owned();
+            let reason = "CRC mismatch".to_owned();
             return Err(StorageError::Corrupt { path: self.path.clone(), position, reason });
         }
         Ok(bytes.slice(..valid_bytes))
@@ -66,7 +69,7 @@ impl Segment {
                 budget.window(file, start, longest, needed).map_err(StorageError::io("read", &self.path))?;
             let damaged = |reason| StorageError::Corrupt { path: self.path.clone(), position: start, reason };
             if start == position && position > intact.start && !begins_before(&window, wanted.offset) {
-                return Err(damaged("no batch begins where the index says".to_owned()));
+                return Err(damaged("the index does not point to the start of a batch".to_owned()));
             }
             let at_end = start + window.len() as u64 == size;
             match select(&window, wanted) {
@@ -78,7 +81,7 @@ impl Segment {
                 }
                 Selected::Beyond { skipped } if start + skipped as u64 == size => break,
                 Selected::Beyond { .. } | Selected::Cut { .. } if at_end => {
-                    return Err(damaged("the last batch is not whole".to_owned()));
+                    return Err(damaged("the last batch is incomplete".to_owned()));
                 }
                 Selected::Beyond { skipped: 0 } => {
                     needed = window.len() * 2;

@@ -55,7 +55,8 @@ impl<'a> Merger<'a> {
         let mut shape = &self.layout.root;
         for level in 0..page.depth {
             let divided = Walker::new(self.layout, &frame, position, Prices::default()).divide(shape, 0);
-            let divided = divided.ok().flatten().ok_or_else(|| io::Error::other("the response has no list to join"))?;
+            let divided =
+                divided.ok().flatten().ok_or_else(|| io::Error::other("the response has no list to merge"))?;
             if level == self.open.len() {
                 self.open_struct()?;
             }
@@ -86,7 +87,7 @@ impl<'a> Merger<'a> {
         self.close_to(0)?;
         self.flush()?;
         let length = i32::try_from(self.header.len() + self.chunks.iter().map(Bytes::len).sum::<usize>());
-        let length = length.map_err(|_| io::Error::other("it has more than 2 GiB"))?;
+        let length = length.map_err(|_| io::Error::other("the response exceeds 2 GiB"))?;
         self.chunks[0] = [&length.to_be_bytes(), &self.header[..]].concat().into();
         Ok(self.chunks)
     }

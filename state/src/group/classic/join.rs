@@ -5,7 +5,7 @@ use protocol::ErrorCode;
 use super::member::{Member, own_protocols};
 use super::state::{ClassicGroup, ClassicGroupState};
 use crate::group::turn::Turn;
-use crate::group::{GroupResponse, JoinRequest, JoinResponse, JoinedMember};
+use crate::group::{GroupResponse, JoinRequest, JoinResponse, JoinedMember, RebalanceReason};
 use crate::machine::ReplyTo;
 
 impl ClassicGroup {
@@ -111,12 +111,12 @@ impl ClassicGroup {
         // It cannot send heartbeats before it is answered, and its death would not be noticed either, because
         // nothing is read from its connection meanwhile. It gets a long, but not an endless time.
         self.extend_session_by(member_id, turn.config.new_member_join_timeout_ms, turn);
-        self.rebalance_or_complete_join(turn);
+        self.rebalance_or_complete_join(RebalanceReason::MemberJoined, turn);
     }
 
     fn rejoin(&mut self, from: ReplyTo, request: &JoinRequest, member_id: &str, turn: &mut Turn<'_>) {
         self.update_member(from, request, member_id, turn);
-        self.rebalance_or_complete_join(turn);
+        self.rebalance_or_complete_join(RebalanceReason::MemberRejoined, turn);
     }
 
     fn update_member(&mut self, from: ReplyTo, request: &JoinRequest, member_id: &str, turn: &mut Turn<'_>) {
@@ -157,7 +157,7 @@ impl ClassicGroup {
         self.extend_session(new_id, turn);
 
         if !(self.state == ClassicGroupState::Stable && self.keep_generation(request, old_leader, turn)) {
-            self.rebalance_or_complete_join(turn);
+            self.rebalance_or_complete_join(RebalanceReason::MemberRejoined, turn);
         }
     }
 

@@ -4,7 +4,7 @@ use protocol::ErrorCode;
 
 use super::state::ClassicGroup;
 use crate::group::turn::Turn;
-use crate::group::{LeavingMember, LeftMember};
+use crate::group::{LeavingMember, LeftMember, RebalanceReason};
 
 impl ClassicGroup {
     /// Removes each member that may be removed, then rebalances once.
@@ -26,7 +26,7 @@ impl ClassicGroup {
             });
         }
         if self.members.len() < members_before {
-            self.rebalance_or_complete_join(turn);
+            self.rebalance_or_complete_join(RebalanceReason::MemberLeft, turn);
         } else {
             // Pending members are no part of the generation: at most, nobody waits for them any more.
             self.maybe_complete_join(turn);

@@ -9,6 +9,7 @@ use protocol::ErrorCode;
 use super::member::Member;
 use super::state::{ClassicGroup, ClassicGroupState};
 use crate::group::GroupRecord;
+use crate::group::RebalanceReason;
 use crate::group::consumer::ConsumerMemberMetadata;
 use crate::group::turn::Turn;
 
@@ -51,7 +52,7 @@ impl ClassicGroup {
     /// about it.
     pub(crate) fn begin_due_rebalance(&mut self, turn: &mut Turn<'_>) {
         if self.must_rebalance() {
-            self.prepare_rebalance(turn);
+            self.prepare_rebalance(RebalanceReason::Downgraded, turn);
         }
     }
 

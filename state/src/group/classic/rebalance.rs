@@ -4,20 +4,20 @@ use protocol::ErrorCode;
 
 use super::state::{ClassicGroup, ClassicGroupState, InitialDelay, JoinTimer};
 use crate::group::turn::Turn;
-use crate::group::{GroupMetadata, GroupRecord, GroupResponse};
+use crate::group::{GroupMetadata, GroupRecord, GroupResponse, RebalanceReason, RebalanceStage};
 
 /// Pause before looking again whether anybody rejoined, for groups whose own rebalance timeout is even shorter.
 const MIN_RETRY_JOIN_MS: i32 = 1_000;
 
 impl ClassicGroup {
     /// After members came, changed or went: starts a rebalance, or completes the one that waited for nobody else.
-    pub(super) fn rebalance_or_complete_join(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn rebalance_or_complete_join(&mut self, reason: RebalanceReason, turn: &mut Turn<'_>) {
         match self.state {
             ClassicGroupState::PreparingRebalance => self.maybe_complete_join(turn),
             ClassicGroupState::Empty
             | ClassicGroupState::CompletingRebalance
             | ClassicGroupState::Stable
-            | ClassicGroupState::Dead => self.prepare_rebalance(turn),
+            | ClassicGroupState::Dead => self.prepare_rebalance(reason, turn),
         }
     }
 
@@ -28,12 +28,13 @@ impl ClassicGroup {
             self.extend_session(&member_id, turn);
         }
         if self.members.len() > turn.config.max_size {
-            self.prepare_rebalance(turn);
+            self.prepare_rebalance(RebalanceReason::GroupTooLarge, turn);
         }
     }
 
     /// Asks everybody to join again.
-    pub(super) fn prepare_rebalance(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn prepare_rebalance(&mut self, reason: RebalanceReason, turn: &mut Turn<'_>) {
+        turn.report(&self.id, RebalanceStage::Started(reason), self.generation_id, self.members.len());
         if self.state == ClassicGroupState::CompletingRebalance {
             self.abandon_syncs(ErrorCode::REBALANCE_IN_PROGRESS, turn);
         }
@@ -120,6 +121,7 @@ impl ClassicGroup {
             current_state_timestamp_ms: Some(turn.now.wall_ms),
             members: Vec::new(),
         };
+        turn.report(&self.id, RebalanceStage::Completed, value.generation_id, 0);
         turn.log(GroupRecord::GroupMetadata { group_id: self.id.to_string(), value: Some(value) });
     }
 
@@ -168,7 +170,7 @@ impl ClassicGroup {
             turn.totals.expired_members += 1;
         }
         if !dead.is_empty() {
-            self.rebalance_or_complete_join(turn);
+            self.rebalance_or_complete_join(RebalanceReason::SessionTimeout, turn);
         }
     }
 
@@ -182,7 +184,7 @@ impl ClassicGroup {
             self.remove_member(&member_id, turn);
             turn.totals.expired_members += 1;
         }
-        self.prepare_rebalance(turn);
+        self.prepare_rebalance(RebalanceReason::RebalanceTimeout, turn);
     }
 
     fn expire_join(&mut self, turn: &mut Turn<'_>) {

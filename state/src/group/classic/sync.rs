@@ -7,7 +7,7 @@ use protocol::ErrorCode;
 
 use super::state::{ClassicGroup, ClassicGroupState};
 use crate::group::turn::Turn;
-use crate::group::{GroupResponse, SyncRequest, SyncResponse};
+use crate::group::{GroupResponse, RebalanceReason, RebalanceStage, SyncRequest, SyncResponse};
 use crate::machine::ReplyTo;
 
 impl ClassicGroup {
@@ -77,10 +77,11 @@ impl ClassicGroup {
         if record.size_bytes() > turn.config.max_record_bytes {
             // The log would refuse it. Kafka answers this error then, and lets everybody try again.
             self.abandon_syncs(ErrorCode::UNKNOWN_SERVER_ERROR, turn);
-            return self.prepare_rebalance(turn);
+            return self.prepare_rebalance(RebalanceReason::AssignmentTooLarge, turn);
         }
         turn.log(record);
         turn.totals.completed_rebalances += 1;
+        turn.report(&self.id, RebalanceStage::Completed, self.generation_id, self.members.len());
         for (member_id, to) in self.unpark_syncs() {
             let assignment = assignments.get(&member_id).cloned().unwrap_or_default();
             turn.reply(to, GroupResponse::Sync(self.synced(assignment)));

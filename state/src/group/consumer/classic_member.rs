@@ -17,7 +17,8 @@ use super::topics::PatternCompiler;
 use crate::group::classic::{ClassicGroup, join_failed};
 use crate::group::turn::Turn;
 use crate::group::{
-    HeartbeatRequest, JoinRequest, JoinResponse, LeavingMember, LeftMember, MigrationPolicy, SyncRequest, SyncResponse,
+    HeartbeatRequest, JoinRequest, JoinResponse, LeavingMember, LeftMember, MigrationPolicy, RebalanceReason,
+    SyncRequest, SyncResponse,
 };
 
 impl ConsumerGroup {
@@ -212,7 +213,7 @@ impl ConsumerGroup {
             };
             results.push(LeftMember { member_id, group_instance_id, error });
         }
-        let downgraded = if gone.is_empty() { None } else { self.remove(&gone, turn) };
+        let downgraded = if gone.is_empty() { None } else { self.remove(&gone, RebalanceReason::MemberLeft, turn) };
         (results, downgraded)
     }
 

@@ -9,7 +9,7 @@ use super::state::ConsumerGroup;
 use super::{LEAVE_STATIC_EPOCH, Refused};
 use crate::group::classic::ClassicGroup;
 use crate::group::turn::Turn;
-use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse};
+use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, RebalanceReason, RebalanceStage};
 
 impl ConsumerGroup {
     /// ConsumerGroupHeartbeat of a member that leaves. A static one may leave for now: its partitions stay its own
@@ -53,7 +53,7 @@ impl ConsumerGroup {
         } else {
             let gone = vec![Arc::clone(id)];
             self.latest_topics = request.topics.kept();
-            downgraded = self.remove(&gone, turn);
+            downgraded = self.remove(&gone, RebalanceReason::MemberLeft, turn);
         }
         let response = ConsumerHeartbeatResponse {
             error: ErrorCode::NONE,
@@ -74,7 +74,15 @@ impl ConsumerGroup {
         let mut downgraded = None;
         if !dead.is_empty() {
             turn.totals.expired_members += dead.len() as u64;
-            downgraded = self.remove(&dead, turn);
+            let has_session_expired = |member_id: &Arc<str>| {
+                let deadline_ms = self.timers.get(member_id).and_then(|timers| timers.session_deadline_ms);
+                deadline_ms.is_some_and(|deadline_ms| deadline_ms <= now_ms)
+            };
+            let reason = match dead.iter().any(has_session_expired) {
+                true => RebalanceReason::SessionTimeout,
+                false => RebalanceReason::RebalanceTimeout,
+            };
+            downgraded = self.remove(&dead, reason, turn);
         }
         self.find_next_wake();
         downgraded
@@ -83,12 +91,19 @@ impl ConsumerGroup {
     /// Logs that members are gone. The epoch comes first: whatever follows is lost, the next heartbeat assigns anew.
     ///
     /// If only members of the classic protocol are left, the group becomes one of theirs, which is returned.
-    pub(super) fn remove(&mut self, gone: &[Arc<str>], turn: &mut Turn<'_>) -> Option<ClassicGroup> {
+    pub(super) fn remove(
+        &mut self,
+        gone: &[Arc<str>],
+        reason: RebalanceReason,
+        turn: &mut Turn<'_>,
+    ) -> Option<ClassicGroup> {
         if let Some(downgraded) = self.downgrade(gone, false, turn) {
             self.timers.clear();
             return Some(downgraded);
         }
         let epoch = ConsumerGroupEpoch { epoch: self.epoch.saturating_add(1), metadata_hash: self.metadata_hash };
+        let members = self.members.len().saturating_sub(gone.len());
+        turn.report(&self.id, RebalanceStage::EpochBumped(reason), epoch.epoch, members);
         turn.log(self.record(ConsumerRecord::Epoch(Some(epoch))));
         turn.totals.consumer_rebalances += 1;
         for member_id in gone {

@@ -86,11 +86,11 @@ fn new_group(
 
 fn check_room(groups: &Registry, group_id: &str, turn: &Turn<'_>) -> Result<(), Refused> {
     if !groups.has_room_for(group_id, turn.config) {
-        let message = format!("The coordinator keeps {} groups already.", turn.config.max_groups);
+        let message = format!("The coordinator has reached its limit of {} groups.", turn.config.max_groups);
         return Err(Refused::new(ErrorCode::POLICY_VIOLATION, message));
     }
     if groups.member_count() >= turn.config.max_members {
-        let message = format!("The coordinator keeps {} members already.", turn.config.max_members);
+        let message = format!("The coordinator has reached its limit of {} members.", turn.config.max_members);
         return Err(Refused::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
     }
     Ok(())
@@ -103,7 +103,7 @@ fn check_memory(groups: &mut Registry, request: &ConsumerHeartbeatRequest) -> Re
     if groups.admit(&request.group_id, growth) {
         return Ok(());
     }
-    let message = "The member does not fit into the broker's ottla.memory.limit.".to_owned();
+    let message = "The broker has no memory for another group member. Raise ottla.memory.limit.".to_owned();
     Err(Refused::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
 }
 

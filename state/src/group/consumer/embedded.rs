@@ -41,7 +41,7 @@ pub(super) fn with_ids(owned: &[TopicPartition], topics: &Topics) -> Vec<(Uuid, 
 /// Why what a member was given cannot be taken over: the end of a sentence for people.
 pub(super) const MALFORMED: &str = "because the embedded consumer protocol is malformed.";
 /// It would be lost, and whoever wrote it (Kafka Streams, say) could not go on.
-const OF_A_CUSTOM_ASSIGNOR: &str = "because an unsupported custom assignor is in use: it adds data of its own.";
+const OF_A_CUSTOM_ASSIGNOR: &str = "because an unsupported custom assignor is in use: it adds its own user data.";
 
 /// Reads an assignment, given at this epoch. A member that was never given one has nothing.
 ///

@@ -16,7 +16,7 @@ use super::subscription::{Membership, is_subscribed};
 use super::topics::{PatternCompiler, Topics};
 use super::{JOIN_EPOCH, LEAVE_STATIC_EPOCH, Refused};
 use crate::group::turn::Turn;
-use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse};
+use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, RebalanceReason, RebalanceStage};
 
 /// A member that waits for partitions asks again after this share of the time that it has waited: soon at first,
 /// rarely when somebody takes minutes to give them back.
@@ -134,6 +134,15 @@ impl ConsumerGroup {
             draft.records.push(ConsumerRecord::Current { member_id, value: Some(next.clone()) });
         }
         self.refuse_large_records(&draft.records, turn)?;
+        if draft.epoch != self.epoch {
+            let reason = match (known.is_new, subscription_changed) {
+                (true, _) => RebalanceReason::MemberJoined,
+                (false, true) => RebalanceReason::SubscriptionChanged,
+                (false, false) => RebalanceReason::TopicsChanged,
+            };
+            let members = self.members.len() + usize::from(known.is_new);
+            turn.report(&self.id, RebalanceStage::EpochBumped(reason), draft.epoch, members);
+        }
         Ok(Step { records: draft.records, next })
     }
 
@@ -308,7 +317,9 @@ impl ConsumerGroup {
         let limit = turn.config.max_record_bytes.saturating_sub(self.id.len());
         match records.iter().map(ConsumerRecord::size_bytes).max() {
             Some(largest) if largest > limit => {
-                let message = format!("A record of the group would have {largest} bytes; the log takes {limit}.");
+                let message = format!(
+                    "A group metadata record would be {largest} bytes, which exceeds the limit of {limit} bytes."
+                );
                 Err(Refused::new(ErrorCode::INVALID_REQUEST, message))
             }
             _ => Ok(()),

@@ -60,7 +60,9 @@ pub(super) fn upgrade(
     let records = records.into_iter().map(|record| group.record(record));
     let records: Vec<GroupRecord> = classic.is_logged().then_some(tombstone).into_iter().chain(records).collect();
     if !is_one_batch(&records, turn) {
-        return refused(&format!("Group {group_id} is too large to become a consumer group in one batch of its log."));
+        return refused(&format!(
+            "Group {group_id} is too large to convert to a consumer group: its records do not fit in one batch."
+        ));
     }
     Ok((group, records))
 }
