@@ -23,11 +23,11 @@ export class Refusal extends Error {
  */
 async function send(method, path, body, signal) {
   path = sayable(path);
-  if (/(^|\/)\.{1,2}(\/|\?|$)/.test(path)) throw new Refusal("Browsers take this name for a place in a path, so that no page can ask for it. `ottla` can.");
+  if (/(^|\/)\.{1,2}(\/|\?|$)/.test(path)) throw new Refusal("Browsers cannot request a resource named . or .. (one or two dots). Use the ottla command instead.");
   const headers = body === undefined ? undefined : { "Content-Type": "application/json" };
   const text = body === undefined ? undefined : JSON.stringify(body);
   const response = await fetch(`api/${path}`, { method, headers, body: text, signal }).catch((error) => {
-    throw signal?.aborted ? error : new Refusal("The broker does not answer.");
+    throw signal?.aborted ? error : new Refusal("The broker is unreachable.");
   });
   if (response.ok) return response;
   const answer = await response.text();
@@ -38,7 +38,7 @@ async function send(method, path, body, signal) {
     // It is a sentence already, or the page of a proxy.
     if (/^\s*</.test(answer)) message = "";
   }
-  throw new Refusal(message.trim() || `the answer is ${response.status} ${response.statusText}`, [401, 403].includes(response.status));
+  throw new Refusal(message.trim() || `The request failed with HTTP ${response.status} ${response.statusText}.`, [401, 403].includes(response.status));
 }
 
 /**
@@ -69,7 +69,7 @@ export async function change(method, path, body) {
 /**
  * Lines of JSON, as they come.
  * @param {string} path
- * @param {AbortSignal} signal
+ * @param {AbortSignal} [signal]
  * @returns {AsyncGenerator<any>}
  */
 export async function* lines(path, signal) {
@@ -101,7 +101,7 @@ export async function repeat(look, signal, intervalMs, hasLooked = false) {
     silence.remove();
   }, (error) => {
     if (signal.aborted) return;
-    silence.textContent = `This is how it was at ${moment(seenMs).slice(11, 19)} UTC. ${error instanceof Error ? error.message : error}`;
+    silence.textContent = `Stale data: last updated at ${moment(seenMs).slice(11, 19)} UTC. ${error instanceof Error ? error.message : error}`;
     document.querySelector("main h1")?.after(silence);
   });
   for (let isDue = !hasLooked; !signal.aborted; isDue = true) {

@@ -1,13 +1,13 @@
-// What a shell reads the same records with.
+// Shell commands that print the records of the current view.
 
 import { get } from "./api.js";
+import { copyButton } from "./clipboard.js";
 import { make } from "./dom.js";
 import { attempt } from "./forms.js";
 import { sheet } from "./sheet.js";
 
-const LIMIT = "50";
-/** After that no more is expected, ms. */
-const QUIET_MS = "3000";
+/** Kafka's console consumer cannot stop at the end of a partition. This ends it if records were deleted in the meantime. */
+const TIMEOUT_MS = "10000";
 
 /** Control characters, which a terminal takes for keys when they are pasted, and those that hide others. */
 const TREACHEROUS = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u;
@@ -26,54 +26,102 @@ export function quoted(word) {
 
 /** How a shell gets to the broker. @typedef {{broker: string, isOpen: boolean, kcat: string[]}} Access */
 
+/** @typedef {import("./messages.js").View} View */
+
 /**
- * The wish of the form as command lines: those that print what the page shows.
+ * The first offset and the number of records that the view shows of each partition.
+ * @param {View} view
+ */
+function ranges({ records }) {
+  /** @type {Map<number, {first: number, count: number}>} */
+  const found = new Map();
+  for (const { partition, offset } of records) {
+    const { first, count } = found.get(partition) ?? { first: offset, count: 0 };
+    found.set(partition, { first: Math.min(first, offset), count: count + 1 });
+  }
+  return [...found].sort(([a], [b]) => a - b).map(([partition, { first, count }]) => [partition, first, count].map(String));
+}
+
+/**
+ * The arguments of `ottla consume` that select the view's records: one list per command.
+ * @param {View} view
+ * @param {boolean} isOne whether the topic has only one partition
+ * @returns {string[][]}
+ */
+function selections(view, isOne) {
+  const { search: { partition, from, since_ms }, records, limit, isComplete, isRunning } = view;
+  const only = partition ? ["-p", partition] : [];
+  const isSingle = isOne || partition !== "";
+  if (from === "now" && (isRunning || !records.length)) return [only];
+  if (from === "newest") {
+    // An upper bound leaves out the records that were produced after the search.
+    const end = Math.max(...records.map((one) => (isSingle ? one.offset : one.timestamp_ms))) + 1;
+    const until = Number.isSafeInteger(end) && end > 0 ? [isSingle ? "--until-offset" : "--until-ms", String(end)] : [];
+    return [[...only, "--newest", String(records.length || limit), ...until]];
+  }
+  // The search reads partitions in turns, so where it stopped in each cannot be expressed as one limit.
+  if (records.length && (from === "now" || !(isComplete || isSingle))) {
+    return ranges(view).map(([index, first, count]) => ["-p", index, "--offset", first, "-n", count, "-e"]);
+  }
+  const start = since_ms ? ["--since-ms", since_ms] : from === "oldest" ? ["--from-beginning"] : ["--offset", from];
+  return [[...only, ...start, "-n", String(records.length || limit), "-e"]];
+}
+
+/**
+ * For each tool that can print the view's records, its name and its commands.
  * @param {Access} access
  * @param {string} topic
- * @param {boolean} isOne whether the topic has one partition only
- * @param {import("./messages.js").Wish} wish
- * @returns {[string, string[]][]}
+ * @param {boolean} isOne whether the topic has only one partition
+ * @param {View} view
+ * @returns {[string, string[][]][]}
  */
-export function written({ broker, isOpen, kcat }, topic, isOne, { partition, from, offset, sinceMs, contains, filter }) {
+function written({ broker, isOpen, kcat }, topic, isOne, view) {
+  const { partition, from, contains, filter } = view.search;
   const text = JSON.stringify(contains);
   const texts = contains && `(key contains ${text} || value contains ${text} || headers[*] contains ${text})`;
   const condition = [texts, filter && (contains ? `(${filter})` : filter)].filter(Boolean).join(" && ");
-  const [of, config] = [partition ? ["-p", partition] : [], isOpen ? [] : ["--command-config", "client.properties"]];
-  const ends = ["-n", LIMIT, "--timeout-ms", QUIET_MS];
-  const begin = { newest: ["--newest", LIMIT], oldest: ["--from-beginning", ...ends], offset: ["--offset", offset, ...ends], time: ["--since-ms", sinceMs, ...ends] }[from] ?? [];
-  /** @type {[string, string[]][]} */
-  const all = [["ottla", ["ottla", "consume", "-b", broker, ...config, ...of, ...begin, ...(condition ? [`--filter=${condition}`] : []), "--json", "--", topic]]];
-  if (condition) return all;
-  const place = { newest: `-${LIMIT}`, oldest: "beginning", offset, time: `s@${sinceMs}` }[from] ?? "end";
-  // It counts what comes from all partitions, and has so many of each.
-  if (from !== "newest" || partition || isOne) all.push(["kcat", ["kcat", "-b", broker, ...kcat, "-C", "-t", topic, ...of, "-o", place, ...(from === "now" ? [] : ["-c", LIMIT, "-e"]), "-J"]]);
-  const kafka = ["kafka-console-consumer.sh", "--bootstrap-server", broker, ...(isOpen ? [] : ["--consumer.config", "client.properties"]), "--topic", topic, "--property", "print.key=true", ...(partition ? ["--partition", partition] : []), ...(from === "now" ? [] : ["--max-messages", LIMIT])];
-  if (from === "now") all.push(["Kafka's tool", kafka]);
-  if (from === "oldest") all.push(["Kafka's tool", [...kafka, ...(partition ? ["--offset", "earliest"] : ["--from-beginning"])]]);
-  if (from === "offset" && partition) all.push(["Kafka's tool", [...kafka, "--offset", offset]]);
-  return all;
+  const isolation = view.search.isolation || "read_committed";
+  const config = (/** @type {string} */ flag) => (isOpen ? [] : [flag, "client.properties"]);
+  const ottla = selections(view, isOne).map((selection) => ["ottla", "consume", "-b", broker, ...config("--command-config"), ...selection,
+    "--isolation-level", isolation, ...(condition ? [`--filter=${condition}`] : []), "-o", "json", "--", topic]);
+  const isLive = from === "now" && (view.isRunning || !view.records.length);
+  if (condition || !(isLive || view.records.length)) return [["ottla", ottla]];
+  const kcatBase = ["kcat", "-b", broker, ...kcat, "-X", `isolation.level=${isolation}`, "-C", "-J", "-t", topic];
+  const kafkaBase = ["kafka-console-consumer.sh", "--bootstrap-server", broker, ...config("--consumer.config"), "--topic", topic,
+    "--isolation-level", isolation, "--property", "print.key=true"];
+  const only = (/** @type {string} */ flag) => (partition ? [flag, partition] : []);
+  return [
+    ["ottla", ottla],
+    ["kcat", isLive ? [[...kcatBase, ...only("-p"), "-o", "end"]] : ranges(view).map(([index, first, count]) => [...kcatBase, "-p", index, "-o", first, "-c", count, "-e"])],
+    ["kafka-console-consumer", isLive ? [[...kafkaBase, ...only("--partition")]]
+      : ranges(view).map(([index, first, count]) => [...kafkaBase, "--partition", index, "--offset", first, "--max-messages", count, "--timeout-ms", TIMEOUT_MS])],
+  ];
 }
 
 /**
  * @param {string} topic
  * @param {boolean} isOne
- * @param {() => import("./messages.js").Wish} wish
+ * @param {() => View} currentView
  */
-export function commands(topic, isOne, wish) {
+export function commands(topic, isOne, currentView) {
   const list = make("div");
-  return sheet("The same in a shell", [list], () => attempt(list, async () => {
-    const way = await access();
+  return sheet("CLI command", [list], () => attempt(list, async () => {
+    list.replaceChildren();
+    const [way, view] = [await access(), currentView()];
+    const isLive = view.search.from === "now" && (view.isRunning || !view.records.length);
     return make("div", null,
-      !way.isOpen && make("p", { class: "quiet" }, "The page ", make("a", { href: "#/connect/properties" }, "Connect"), " has what stands in client.properties."),
-      ...written(way, topic, isOne, wish()).map(([name, words]) => {
-        const text = make("pre", null, words.map(quoted).join(" "));
-        return make("div", null, text, make("div", { class: "actions" }, make("button", { type: "button", onclick: () => copy(text) }, `Copy for ${name}`)));
+      make("p", { class: "quiet" }, isLive ? "Prints new records until you press Ctrl-C." : "Prints the records in the current view, then exits.",
+        !way.isOpen && [" See ", make("a", { href: "#/clients/properties" }, "Client setup"), " for the contents of client.properties."]),
+      written(way, topic, isOne, view).map(([name, all], index) => {
+        const script = all.map((words) => words.map(quoted).join(" ")).join("\n");
+        const text = make("pre", null, script);
+        return make("details", { open: index === 0 }, make("summary", null, name), text, make("div", { class: "actions" }, copyButton("Copy", () => script, text)));
       }));
   }));
 }
 
 /**
- * As the page Connect tells it.
+ * The address and settings that the Client setup page shows.
  * @returns {Promise<Access>}
  */
 async function access() {
@@ -82,13 +130,4 @@ async function access() {
   /** @type {string} */
   const kcat = snippets.find((/** @type {any} */ one) => one.name === "kcat")?.text ?? "";
   return { broker: address, isOpen: protocol === "PLAINTEXT", kcat: [...kcat.matchAll(/-X (\S+)/g)].flatMap(([, setting]) => ["-X", setting]) };
-}
-
-/**
- * Where the browser does not let pages write to the clipboard, it is ready to be copied by hand.
- * @param {HTMLElement} text
- */
-async function copy(text) {
-  getSelection()?.selectAllChildren(text);
-  await navigator.clipboard?.writeText(text.textContent ?? "").catch(() => {});
 }

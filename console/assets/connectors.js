@@ -18,8 +18,8 @@ export async function showConnectors(main, signal) {
   async function look() {
     const { clusters } = await get("connectors", signal);
     renew(list, clusters.length ? clusters.map(cluster) : make("div", { class: "empty" },
-      make("p", null, "No cluster of Kafka Connect is named."),
-      make("p", null, prose("Start the broker with `--set ottla.connect.urls=http://connect:8083`."))));
+      make("p", null, "No Kafka Connect cluster is configured."),
+      make("p", null, prose("To manage connectors here, start the broker with `--set ottla.connect.urls=http://connect:8083`."))));
   }
 
   /** Buttons say what they are for, since their places are used again for others. */
@@ -35,7 +35,7 @@ export async function showConnectors(main, signal) {
   }
 
   await look();
-  main.replaceChildren(make("h1", null, "Connectors"), outcome, list);
+  main.replaceChildren(make("h1", null, "Kafka Connect"), outcome, list);
   repeat(look, signal, INTERVAL_MS, true);
 }
 
@@ -50,20 +50,20 @@ function cluster(found, place) {
     const path = `${place}/${encoded(name)}`;
     const isPaused = connector.state === "PAUSED";
     return [
-      make("div", null, name, failures("Why it failed", connector.trace)),
+      make("div", null, name, failures("Stack trace", connector.trace)),
       type ?? "",
       state(connector.state),
       make("div", null, tasks.map((/** @type {any} */ task) => make("div", null, `${task.id} `, state(task.state),
         task.state === "FAILED" && make("span", null, " ", button("Restart", `task ${task.id} of ${name}`, `${path}/tasks/${task.id}/restart`)),
-        failures("Why it failed", task.trace)))),
+        failures("Stack trace", task.trace)))),
       make("div", { class: "actions" }, button("Restart", name, `${path}/restart`),
         isPaused ? button("Resume", name, `${path}/resume`) : button("Pause", name, `${path}/pause`)),
     ];
   });
   return make("section", null, make("h2", null, found.url),
     found.problem && make("div", { class: "notice bad" }, make("p", null, found.problem)),
-    rows.length ? table(["Name", "Type~", "State", "Tasks", "Actions"], rows) : !found.problem && make("p", { class: "empty" }, "It runs no connector yet."),
-    all.length > ROWS && make("p", { class: "quiet" }, prose(`${count(all.length - ROWS)} more: \`ottla connector list\` has all.`)));
+    rows.length ? table(["Connector", "Type~", "State", "Tasks", "Actions"], rows) : !found.problem && make("p", { class: "empty" }, "This cluster has no connectors."),
+    all.length > ROWS && make("p", { class: "quiet" }, prose(`${count(all.length - ROWS)} more connectors are not shown. Run \`ottla connector list\` to see them all.`)));
 }
 
 /** @param {string} name */

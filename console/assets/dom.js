@@ -29,9 +29,16 @@ export function make(tag, attributes, ...children) {
 function nodes(children) {
   return children.flat().flatMap((child) => {
     if (child === null || child === undefined || child === false) return [];
-    return [child instanceof Node ? child : String(child)];
+    return [child instanceof Node ? child : withoutBidi(String(child))];
   });
 }
+
+/**
+ * Replaces bidi control characters with escapes. In a name they would reorder the text around it.
+ * @param {string} text
+ */
+export const withoutBidi = (text) =>
+  text.replace(/[\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`);
 
 /**
  * A table. A heading that begins with # is over numbers, and a phone has no room for a column whose heading ends with ~.

@@ -1,6 +1,6 @@
 // What forms have in common: how they tell what became of it, choices, and names to be typed before anything is deleted.
 
-import { make } from "./dom.js";
+import { make, withoutBidi } from "./dom.js";
 
 /** What was begun last, by where it tells its outcome. @type {WeakMap<HTMLElement, symbol>} */
 const newest = new WeakMap();
@@ -34,10 +34,10 @@ export function choice(options, attributes) {
  * @param {() => Promise<import("./dom.js").Child>} remove
  */
 export function deletion(words, name, remove) {
-  const typed = /** @type {HTMLInputElement} */ (make("input", { autocomplete: "off", oninput: () => { button.disabled = typed.value !== name.replace(/[\r\n]/g, ""); } }));
-  const button = /** @type {HTMLButtonElement} */ (make("button", { class: "danger", disabled: true }, "Delete for good"));
+  const typed = /** @type {HTMLInputElement} */ (make("input", { autocomplete: "off", oninput: () => { button.disabled = withoutBidi(typed.value) !== withoutBidi(name).replace(/[\r\n]/g, ""); } }));
+  const button = /** @type {HTMLButtonElement} */ (make("button", { class: "danger", disabled: true }, "Delete"));
   const outcome = make("p", { role: "status" });
   const form = make("form", { onsubmit: (/** @type {Event} */ event) => { event.preventDefault(); attempt(outcome, remove); } },
-    make("label", null, "Its name, to confirm", typed), button);
+    make("label", null, "Type the name to confirm", typed), button);
   return make("details", null, make("summary", null, words), form, outcome);
 }

@@ -15,20 +15,21 @@ const ROWS = 200;
  */
 export function moving(path, topics, look) {
   const to = forms.choice([
-    ["earliest", "the first record there is"], ["latest", "what is written from now on"], ["since_ms", "the first record since a time"],
-    ["offset", "an offset"], ["by", "so many records further, or back"],
+    ["earliest", "Earliest"], ["latest", "Latest"], ["since_ms", "Timestamp"], ["offset", "Specific offset"], ["by", "Shift by"],
   ], { onchange: ask });
   const time = /** @type {HTMLInputElement} */ (make("input", { type: "datetime-local", step: 1, required: true }));
   const number = /** @type {HTMLInputElement} */ (make("input", { type: "number", step: 1, required: true }));
-  const [atTime, atNumber] = [make("label", { hidden: true }, "Time (UTC)", time), make("label", { hidden: true }, "Number", number)];
-  const topic = forms.choice([["", "all topics"], ...topics], { onchange: ask });
-  const partition = /** @type {HTMLInputElement} */ (make("input", { type: "number", min: 0, step: 1, placeholder: "all" }));
+  const numberName = make("span");
+  const [atTime, atNumber] = [make("label", { hidden: true }, "Time (UTC)", time), make("label", { hidden: true }, numberName, number)];
+  const topic = forms.choice([["", "All topics"], ...topics], { onchange: ask });
+  const partition = /** @type {HTMLInputElement} */ (make("input", { type: "number", min: 0, step: 1, placeholder: "All" }));
   const atPartition = make("label", { hidden: true }, "Partition", partition);
   const outcome = make("div", { role: "status" });
 
   function ask() {
     atTime.hidden = to.value !== "since_ms";
     atNumber.hidden = !["offset", "by"].includes(to.value);
+    numberName.textContent = to.value === "by" ? "Records (negative to rewind)" : "Offset";
     atPartition.hidden = !topic.value;
     // What nobody sees must not keep the form from being sent.
     [time.disabled, number.disabled, partition.disabled] = [atTime.hidden, atNumber.hidden, atPartition.hidden];
@@ -51,25 +52,25 @@ export function moving(path, topics, look) {
         forms.attempt(outcome, async () => {
           await change("POST", `${path}/offsets`, wanted);
           await look();
-          return "Done: it goes on there.";
+          return "The offsets were reset.";
         });
-      } }, "Move the group"));
+      } }, "Reset offsets"));
       return make("div", null,
-        facts(["Records read again", count(plan.again)], ["Records skipped", count(plan.skipped)]),
-        plan.members > 0 && make("p", { class: "notice warn" }, "Stop its members first: they would go on from where they are."),
-        table(["Topic", "#Partition", "#From~", "#To", "#Again", "#Skipped"], plan.partitions.slice(0, ROWS).map((/** @type {any} */ one) => [
+        facts(["Records to reprocess", count(plan.again)], ["Records to skip", count(plan.skipped)]),
+        plan.members > 0 && make("p", { class: "notice warn" }, "The group is active. Stop its consumers before you reset its offsets."),
+        table(["Topic", "#Partition", "#Current offset~", "#New offset", "#Reprocess", "#Skip"], plan.partitions.slice(0, ROWS).map((/** @type {any} */ one) => [
           one.topic, one.partition, count(one.from), count(one.to), count(one.again), count(one.skipped),
         ])),
-        plan.partitions.length > ROWS && make("p", { class: "quiet" }, `And ${count(plan.partitions.length - ROWS)} partitions more.`),
+        plan.partitions.length > ROWS && make("p", { class: "quiet" }, `${count(plan.partitions.length - ROWS)} more partitions are not shown.`),
         make("div", { class: "actions" }, move));
     });
   }
 
   ask();
-  return make("details", null, make("summary", null, "Read on elsewhere"),
+  return make("details", null, make("summary", null, "Reset offsets"),
     make("form", { onsubmit: preview },
-      make("label", null, "Go on with", to), atTime, atNumber, make("label", null, "In", topic), atPartition,
-      make("button", null, "Show what that means")),
+      make("label", null, "Reset to", to), atTime, atNumber, make("label", null, "Topic", topic), atPartition,
+      make("button", null, "Preview")),
     outcome);
 }
 
@@ -86,12 +87,12 @@ export function forgetting(path, topics, look) {
     forms.attempt(outcome, async () => {
       await change("DELETE", `${path}/offsets?topic=${encodeURIComponent(topic.value)}`);
       await look();
-      return `It has no offset in ${topic.value} any more.`;
+      return `The group's offsets for ${topic.value} were deleted.`;
     });
   }
-  return make("details", null, make("summary", null, "Forget where it is in a topic"),
-    make("p", { class: "quiet" }, "For a topic that it does not read any more: the records left there are not counted then."),
-    make("form", { onsubmit: forget }, make("label", null, "Topic", topic), make("button", { class: "danger" }, "Forget")), outcome);
+  return make("details", null, make("summary", null, "Delete offsets"),
+    make("p", { class: "quiet" }, "Delete the committed offsets for a topic that the group no longer consumes. The topic then stops counting toward the group's lag."),
+    make("form", { onsubmit: forget }, make("label", null, "Topic", topic), make("button", { class: "danger" }, "Delete offsets")), outcome);
 }
 
 /**

@@ -26,7 +26,7 @@ export function listing(columns, none) {
   const filter = /** @type {HTMLInputElement} */ (make("input", { type: "search", oninput: () => turn(0) }));
   const holder = make("div");
   const state = make("span", { class: "quiet", role: "status" });
-  const back = /** @type {HTMLButtonElement} */ (make("button", { type: "button", onclick: () => turn(page - 1) }, "Before"));
+  const back = /** @type {HTMLButtonElement} */ (make("button", { type: "button", onclick: () => turn(page - 1) }, "Previous"));
   const on = /** @type {HTMLButtonElement} */ (make("button", { type: "button", onclick: () => turn(page + 1) }, "Next"));
   const pager = make("div", { class: "actions" }, back, on, state);
 
@@ -62,7 +62,7 @@ export function listing(columns, none) {
     });
     renew(holder, drawn);
     const last = first + shown.length;
-    state.textContent = shown.length ? `${count(first + 1)} to ${count(last)} of ${count(keyed.length)}` : "No name contains that.";
+    state.textContent = shown.length ? `${count(first + 1)} to ${count(last)} of ${count(keyed.length)}` : "No names match the filter.";
     [back.disabled, on.disabled] = [page === 0, last === keyed.length];
     back.hidden = on.hidden = keyed.length <= ROWS;
   }

@@ -1,164 +1,145 @@
-// What is in a topic: the newest records, those from a place on, those that somebody looks for, those that come now.
+// The records of a topic: search, live tail and export.
 
 import { encoded, lines } from "./api.js";
+import { named, warning } from "./availability.js";
 import { commands } from "./commands.js";
-import { count, make, table } from "./dom.js";
-import { choice } from "./forms.js";
+import { count, make, renew, table } from "./dom.js";
 import { HEADINGS, row } from "./record.js";
-import { writing } from "./writing.js";
+import { queryString, searchForm } from "./search_form.js";
+import { produceButton } from "./writing.js";
 
-/** More would make the page slow. */
-const SHOWN = 500;
+/** A live tail keeps this many rows; more would make the page slow. */
+const TAIL_ROWS = 500;
 const LIMIT = 50;
-/** The broker tells of no more at once. */
+/** The API's maximum. */
 const LIMIT_MAX = 10_000;
 
-/** @typedef {{partition: string, from: string, offset: string, sinceMs: string, contains: string, filter: string, as: string, isolation: string}} Wish */
+/** @typedef {import("./search_form.js").Search} Search */
+/**
+ * What the table shows. `isComplete` means that the search reached the end of every partition.
+ * @typedef {{search: Search, limit: number, records: {partition: number, offset: number, timestamp_ms: number}[], isComplete: boolean, isRunning: boolean}} View
+ */
 
 /**
  * @param {any} topic
  * @param {AbortSignal} left
+ * @param {URLSearchParams} initial the search in the page's URL
  */
-export function messages({ name, partitions }, left) {
-  const path = `topics/${encoded(name)}/messages`;
+export function messages({ name, partitions }, left, initial) {
   const numbers = partitions.map((/** @type {any} */ one) => String(one.partition));
-  const partition = choice([["", "all"], ...numbers]);
-  const from = choice([["newest", "the newest"], ["now", "what comes now"], ["oldest", "the oldest"], ["offset", "an offset"], ["time", "a time"]]);
-  const offset = /** @type {HTMLInputElement} */ (make("input", { type: "number", min: 0, value: 0, required: true }));
-  const time = /** @type {HTMLInputElement} */ (make("input", { type: "datetime-local", step: 1, required: true, value: new Date(Date.now() - 3_600_000).toISOString().slice(0, 19) }));
-  const places = { offset: make("label", { hidden: true }, "Offset", offset), time: make("label", { hidden: true }, "Time (UTC)", time) };
-  const contains = /** @type {HTMLInputElement} */ (make("input", { type: "search" }));
-  const filter = /** @type {HTMLInputElement} */ (make("input", { type: "search", placeholder: "$.customer.id == 17", spellcheck: "false", "aria-describedby": "syntax" }));
-  const view = choice([["", "what they mean"], ["text", "text"], ["hex", "bytes"]]);
-  const uncommitted = /** @type {HTMLInputElement} */ (make("input", { type: "checkbox" }));
+  const results = resultTable(name, left, run);
+  const form = searchForm(numbers, initial, () => run(form.read(), LIMIT), results.stop);
 
-  /** @returns {Wish} */
-  const wish = () => ({
-    partition: partition.value,
-    from: from.value,
-    offset: offset.value,
-    sinceMs: from.value === "time" ? String(Date.parse(`${time.value}Z`)) : "",
-    contains: contains.value,
-    filter: filter.value,
-    as: view.value,
-    isolation: uncommitted.checked ? "read_uncommitted" : "",
-  });
+  /**
+   * @param {Search} search
+   * @param {number} limit
+   */
+  function run(search, limit) {
+    const query = queryString({ ...search, from: search.from === "newest" ? "" : search.from, limit: limit === LIMIT ? "" : limit });
+    const hash = `#/topics/${encoded(name)}${query && `?${query}`}`;
+    if (hash !== location.hash) history.pushState(null, "", hash);
+    results.read(search, limit);
+  }
 
-  const results = found(path, wish, left);
-  const files = downloads(path, wish);
-  const changed = () => {
-    places.offset.hidden = from.value !== "offset";
-    places.time.hidden = from.value !== "time";
-    // What nobody sees must not keep a form from being sent.
-    [offset.disabled, time.disabled] = [places.offset.hidden, places.time.hidden];
-    files.refresh();
-  };
-  const form = make("form", { onsubmit: (/** @type {Event} */ event) => { event.preventDefault(); results.read(LIMIT); }, oninput: changed },
-    make("label", null, "Partition", partition),
-    make("label", null, "Begin with", from), places.offset, places.time,
-    make("label", null, "Shown as", view),
-    make("label", { class: "wide" }, "Key, value or header contains", contains),
-    make("label", { class: "wide" }, "Condition", filter),
-    make("label", null, uncommitted, "Also what is not committed"),
-    make("button", null, "Read"), results.stop,
-    syntax());
-  changed();
-  results.read(LIMIT);
-  const others = make("div", { class: "actions" }, commands(name, numbers.length === 1, wish), files.links, writing(name, numbers));
-  return make("section", { "aria-label": "Records" }, form, others, results.element);
-}
-
-function syntax() {
-  const code = (/** @type {string} */ text) => make("code", null, text);
-  return make("p", { id: "syntax", class: "quiet hint" },
-    code("$"), " is the value, ", code("key"), " the key, ", code("headers.name"), " a header, and ", code("$.items[*].sku"), " each of a list. There are ",
-    code("== != < <= > >= contains && || ! ( )"), ", and texts stand in quotes.");
+  results.read(form.read(), Math.min(Math.max(Math.trunc(Number(initial.get("limit"))) || LIMIT, 1), LIMIT_MAX));
+  return make("section", { "aria-label": "Records" }, form.element,
+    make("div", { class: "actions" }, produceButton(name), commands(name, numbers.length === 1, results.view), results.exports),
+    results.element);
 }
 
 /**
- * @param {Wish} wish
- * @param {Record<string, string | number>} more
- */
-function query({ from, offset, sinceMs, ...rest }, more) {
-  const place = sinceMs ? { since_ms: sinceMs } : { from: from === "offset" ? offset : from };
-  const all = Object.entries({ ...place, ...rest, ...more }).filter(([, value]) => value !== "");
-  return new URLSearchParams(all.map(([name, value]) => [name, String(value)]));
-}
-
-/**
- * What was found, while it is looked for.
- * @param {string} path
- * @param {() => Wish} wish
+ * Shows records as the search finds them.
+ * @param {string} topic
  * @param {AbortSignal} left
+ * @param {(search: Search, limit: number) => void} run
  */
-function found(path, wish, left) {
+function resultTable(topic, left, run) {
+  const path = `topics/${encoded(topic)}/messages`;
   const state = make("p", { class: "quiet", role: "status" });
-  const progress = /** @type {HTMLProgressElement} */ (make("progress", { hidden: true, "aria-label": "Looked through" }));
-  const holder = make("div");
+  const progress = /** @type {HTMLProgressElement} */ (make("progress", { hidden: true, "aria-label": "Search progress" }));
+  const [notice, holder, exports] = [make("div"), make("div", { class: "records" }), make("span")];
   const stop = /** @type {HTMLButtonElement} */ (make("button", { type: "button", disabled: true, onclick: () => reading.abort() }, "Stop"));
-  const more = make("button", { type: "button", hidden: true }, "More");
+  const more = make("button", { type: "button", hidden: true }, "Load more");
   let reading = new AbortController();
+  /** @type {View} */
+  let current;
   left.addEventListener("abort", () => reading.abort());
 
-  /** @param {number} limit */
-  async function read(limit) {
+  /**
+   * @param {Search} search
+   * @param {number} limit
+   */
+  async function read(search, limit) {
     reading.abort();
-    const mine = new AbortController();
-    reading = mine;
-    const isTail = wish().from === "now";
-    const body = /** @type {HTMLElement} */ (table(HEADINGS, []).querySelector("tbody"));
-    holder.replaceChildren(/** @type {Node} */ (body.closest(".scroll")));
-    let [shown, all] = [0, 0];
+    const mine = (reading = new AbortController());
+    /** @type {View} */
+    const view = (current = { search, limit, records: [], isComplete: false, isRunning: true });
+    const isTail = search.from === "now";
+    const empty = table(HEADINGS, []);
+    const body = /** @type {HTMLElement} */ (empty.querySelector("tbody"));
+    holder.replaceChildren(empty);
+    let [found, scanned, total, hasEnded] = [0, 0, 0, false];
     /** @type {any[]} */
     let waiting = [];
     const draw = () => {
-      // Rows may have tables inside.
-      const rows = [...(table(HEADINGS, waiting.map((record) => row(record, path))).querySelector("tbody")?.children ?? [])];
-      shown += rows.length;
+      // Rows may contain tables.
+      const rows = [...(table(HEADINGS, waiting.map((record) => row(record, topic, search.as))).querySelector("tbody")?.children ?? [])];
+      for (const one of rows) one.className = "record";
+      found += rows.length;
+      for (const { marker, partition, offset, timestamp_ms } of waiting) if (!marker) view.records.push({ partition, offset, timestamp_ms });
       waiting = [];
-      if (isTail) body.prepend(...rows.reverse());
-      else body.append(...rows);
-      while (body.childElementCount > SHOWN && isTail) body.lastElementChild?.remove();
+      if (!isTail) return body.append(...rows);
+      body.prepend(...rows.reverse());
+      while (body.childElementCount > TAIL_ROWS) body.lastElementChild?.remove();
+      view.records = view.records.slice(-TAIL_ROWS);
+    };
+    const report = (/** @type {string} */ remark) => {
+      state.textContent = `${count(found)} found, ${count(scanned)} scanned${remark && ` (${remark})`}`;
     };
     [stop.disabled, progress.hidden, more.hidden] = [false, true, true];
-    state.textContent = "Reading …";
+    more.onclick = () => run(search, Math.min(10 * limit, LIMIT_MAX));
+    state.textContent = "Searching …";
+    renew(notice);
+    renew(exports, exportLinks(path, search));
     try {
-      for await (const line of lines(`${path}?${query(wish(), { limit: isTail ? LIMIT_MAX : limit })}`, mine.signal)) {
+      for await (const line of lines(`${path}?${queryString({ ...search, limit: isTail ? LIMIT_MAX : limit })}`, mine.signal)) {
         if (line.message) {
           waiting.push(line.message);
           continue;
         }
         if (waiting.length) draw();
-        const { scanned, ahead = 0, complete } = line.end ?? line;
-        all = Math.max(all, ahead);
-        [progress.hidden, progress.max, progress.value] = [isTail || !ahead, all || 1, all - ahead];
-        state.textContent = line.problem?.message ?? `${count(shown)} found among ${count(scanned)}`;
-        more.hidden = complete !== false || isTail || limit === LIMIT_MAX;
-        more.onclick = () => read(Math.min(10 * limit, LIMIT_MAX));
+        if (line.problem) throw new Error(line.problem.message);
+        const { ahead = 0, complete, unavailable_partitions: missing, ...rest } = line.end ?? line;
+        [scanned, total, hasEnded, view.isComplete] = [rest.scanned, Math.max(total, ahead), Boolean(line.end), complete === true];
+        [progress.hidden, progress.max, progress.value] = [isTail || !ahead, total || 1, total - ahead];
+        const isLimited = complete === false && !isTail && found >= limit;
+        more.hidden = !isLimited || limit === LIMIT_MAX;
+        report(missing ? "incomplete" : isTail ? (hasEnded ? "live tail ended" : "live") : !hasEnded ? "searching" : isLimited ? "limit reached" : complete ? "" : "incomplete");
+        renew(notice, missing && warning("Incomplete results.", `Records in unavailable partitions were not searched: ${named("partition", missing)}.`));
+        renew(exports, missing ? "Export is disabled while a partition is unavailable." : exportLinks(path, search));
       }
+      if (!hasEnded) throw new Error("The connection to the broker was closed.");
     } catch (error) {
-      if (!mine.signal.aborted) state.textContent = error instanceof Error ? error.message : String(error);
+      if (reading !== mine) return;
+      draw();
+      report(mine.signal.aborted ? "stopped" : "incomplete");
+      if (!mine.signal.aborted) renew(notice, make("p", { class: "notice bad", role: "alert" }, make("strong", null, "Search failed. "), error instanceof Error ? error.message : String(error)));
     }
+    view.isRunning = false;
     if (reading === mine) [stop.disabled, progress.hidden] = [true, true];
   }
 
-  return { stop, read, element: make("div", null, make("div", { class: "actions" }, state, progress), holder, more) };
+  return { stop, read, exports, view: () => current, element: make("div", null, notice, make("div", { class: "actions status" }, state, progress), holder, more) };
 }
 
 /**
- * Everything that the form asks for, as a file.
+ * Links that download every record that matches the search.
  * @param {string} path
- * @param {() => Wish} wish
+ * @param {Search} search
  */
-function downloads(path, wish) {
-  const json = make("a", { download: "" }, "JSON lines");
-  const csv = make("a", { download: "" }, "CSV for a spreadsheet");
-  const refresh = () => {
-    const { from, as, isolation, ...rest } = wish();
-    // A file has all of them, so it begins where they do.
-    const place = { from: ["newest", "now"].includes(from) ? "oldest" : from };
-    json.setAttribute("href", `api/${path}?${query({ ...rest, ...place, as, isolation }, { format: "jsonl" })}`);
-    csv.setAttribute("href", `api/${path}?${query({ ...rest, ...place, as: "", isolation: "" }, { format: "csv" })}`);
-  };
-  return { refresh, links: make("span", null, "All of it as ", json, " or ", csv) };
+function exportLinks(path, search) {
+  const all = { ...search, from: ["newest", "now"].includes(search.from) ? "oldest" : search.from };
+  const link = (/** @type {string} */ label, /** @type {Record<string, string>} */ options) =>
+    make("a", { download: "", href: `api/${path}?${queryString({ ...all, ...options })}` }, label);
+  return ["Export all matches as ", link("JSON Lines", { format: "jsonl" }), " or ", link("CSV", { format: "csv", as: "", isolation: "" })];
 }

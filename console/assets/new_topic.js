@@ -11,7 +11,7 @@ export function creation() {
   const name = /** @type {HTMLInputElement} */ (make("input", { required: true, autocomplete: "off" }));
   const partitions = number({ min: 1 });
   const replicas = number({ min: 1 });
-  const policy = choice([["", "by their age, as usual"], ["delete", "by their age"], ["compact", "when a newer one has the same key"], ["compact,delete", "for both reasons"]]);
+  const policy = choice([["", "Broker default"], "delete", "compact", "compact,delete"]);
   const hours = number({ min: 0, step: "any" });
   const megabytes = number({ min: 0, step: "any" });
   const inSync = number({ min: 1 });
@@ -30,7 +30,7 @@ export function creation() {
     ];
     for (const line of others.value.split("\n").filter((text) => text.trim())) {
       const place = line.indexOf("=");
-      if (place < 1) throw new Error(`${line}: write it as name=value`);
+      if (place < 1) throw new Error(`Invalid config "${line}". Use name=value.`);
       filled.push([line.slice(0, place).trim(), line.slice(place + 1).trim()]);
     }
     return Object.fromEntries(filled.filter(([, value]) => value));
@@ -50,22 +50,22 @@ export function creation() {
     });
   }
 
-  return sheet("Create a topic", [
+  return sheet("Create topic", [
     make("form", { onsubmit: create },
       make("label", { class: "wide" }, "Name", name),
       make("label", null, "Partitions", partitions),
-      make("label", null, "Replicas", replicas),
-      make("label", null, "Old records go", policy),
-      make("label", null, "Hours that records are kept", hours),
-      make("label", null, "MB that a partition keeps", megabytes),
-      make("label", null, "Replicas that must have a record", inSync),
-      make("label", null, "Bytes of the largest batch", largest),
-      make("label", { class: "wide" }, "Other settings, one a line", others),
+      make("label", null, "Replication factor", replicas),
+      make("label", null, "Cleanup policy", policy),
+      make("label", null, "Retention time (hours)", hours),
+      make("label", null, "Retention size per partition (MB)", megabytes),
+      make("label", null, "Min in-sync replicas", inSync),
+      make("label", null, "Max message size (bytes)", largest),
+      make("label", { class: "wide" }, "Other configs (name=value, one per line)", others),
       make("button", null, "Create")),
     outcome]);
 }
 
 /** @param {Record<string, unknown>} limits */
 function number(limits) {
-  return /** @type {HTMLInputElement} */ (make("input", { type: "number", placeholder: "as usual", ...limits }));
+  return /** @type {HTMLInputElement} */ (make("input", { type: "number", placeholder: "Broker default", ...limits }));
 }

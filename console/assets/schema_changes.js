@@ -28,7 +28,7 @@ export function registration(subject, latest) {
 
   const check = () => attempt(outcome, async () => {
     const answer = await change("POST", `schemas/compatibility/${path()}?verbose=true`, body());
-    return answer.is_compatible ? make("p", { class: "notice good" }, "It may be the next version.") : refusal(answer.messages);
+    return answer.is_compatible ? make("p", { class: "notice good" }, "The schema is compatible.") : refusal(answer.messages);
   });
   function register(/** @type {Event} */ event) {
     event.preventDefault();
@@ -36,14 +36,14 @@ export function registration(subject, latest) {
       const answer = await change("POST", `schemas/compatibility/${path()}?verbose=true`, body());
       if (!answer.is_compatible) return refusal(answer.messages);
       const { id } = await change("POST", `schemas/${path()}`, body());
-      return make("p", { class: "notice good" }, `It has the id ${id}. `, make("a", { href: `#/schemas/${encoded(subject ?? name.value)}`, onclick: reload }, "Show it"));
+      return make("p", { class: "notice good" }, `Registered with schema ID ${id}. `, make("a", { href: `#/schemas/${encoded(subject ?? name.value)}`, onclick: reload }, "View schema"));
     });
   }
   return make("form", { onsubmit: register },
     !subject && make("label", { class: "wide" }, "Subject", name), make("label", null, "Type", type),
     make("label", { class: "whole" }, "Schema", text),
-    make("label", { class: "whole" }, "Schemas that it refers to, a line each: NAME=SUBJECT:VERSION", references),
-    make("div", { class: "actions" }, make("button", { type: "button", onclick: check }, "Check"), make("button", null, "Register")),
+    make("label", { class: "whole" }, "References (NAME=SUBJECT:VERSION, one per line)", references),
+    make("div", { class: "actions" }, make("button", { type: "button", onclick: check }, "Check compatibility"), make("button", null, "Register")),
     outcome);
 }
 
@@ -56,7 +56,7 @@ function reload() {
 function reference(line) {
   // Names may have an =, and subjects a colon.
   const parts = /^(.+)=(.+):(\d+|latest)$/.exec(line.trim());
-  if (!parts) throw new Error(`${line}: write it as NAME=SUBJECT:VERSION`);
+  if (!parts) throw new Error(`Invalid reference "${line}". Use NAME=SUBJECT:VERSION.`);
   return { name: parts[1], subject: parts[2], version: parts[3] === "latest" ? -1 : Number(parts[3]) };
 }
 
@@ -70,9 +70,9 @@ function refusal(messages) {
   const reasons = messages.filter((message) => !/^\{(oldSchema|validateFields|compatibility|advice)/.test(message));
   const [before, level, advice] = [told(/^\{oldSchemaVersion: (\d+)\}/), told(/compatibility: '(\w+)'\}$/), told(/^\{advice: '(.*)'\}$/s)];
   return make("div", { class: "notice bad" },
-    make("p", null, `It must not be the next version${before ? `: it does not fit to version ${before}` : ""}${level ? ` under ${level}` : ""}.`),
+    make("p", null, `The schema is incompatible${before ? ` with version ${before}` : ""}${level ? ` (compatibility level ${level})` : ""}.`),
     make("ul", null, ...reasons.map((message) => make("li", null, /description:['"](.*?)['"](?:, additionalInfo:.*)?\}$/s.exec(message)?.[1] ?? message))),
-    advice && make("p", null, `What would pass: ${advice}`));
+    advice && make("p", null, `Suggested fix: ${advice}`));
 }
 
 /**
@@ -83,7 +83,7 @@ function refusal(messages) {
 export function levels(subject, level, mode) {
   /** @type {(what: string, field: string, now: string, all: string[], words: string) => HTMLElement} */
   const setting = (what, field, now, all, words) => {
-    const value = choice([["", "as for all subjects"], ...all]);
+    const value = choice([["", "Global default"], ...all]);
     value.value = now;
     const outcome = make("p", { role: "status" });
     const set = (/** @type {Event} */ event) => {
@@ -91,14 +91,14 @@ export function levels(subject, level, mode) {
       attempt(outcome, async () => {
         const path = `schemas/${what}/${encoded(subject)}`;
         await (value.value ? change("PUT", path, { [field]: value.value }) : change("DELETE", path));
-        return value.value ? `It is ${value.value} now.` : "It is as for all subjects now.";
+        return value.value ? `${words} set to ${value.value}.` : `${words} reset to the global default.`;
       });
     };
-    return make("form", { onsubmit: set }, make("label", null, words, value), make("button", null, "Set"), outcome);
+    return make("form", { onsubmit: set }, make("label", null, words, value), make("button", null, "Save"), outcome);
   };
-  return make("details", null, make("summary", null, "What may follow"),
-    setting("config", "compatibility", level, LEVELS, "Level: what a new version has to fit to"),
-    setting("mode", "mode", mode, MODES, "Mode: what may be done"));
+  return make("details", null, make("summary", null, "Compatibility and mode"),
+    setting("config", "compatibility", level, LEVELS, "Compatibility level"),
+    setting("mode", "mode", mode, MODES, "Mode"));
 }
 
 /**
@@ -108,7 +108,7 @@ export function levels(subject, level, mode) {
 export function deletions(subject, versions) {
   const path = `schemas/subjects/${encoded(subject)}`;
   const isGone = versions.every((version) => version < 0);
-  const all = versions.toReversed().map((one) => /** @type {[string, string]} */ ([String(one), one < 0 ? `${-one}, deleted: for good` : String(one)]));
+  const all = versions.toReversed().map((one) => /** @type {[string, string]} */ ([String(one), one < 0 ? `${-one} (soft-deleted; delete permanently)` : String(one)]));
   const version = choice(all);
   const outcome = make("p", { role: "status" });
   const remove = (/** @type {Event} */ event) => {
@@ -126,9 +126,9 @@ export function deletions(subject, versions) {
     return "";
   };
   return [
-    make("details", null, make("summary", null, "Delete a version"),
-      make("p", { class: "quiet" }, "Records that were written with a deleted schema can still be read, until it is deleted for good."),
+    make("details", null, make("summary", null, "Delete version"),
+      make("p", { class: "quiet" }, "The first deletion is a soft delete: records that use the schema can still be decoded. Delete the version again to remove it permanently."),
       make("form", { onsubmit: remove }, make("label", null, "Version", version), make("button", { class: "danger" }, "Delete")), outcome),
-    deletion(isGone ? "Delete this subject for good" : "Delete this subject", subject, end),
+    deletion(isGone ? "Delete subject permanently" : "Delete subject", subject, end),
   ];
 }

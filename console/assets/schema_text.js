@@ -113,7 +113,7 @@ export function difference(old, now) {
   lines.forEach(([mark], place) => {
     if (mark !== " ") isNear.fill(1, Math.max(0, place - AROUND), place + AROUND + 1);
   });
-  if (!isNear.includes(1)) return make("p", { class: "quiet" }, "They say the same.");
+  if (!isNear.includes(1)) return make("p", { class: "quiet" }, "The two versions are identical.");
   const shown = lines.flatMap(([mark, line], place) => {
     if (!isNear[place]) return isNear[place - 1] || place === 0 ? ["  …\n"] : [];
     const text = `${mark} ${line}`;

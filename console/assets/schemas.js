@@ -20,17 +20,17 @@ export async function showSchemas(main, signal) {
   const withGone = /** @type {HTMLInputElement} */ (make("input", { type: "checkbox", onchange: draw }));
   const list = listing([
     { title: "Subject", value: (subject) => subject, show: (subject) => make("a", { href: `#/schemas/${encoded(subject)}` }, subject) },
-    { title: "State", value: (subject) => (isLive.has(subject) ? "in use" : "deleted") },
-  ], "There is no schema yet. Serializers register theirs by themselves, at port 8081 of every broker if nothing else is set.");
+    { title: "State", value: (subject) => (isLive.has(subject) ? "Active" : "Soft-deleted") },
+  ], "No schemas are registered. Serializers register their schemas automatically. By default, every broker serves the Schema Registry on port 8081.");
   function draw() {
     list.show([...live, ...(withGone.checked ? gone : [])]);
   }
   draw();
   main.replaceChildren(
     make("h1", null, "Schemas"),
-    make("div", { class: "actions" }, make("label", { class: "wide" }, "Name contains", list.filter), gone.length > 0 && make("label", null, withGone, "Deleted ones too")),
+    make("div", { class: "actions" }, make("label", { class: "wide" }, "Filter by name", list.filter), gone.length > 0 && make("label", null, withGone, "Show soft-deleted subjects")),
     list.element,
-    make("details", null, make("summary", null, "Register a schema"), registration(null, null)),
+    make("details", null, make("summary", null, "Register schema"), registration(null, null)),
   );
 }
 
@@ -42,16 +42,16 @@ export async function showSubject(main, signal, subject) {
   const live = versions.filter((version) => version > 0);
   const [level, mode] = await Promise.all(["config", "mode"].map((what) => get(`schemas/${what}/${encoded(subject)}?defaultToGlobal=true`, signal)));
   const latest = await version(path, live.at(-1) ?? versions[versions.length - 1], signal);
-  const all = versions.toReversed().map((one) => /** @type {[string, string]} */ ([String(one), `${Math.abs(one)}${one < 0 ? ", deleted" : ""}`]));
+  const all = versions.toReversed().map((one) => /** @type {[string, string]} */ ([String(one), `${Math.abs(one)}${one < 0 ? " (soft-deleted)" : ""}`]));
   const shown = choice(all, { onchange: () => attempt(text, draw) });
-  const other = choice([["", "nothing"], ...all], { onchange: () => attempt(text, draw) });
+  const other = choice([["", "None"], ...all], { onchange: () => attempt(text, draw) });
   shown.value = String(live.at(-1) ?? versions[versions.length - 1]);
   const text = make("div");
   async function draw() {
     const one = Number(shown.value) === latest.number ? latest : await version(path, Number(shown.value), signal);
     const before = other.value && (await version(path, Number(other.value), signal));
     return make("div", null,
-      make("p", { class: "quiet" }, `Version ${one.version}, id ${one.id}, ${one.schemaType ?? "AVRO"}`),
+      make("p", { class: "quiet" }, `Version ${one.version}, schema ID ${one.id}, ${one.schemaType ?? "AVRO"}`),
       ...references(one),
       before ? difference(readable(before.schema), readable(one.schema)) : make("pre", null, readable(one.schema)),
     );
@@ -63,14 +63,14 @@ export async function showSubject(main, signal, subject) {
     facts(
       ["Versions", count(live.length)],
       ["Type", latest.schemaType ?? "AVRO"],
-      ["Level", level.compatibilityLevel],
+      ["Compatibility", level.compatibilityLevel],
       ["Mode", mode.mode],
-      topic && [topic[2] === "key" ? "Keys of" : "Values of", make("a", { href: `#/topics/${encoded(topic[1])}` }, topic[1])],
+      topic && [`Topic (${topic[2]})`, make("a", { href: `#/topics/${encoded(topic[1])}` }, topic[1])],
     ),
-    make("div", { class: "actions" }, make("label", null, "Version", shown), make("label", null, "Compared with", other)),
+    make("div", { class: "actions" }, make("label", null, "Version", shown), make("label", null, "Compare with", other)),
     text,
-    make("h2", null, "Change it"),
-    make("details", null, make("summary", null, "Register a new version"), registration(subject, latest)),
+    make("h2", null, "Actions"),
+    make("details", null, make("summary", null, "Register new version"), registration(subject, latest)),
     levels(subject, level.compatibilityLevel, mode.mode),
     ...deletions(subject, versions),
   );
@@ -88,5 +88,5 @@ async function version(path, number, signal) {
 /** @param {any} one */
 function references(one) {
   return (one.references ?? []).map((/** @type {any} */ reference) => make("p", null,
-    make("code", null, reference.name), " is version ", reference.version, " of ", make("a", { href: `#/schemas/${encoded(reference.subject)}` }, reference.subject)));
+    "Reference ", make("code", null, reference.name), ": version ", reference.version, " of ", make("a", { href: `#/schemas/${encoded(reference.subject)}` }, reference.subject)));
 }

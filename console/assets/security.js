@@ -18,13 +18,13 @@ const OPERATIONS = {
   User: ["CREATE_TOKENS", "DESCRIBE_TOKENS"],
 };
 const LIMITS = {
-  producer_byte_rate: "Bytes written a second",
-  consumer_byte_rate: "Bytes read a second",
-  request_percentage: "Percent of a thread",
+  producer_byte_rate: "Produce rate (bytes/s)",
+  consumer_byte_rate: "Consume rate (bytes/s)",
+  request_percentage: "Request time (% of one thread)",
 };
 
 /** @type {Record<string, [string, import("./app.js").Page]>} */
-const parts = { "": ["Rules", showRules], users: ["Users", showUsers], quotas: ["Quotas", showQuotas] };
+const parts = { "": ["ACLs", showRules], users: ["Users", showUsers], quotas: ["Quotas", showQuotas] };
 
 /** @type {import("./app.js").Page} */
 export async function showSecurity(main, signal, name) {
@@ -62,7 +62,7 @@ function form(label, work, ...fields) {
  * @param {number} all
  * @param {string} command
  */
-const more = (all, command) => make("p", { class: "quiet" }, all > ROWS && prose(`${count(all - ROWS)} more: \`${command}\` has all.`));
+const more = (all, command) => make("p", { class: "quiet" }, all > ROWS && prose(`${count(all - ROWS)} more are not shown. Run \`${command}\` to see them all.`));
 
 /**
  * A button that takes something away, when it is pressed twice.
@@ -71,7 +71,7 @@ const more = (all, command) => make("p", { class: "quiet" }, all > ROWS && prose
  */
 function removal(what, work) {
   let isSure = false;
-  const button = make("button", { type: "button", class: "danger", "aria-label": `Remove ${what}`, onclick: async () => {
+  const button = make("button", { type: "button", class: "danger", "aria-label": `Delete ${what}`, onclick: async () => {
     if (isSure) {
       await work().catch((error) => button.replaceWith(told(error)));
       // What had the focus is gone.
@@ -79,9 +79,9 @@ function removal(what, work) {
       return;
     }
     isSure = true;
-    button.replaceChildren("Sure?");
-    button.setAttribute("aria-label", `Really remove ${what}`);
-  } }, "Remove");
+    button.replaceChildren("Confirm");
+    button.setAttribute("aria-label", `Confirm: delete ${what}`);
+  } }, "Delete");
   return button;
 }
 
@@ -95,27 +95,17 @@ function field(label, attributes) {
   return [make("label", null, label, input), input];
 }
 
-/** @param {string} name */
-const words = (name) => name.replace(/([a-z])([A-Z])/g, "$1 $2").replaceAll("_", " ").toLowerCase();
-
-/**
- * Names of Kafka's to choose from, in words.
- * @param {string[]} names
- * @returns {[string, string][]}
- */
-const spoken = (names) => names.map((name) => [name, words(name)]);
-
 /** What somebody does to something: four fields that go together. */
 function deed() {
   const [ofUser, user] = field("User", { required: true, placeholder: "alice" });
-  const operation = choice(spoken(OPERATIONS.Topic));
-  const [ofName, name] = field("Name", { required: true, placeholder: "orders" });
-  const kind = choice(spoken(Object.keys(OPERATIONS)), { onchange: () => {
-    operation.replaceChildren(...choice(spoken(OPERATIONS[kind.value])).children);
+  const operation = choice(OPERATIONS.Topic);
+  const [ofName, name] = field("Resource name", { required: true, placeholder: "orders" });
+  const kind = choice(Object.keys(OPERATIONS), { onchange: () => {
+    operation.replaceChildren(...choice(OPERATIONS[kind.value]).children);
     ofName.hidden = name.disabled = kind.value === "Cluster";
   } });
   const read = () => ({ user: user.value.replace(/^User:/, ""), operation: operation.value, resource: kind.value, name: kind.value === "Cluster" ? "kafka-cluster" : name.value });
-  return { fields: [ofUser, make("label", null, "Operation", operation), make("label", null, "Resource", kind), ofName], read };
+  return { fields: [ofUser, make("label", null, "Operation", operation), make("label", null, "Resource type", kind), ofName], read };
 }
 
 /** @type {import("./app.js").Page} */
@@ -131,34 +121,34 @@ async function showRules(place, signal) {
   }
 
   function draw() {
-    const nothing = found.open_without_rules ? "There is no rule yet, and what no rule speaks of is open to everybody." : "There is no rule yet, so only super users may do anything.";
+    const nothing = found.open_without_rules ? "No ACLs are defined. Resources without ACLs are open to all users." : "No ACLs are defined, so only super users have access.";
     const text = filter.value.trim().toLowerCase();
     const wanted = found.acls.filter((acl) => `${acl.principal} ${acl.name}`.toLowerCase().includes(text));
     const rows = wanted.slice(0, ROWS).map((acl) => [
-      make("span", { class: acl.permission === "DENY" ? "state bad" : "state good" }, acl.permission.toLowerCase()),
+      make("span", { class: acl.permission === "DENY" ? "state bad" : "state good" }, acl.permission),
       acl.principal,
-      words(acl.operation),
-      `${words(acl.resource)} ${acl.name}${acl.pattern === "PREFIXED" ? "…" : ""}`,
-      acl.host === "*" ? "anywhere" : acl.host,
-      removal(`the rule for ${acl.principal} to ${words(acl.operation)} ${acl.name}`, async () => { await change("DELETE", "acls", acl); await look(); }),
+      acl.operation,
+      `${acl.resource} ${acl.name}${acl.pattern === "PREFIXED" ? " (prefixed)" : ""}`,
+      acl.host,
+      removal(`the ${acl.operation} ACL for ${acl.principal} on ${acl.name}`, async () => { await change("DELETE", "acls", acl); await look(); }),
     ]);
     rules.replaceChildren(
-      wanted.length ? table(["Rule", "Who", "Operation", "What", "From~", "Actions"], rows)
-        : make("p", { class: "empty" }, found.acls.length ? "No rule fits." : nothing),
-      make("p", { class: "quiet" }, wanted.length > ROWS && `${count(wanted.length - ROWS)} more: type a part of the name.`),
+      wanted.length ? table(["Permission", "Principal", "Operation", "Resource", "Host~", "Actions"], rows)
+        : make("p", { class: "empty" }, found.acls.length ? "No ACLs match the filter." : nothing),
+      make("p", { class: "quiet" }, wanted.length > ROWS && `${count(wanted.length - ROWS)} more ACLs are not shown. Use the filter to find them.`),
     );
   }
 
   await look();
   if (!found.authorizer) {
     place.replaceChildren(make("div", { class: "notice warn" },
-      make("p", null, "Everybody may do everything: there is no authorizer."),
-      make("p", null, prose("To change that, start the broker with `OTTLA_USERS=alice:secret`: then clients log in, alice may do everything, and others what rules allow. Where users exist already, set `authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer` and `super.users=User:alice`."))));
+      make("p", null, "ACLs are disabled: no authorizer is configured, so every client has full access."),
+      make("p", null, prose("To enable authentication and ACLs, start the broker with `OTTLA_USERS=alice:secret`, which makes alice a super user. If you already have users, set `authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer` and `super.users=User:alice`."))));
     return;
   }
   place.replaceChildren(question(look),
-    make("h2", null, "All rules"),
-    make("form", { onsubmit: (/** @type {Event} */ event) => event.preventDefault() }, make("label", { class: "wide" }, "User or name contains", filter)),
+    make("h2", null, "ACLs"),
+    make("form", { onsubmit: (/** @type {Event} */ event) => event.preventDefault() }, make("label", { class: "wide" }, "Filter by principal or resource name", filter)),
     rules, addition(look));
 }
 
@@ -177,33 +167,33 @@ function question(look) {
       answered.replaceWith(await ask().catch(told));
     };
     const answered = make("div", { class: answer.allowed ? "notice good" : "notice bad" },
-      make("p", null, make("strong", null, answer.allowed ? "Yes" : "No"), `, ${user} may ${answer.allowed ? "" : "not "}${words(operation)} ${words(resource)} ${name}: ${answer.because}.`),
+      make("p", null, make("strong", null, answer.allowed ? "Allowed" : "Denied"), `: ${operation} on ${resource} ${name} for ${user}. Reason: ${answer.because}.`),
       answer.cure && make("p", null, prose(`${answer.cure}.`)),
-      !answer.allowed && !answer.rule && make("div", { class: "actions" }, make("button", { type: "button", onclick: () => allow().catch((error) => answered.append(told(error))) }, "Allow it")));
+      !answer.allowed && !answer.rule && make("div", { class: "actions" }, make("button", { type: "button", onclick: () => allow().catch((error) => answered.append(told(error))) }, "Create an ACL to allow this")));
     return answered;
   }
-  return make("section", { "aria-label": "Who may" }, make("h2", null, "May somebody do something?"), form("Ask", ask, ...fields));
+  return make("section", { "aria-label": "Check access" }, make("h2", null, "Check access"), form("Check", ask, ...fields));
 }
 
 /** @param {() => Promise<void>} look */
 function addition(look) {
   const { fields, read } = deed();
-  const pattern = choice([["LITERAL", "exactly this"], ["PREFIXED", "that begin so"]]);
-  const permission = choice(spoken(["ALLOW", "DENY"]));
-  const [ofHost, host] = field("From address", { placeholder: "anywhere" });
+  const pattern = choice(["LITERAL", "PREFIXED"]);
+  const permission = choice(["ALLOW", "DENY"]);
+  const [ofHost, host] = field("Host", { placeholder: "*" });
   async function add() {
     const { user, ...rule } = read();
     await change("POST", "acls", { ...rule, principal: `User:${user}`, pattern: rule.resource === "Cluster" ? "LITERAL" : pattern.value, permission: permission.value, host: host.value || "*" });
     await look();
-    return make("span", { class: "good" }, "Added.");
+    return make("span", { class: "good" }, "The ACL was created.");
   }
-  return make("details", null, make("summary", null, "Add a rule"), form("Add", add, make("label", null, "Rule", permission), ...fields, make("label", null, "Names", pattern), ofHost));
+  return make("details", null, make("summary", null, "Create ACL"), form("Create", add, make("label", null, "Permission", permission), ...fields, make("label", null, "Pattern type", pattern), ofHost));
 }
 
 /** @type {import("./app.js").Page} */
 async function showUsers(place, signal) {
   const list = make("div");
-  const [ofName, name] = field("Name", { required: true });
+  const [ofName, name] = field("Username", { required: true });
   const [ofPassword, password] = field("Password", { required: true, type: "password", autocomplete: "new-password" });
   let clientsLogIn = false;
 
@@ -212,18 +202,18 @@ async function showUsers(place, signal) {
     clientsLogIn = clients_log_in;
     const rows = users.slice(0, ROWS).map((/** @type {any} */ user) => [
       user.name,
-      user.in_settings ? "in the broker's settings" : user.mechanisms.join(", "),
+      user.in_settings ? "Broker configuration" : user.mechanisms.join(", "),
       user.in_settings ? null : removal(`user ${user.name}`, async () => { await change("DELETE", `users/${encoded(user.name)}`); await look(); }),
     ]);
     list.replaceChildren(
-      users.length ? table(["Name", "Password", "Actions"], rows) : make("p", { class: "empty" }, "Nobody has a password yet."),
+      users.length ? table(["Username", "Credentials", "Actions"], rows) : make("p", { class: "empty" }, "No users are defined."),
       more(users.length, "ottla user list"),
     );
   }
 
   async function set() {
     await change("PUT", `users/${encoded(name.value)}`, { password: password.value });
-    const said = `${name.value} can log in with this password.`;
+    const said = `The password for ${name.value} was saved.`;
     password.value = "";
     password.type = "password";
     await look();
@@ -247,46 +237,46 @@ async function showUsers(place, signal) {
   await look();
   place.replaceChildren(
     ...(clientsLogIn ? [] : [make("div", { class: "notice warn" },
-      make("p", null, "Nobody is asked for a password: no listener has SASL."),
-      make("p", null, prose("To change that, start the broker with `OTTLA_USERS=alice:secret`, or call a listener `SASL_SSL` and set `sasl.enabled.mechanisms=SCRAM-SHA-512`.")))]),
+      make("p", null, "Password authentication is disabled: no listener uses SASL."),
+      make("p", null, prose("To enable it, start the broker with `OTTLA_USERS=alice:secret`, or add a `SASL_SSL` listener and set `sasl.enabled.mechanisms=SCRAM-SHA-512`.")))]),
     list,
-    make("h2", null, "Add a user, or change a password"),
-    form("Save", set, ofName, ofPassword, make("button", { type: "button", onclick: invent }, "Make one up")),
+    make("h2", null, "Create a user or change a password"),
+    form("Save", set, ofName, ofPassword, make("button", { type: "button", onclick: invent }, "Generate password")),
   );
 }
 
 /** @type {import("./app.js").Page} */
 async function showQuotas(place, signal) {
   const list = make("div");
-  const [ofUser, user] = field("User", { placeholder: "any" });
-  const [ofClient, client] = field("Client id", { placeholder: "any" });
-  const limits = Object.entries(LIMITS).map(([key, title]) => /** @type {const} */ ([key, ...field(title, { type: "number", min: 0, step: "any", placeholder: "no limit" })]));
+  const [ofUser, user] = field("User", { placeholder: "Any" });
+  const [ofClient, client] = field("Client ID", { placeholder: "Any" });
+  const limits = Object.entries(LIMITS).map(([key, title]) => /** @type {const} */ ([key, ...field(title, { type: "number", min: 0, step: "any", placeholder: "Unlimited" })]));
 
   async function look() {
     const { quotas } = await get("quotas", signal);
     const rows = quotas.slice(0, ROWS).map((/** @type {any} */ { entity, limits }) => [
-      Object.entries(entity).map(([kind, name]) => (name === null ? `every other ${kind}` : `${kind} ${name}`)).join(", "),
-      Object.entries(limits).map(([key, limit]) => make("div", null, `${words(key)}: ${count(/** @type {number} */ (limit))}`)),
+      Object.entries(entity).map(([kind, name]) => (name === null ? `default ${kind}` : `${kind} ${name}`)).join(", "),
+      Object.entries(limits).map(([key, limit]) => make("div", null, `${key}: ${count(/** @type {number} */ (limit))}`)),
       removal("this quota", async () => {
         await change("PUT", "quotas", { entity, limits: Object.fromEntries(Object.keys(limits).map((key) => [key, null])) });
         await look();
       }),
     ]);
     list.replaceChildren(
-      quotas.length ? table(["Whose", "Limits", "Actions"], rows) : make("p", { class: "empty" }, "Nobody is limited."),
+      quotas.length ? table(["Entity", "Limits", "Actions"], rows) : make("p", { class: "empty" }, "No quotas are defined."),
       more(quotas.length, "ottla quota list"),
     );
   }
 
   async function set() {
     const given = limits.filter(([, , input]) => input.value).map(([key, , input]) => [key, Number(input.value)]);
-    if (!given.length) throw new Error("Fill in a limit.");
+    if (!given.length) throw new Error("Enter at least one limit.");
     const entity = { ...((user.value || !client.value) && { user: user.value || null }), ...(client.value && { "client-id": client.value }) };
     await change("PUT", "quotas", { entity, limits: Object.fromEntries(given) });
     await look();
-    return make("span", { class: "good" }, "It holds from now on.");
+    return make("span", { class: "good" }, "The quota was saved.");
   }
 
   await look();
-  place.replaceChildren(list, make("h2", null, "Limit somebody"), form("Limit", set, ofUser, ofClient, ...limits.map(([, label]) => label)));
+  place.replaceChildren(list, make("h2", null, "Set a quota"), form("Save", set, ofUser, ofClient, ...limits.map(([, label]) => label)));
 }

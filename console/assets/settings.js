@@ -4,7 +4,7 @@ import { change, encoded } from "./api.js";
 import { make, prose, table } from "./dom.js";
 import { attempt } from "./forms.js";
 
-const SOURCES = { topic: "set for this topic", broker: "set for the brokers", default: "" };
+const SOURCES = { topic: "topic override", broker: "broker config", default: "" };
 
 /** @typedef {{name: string, value: string | null, default: string | null, source: keyof typeof SOURCES, means: string}} Setting */
 
@@ -23,8 +23,8 @@ export function settings({ name, settings: all }) {
       all = (await change("PATCH", `topics/${encoded(name)}/settings`, { [setting]: value })).settings;
       draw();
       // Who has no mouse goes on from there.
-      /** @type {HTMLElement | null} */ (list.querySelector(`[aria-label="Change ${CSS.escape(setting)}"]`))?.focus();
-      return value === null ? `${setting} is as usual again.` : `${setting} is ${value} now.`;
+      /** @type {HTMLElement | null} */ (list.querySelector(`[aria-label="Edit ${CSS.escape(setting)}"]`))?.focus();
+      return value === null ? `${setting} was reset to its default.` : `${setting} was set to ${value}.`;
     });
   }
 
@@ -33,13 +33,13 @@ export function settings({ name, settings: all }) {
     const wanted = all.filter((one) => `${one.name} ${one.means}`.toLowerCase().includes(text));
     // What was changed comes first.
     wanted.sort((a, b) => Number(b.source === "topic") - Number(a.source === "topic"));
-    list.replaceChildren(wanted.length ? table(["Setting", "Value", "Usually~"], wanted.map((one) => row(one, alter)))
-      : make("p", { class: "empty" }, all.length ? "No setting has that." : "The right to see its settings is missing."));
+    list.replaceChildren(wanted.length ? table(["Name", "Value", "Default~"], wanted.map((one) => row(one, alter)))
+      : make("p", { class: "empty" }, all.length ? "No configs match the filter." : "You need the DESCRIBE_CONFIGS permission on this topic to view its configuration."));
   }
 
   draw();
-  return make("section", { "aria-label": "Settings" },
-    make("div", { class: "actions" }, make("label", { class: "wide" }, "Name or meaning contains", filter)), outcome, list);
+  return make("section", { "aria-label": "Configuration" },
+    make("div", { class: "actions" }, make("label", { class: "wide" }, "Filter by name or description", filter)), outcome, list);
 }
 
 /**
@@ -48,10 +48,10 @@ export function settings({ name, settings: all }) {
  */
 function row(one, alter) {
   const shown = [
-    make(one.source === "topic" ? "strong" : "span", null, one.value || "nothing"), " ",
+    make(one.source === "topic" ? "strong" : "span", null, one.value || "–"), " ",
     make("span", { class: "quiet" }, SOURCES[one.source]), " ",
   ];
-  const cell = make("div", null, ...shown, make("button", { type: "button", "aria-label": `Change ${one.name}`, onclick: () => edit() }, "Change"));
+  const cell = make("div", null, ...shown, make("button", { type: "button", "aria-label": `Edit ${one.name}`, onclick: () => edit() }, "Edit"));
   function edit() {
     const value = /** @type {HTMLInputElement} */ (make("input", { value: one.value ?? "", autocomplete: "off", spellcheck: "false", "aria-label": one.name }));
     const save = (/** @type {Event} */ event) => {
@@ -59,8 +59,8 @@ function row(one, alter) {
       alter(one.name, value.value);
     };
     cell.replaceChildren(make("form", { onsubmit: save }, value, make("button", null, "Save"),
-      one.source === "topic" && make("button", { type: "button", onclick: () => alter(one.name, null) }, "Reset")));
+      one.source === "topic" && make("button", { type: "button", onclick: () => alter(one.name, null) }, "Reset to default")));
     value.focus();
   }
-  return [make("div", null, make("code", null, one.name), make("div", { class: "quiet" }, prose(one.means ?? ""))), cell, one.default || "nothing"];
+  return [make("div", null, make("code", null, one.name), make("div", { class: "quiet" }, prose(one.means ?? ""))), cell, one.default || "–"];
 }

@@ -46,6 +46,14 @@ pub const ASSETS: &[Asset] = &[
     script("console/security.js", asset!("security.js")),
     script("console/connectors.js", asset!("connectors.js")),
     script("console/connect.js", asset!("connect.js")),
+    script("console/availability.js", asset!("availability.js")),
+    script("console/brokers.js", asset!("brokers.js")),
+    script("console/overview.js", asset!("overview.js")),
+    script("console/search_form.js", asset!("search_form.js")),
+    script("console/payload.js", asset!("payload.js")),
+    script("console/payload_field.js", asset!("payload_field.js")),
+    script("console/json_view.js", asset!("json_view.js")),
+    script("console/clipboard.js", asset!("clipboard.js")),
     Asset { path: "console/style.css", content_type: "text/css; charset=utf-8", text: asset!("style.css") },
 ];
 
@@ -58,7 +66,7 @@ mod tests {
     use super::*;
 
     /// Of all that a browser loads, bytes.
-    const MAX_BYTES: usize = 100_000;
+    const MAX_BYTES: usize = 150_000;
 
     #[test]
     fn the_page_finds_what_it_loads_and_asks_nobody_else() {

@@ -3,14 +3,17 @@
 import assert from "node:assert/strict";
 
 export async function connect({ check, sees, BROKER }) {
-  await check("connect", "#/connect", async (page) => {
+  await check("client setup, at its former URL", "#/connect/java", async (page) => {
+    await page.getByRole("heading", { name: "Client setup" }).waitFor();
+    assert(page.url().endsWith("#/clients/java"), page.url());
     await page.getByRole("link", { name: "Dapr" }).click();
     await sees(page, `value: "${BROKER}"`);
     await page.getByRole("link", { name: "Python" }).click();
     await page.getByLabel("Topic").fill("clicks");
-    await page.getByRole("button", { name: "Fill in" }).click();
+    await page.getByRole("button", { name: "Update example" }).click();
     await sees(page, 'producer.produce("clicks"');
     await page.getByRole("button", { name: "Copy" }).click();
-    assert.match(await page.evaluate(() => String(getSelection())), /^from confluent_kafka import Producer/);
+    await sees(page, "Copied");
+    assert.match(await page.evaluate(() => navigator.clipboard.readText()), /^from confluent_kafka import Producer/);
   });
 }

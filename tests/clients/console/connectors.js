@@ -29,8 +29,8 @@ export async function connectors({ check, sees, HOSTILE }) {
   });
   await new Promise((done) => server.listen(port, host, done));
   await check("connectors", "#/connectors", async (page) => {
-    await sees(page, "it has moved to");
-    await page.getByText("Why it failed").click();
+    await sees(page, "redirected to");
+    await page.getByText("Stack trace").click();
     await sees(page, "no such bucket");
     await page.getByRole("button", { name: "Pause" }).click();
     await sees(page, "paused");

@@ -12,32 +12,37 @@ export async function groups({ check, sees, ottla, HOSTILE, BROKER }) {
 
   await check("groups", "#/groups", async (page) => {
     await page.getByRole("row", { name: /billing.*Empty.*3/ }).waitFor();
-    await page.getByRole("button", { name: "Records left" }).click();
-    await page.getByLabel("Name contains").fill("img");
+    await page.getByRole("button", { name: "Lag" }).click();
+    await page.getByLabel("Filter by group ID").fill("img");
     assert.equal(await page.getByRole("link", { name: "billing" }).count(), 0);
     await page.getByRole("link", { name: HOSTILE }).click();
     await page.getByRole("heading", { name: HOSTILE }).waitFor();
   });
+  await check("the consumer groups of a topic", "#/topics/paid", async (page) => {
+    await page.getByRole("navigation", { name: "Topic" }).getByRole("link", { name: "Consumer groups" }).click();
+    await page.getByRole("row", { name: /billing.*Empty.*3/ }).waitFor();
+    assert.equal(await page.locator("tbody tr").count(), 1, "groups of other topics are left out");
+  });
   await check("a group is moved after a look at it", "#/groups/billing", async (page) => {
-    assert.equal(await fact(page, "Records left").textContent(), "3");
-    assert.match(await fact(page, "The next has waited").textContent(), /^\d+ (s|min)$/);
-    await page.getByText("Read on elsewhere").click();
-    await page.getByLabel("Go on with").selectOption("by");
-    await page.getByLabel("Number").fill("-5");
-    await page.getByRole("button", { name: "Show what that means" }).click();
-    assert.equal(await fact(page, "Records read again").textContent(), "1");
-    await page.getByRole("button", { name: "Move the group" }).click();
-    await sees(page, "it goes on there");
-    assert.equal(await fact(page, "Records left").textContent(), "4");
+    assert.equal(await fact(page, "Total lag").textContent(), "3");
+    assert.match(await fact(page, "Time lag").textContent(), /^\d+ (s|min)$/);
+    await page.locator("summary", { hasText: "Reset offsets" }).click();
+    await page.getByLabel("Reset to").selectOption("by");
+    await page.getByLabel("Records (negative to rewind)").fill("-5");
+    await page.getByRole("button", { name: "Preview" }).click();
+    assert.equal(await fact(page, "Records to reprocess").textContent(), "1");
+    await page.getByRole("button", { name: "Reset offsets" }).click();
+    await sees(page, "The offsets were reset");
+    assert.equal(await fact(page, "Total lag").textContent(), "4");
   });
   const member = spawn(process.env.OTTLA, ["consume", "paid", "--group", "billing", "-b", BROKER]);
   await once(member.stdout, "data");
   await check("a group with members stays where it is", "#/groups/billing", async (page) => {
     await page.getByRole("row", { name: /ottla.*paid: 0/ }).waitFor();
-    await page.getByText("Read on elsewhere").click();
-    await page.getByRole("button", { name: "Show what that means" }).click();
-    await sees(page, "Stop its members first");
-    assert(await page.getByRole("button", { name: "Move the group" }).isDisabled());
+    await page.locator("summary", { hasText: "Reset offsets" }).click();
+    await page.getByRole("button", { name: "Preview" }).click();
+    await sees(page, "Stop its consumers");
+    assert(await page.getByRole("button", { name: "Reset offsets" }).isDisabled());
   }, { scheme: "dark", width: 390 });
   member.kill("SIGINT");
   await once(member, "exit");
@@ -45,25 +50,25 @@ export async function groups({ check, sees, ottla, HOSTILE, BROKER }) {
   await check("a group whose name is a place in a path", "#/groups", async (page) => {
     await page.getByRole("link", { name: "..", exact: true }).click();
     await page.getByRole("heading", { name: "..", exact: true }).waitFor();
-    assert.equal(await fact(page, "Records left").textContent(), "3");
-    await page.getByText("Delete this group").click();
-    await page.getByLabel("Its name, to confirm").fill("..");
-    await page.getByRole("button", { name: "Delete for good" }).click();
-    await page.getByRole("heading", { name: "Groups" }).waitFor();
+    assert.equal(await fact(page, "Total lag").textContent(), "3");
+    await page.getByText("Delete group").click();
+    await page.getByLabel("Type the name to confirm").fill("..");
+    await page.getByRole("button", { name: "Delete", exact: true }).click();
+    await page.getByRole("heading", { name: "Consumer groups" }).waitFor();
     assert.equal(await page.getByRole("link", { name: "..", exact: true }).count(), 0);
   });
   await check("a page that gets no news says how old it is", "#/groups", async (page) => {
     await page.getByRole("link", { name: "billing" }).waitFor();
     await page.route("**/api/groups?*", (route) => route.abort());
-    await sees(page, /This is how it was at .* The broker does not answer/);
+    await sees(page, /Stale data: last updated at .* The broker is unreachable/);
     await page.unroute("**/api/groups?*");
-    await page.getByText("This is how it was").waitFor({ state: "detached" });
+    await page.getByText("Stale data").waitFor({ state: "detached" });
   }, { expected: ["Failed to load resource: net::ERR_FAILED"] });
   await check("a group is deleted", "#/groups/billing", async (page) => {
-    await page.getByText("Delete this group").click();
-    await page.getByLabel("Its name, to confirm").fill("billing");
-    await page.getByRole("button", { name: "Delete for good" }).click();
-    await page.getByRole("heading", { name: "Groups" }).waitFor();
+    await page.getByText("Delete group").click();
+    await page.getByLabel("Type the name to confirm").fill("billing");
+    await page.getByRole("button", { name: "Delete", exact: true }).click();
+    await page.getByRole("heading", { name: "Consumer groups" }).waitFor();
     assert.equal(await page.getByRole("link", { name: "billing" }).count(), 0);
   });
 }

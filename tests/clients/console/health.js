@@ -3,13 +3,18 @@
 import assert from "node:assert/strict";
 
 /** What the page says of a broker that works. The disk of the machine may be rather full all the same. */
-export const WELL = /All is well|It works, but look at this/;
+export const WELL = /Cluster is healthy|Cluster has warnings/;
 
 export async function health({ check, sees }) {
   await check("health", "#/", async (page) => {
     await sees(page, WELL);
   });
-  await check("health in the dark, on a phone", "#/", (page) => sees(page, "in service"), { scheme: "dark", width: 390 });
+  await check("health in the dark, on a phone", "#/", (page) => sees(page, /^Online$/), { scheme: "dark", width: 390 });
+  await check("broker configuration", "#/brokers", async (page) => {
+    await page.getByRole("link", { name: /^Broker \d/ }).click();
+    await page.getByLabel("Filter by name or description").fill("message.max.bytes");
+    await page.getByRole("row", { name: /^message\.max\.bytes.*20000000 Static/ }).waitFor();
+  });
   await check("who is not let in is asked once", "#/topics", async (page) => {
     let asked = 0;
     await page.route("**/api/cluster", (route) => {
@@ -18,7 +23,7 @@ export async function health({ check, sees }) {
     });
     await page.clock.install();
     await page.getByRole("link", { name: "Health" }).click();
-    await sees(page, "You may not see this");
+    await sees(page, "Access denied");
     await sees(page, "a name and a password are needed");
     await page.clock.runFor(60_000);
     assert.equal(asked, 1);

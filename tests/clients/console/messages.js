@@ -6,80 +6,108 @@ import { execFileSync } from "node:child_process";
 const REFUSED = "Failed to load resource: the server responded with a status of 400 (Bad Request)";
 
 export async function messages({ check, sees, ottla, HOSTILE, CONSOLE, OTTLA }) {
-  const read = (page) => page.getByRole("button", { name: "Read", exact: true }).click();
+  const read = (page) => page.getByRole("button", { name: "Search", exact: true }).click();
 
   await check("records", "#/topics/orders", async (page) => {
-    await page.getByLabel("Begin with").selectOption("offset");
+    await page.getByLabel("Start from").selectOption("offset");
     await page.getByLabel("Offset", { exact: true }).fill("-1");
-    await page.getByLabel("Begin with").selectOption("oldest");
+    await page.getByLabel("Start from").selectOption("oldest");
     await read(page);
-    await sees(page, "cut, of 10,000,000 bytes");
+    await sees(page, "truncated, 10,000,000 bytes in total");
     for (const bytes of ["ff fe 41", "00 00 00 2a", "\\x1b[m"]) await sees(page, bytes);
     await sees(page, '{"id":7}');
-    await page.getByLabel("Key, value or header contains").fill("onerror");
+    await page.getByLabel("Contains text").fill("onerror");
     await read(page);
-    await sees(page, /^1 found among/);
+    await sees(page, /^1 found/);
     assert.equal(await page.locator("td code").first().textContent(), HOSTILE);
   });
   await check("a condition over many records", "#/topics/many", async (page) => {
-    const condition = page.getByLabel("Condition");
+    const condition = page.getByLabel("Filter expression");
     await condition.fill("$.id = 17");
     await read(page);
-    await sees(page, "Invalid filter: expected ==, !=, <, <=, >, >= or contains at character 6");
+    await sees(page, /Search failed.*expected ==, !=, <, <=, >, >= or contains.* 6/);
     await condition.fill("$.id == 100017 && key == 'k17'");
     await read(page);
-    await sees(page, "1 found among 1,000,000");
+    await sees(page, "1 found, 1,000,000 scanned");
     assert.equal(await page.locator("tbody tr").count(), 1);
   }, { expected: [REFUSED] });
   await check("live tail, on a phone", "#/topics/orders", async (page) => {
-    await page.getByLabel("Begin with").selectOption("now");
+    await page.getByLabel("Start from").selectOption("now");
     await read(page);
-    await sees(page, "0 found among 0");
+    await sees(page, "0 found, 0 scanned (live)");
     ottla(["produce", "orders"], "just now\n");
     await sees(page, "just now");
     await page.getByRole("button", { name: "Stop" }).click();
+    await sees(page, "(stopped)");
+    const { x, width } = await page.getByText("just now").boundingBox();
+    assert(x + width <= 390, "the value is visible without scrolling sideways");
   }, { width: 390, scheme: "dark" });
   await check("what coordinators write", "#/topics/__consumer_offsets", async (page) => {
-    await page.getByLabel("Key, value or header contains").fill('"topic":"orders"');
+    await page.getByLabel("Contains text").fill('"topic":"orders"');
     await read(page);
     await sees(page, "OffsetCommit");
   });
-  await check("a record is written", "#/topics/orders", async (page) => {
-    await page.getByRole("button", { name: "Write a record" }).click();
+  await check("produce defaults to the topic's schema", "#/topics/orders", async (page) => {
+    await page.getByRole("button", { name: "Produce record" }).click();
     const dialog = page.getByRole("dialog");
+    const produce = () => dialog.getByRole("button", { name: "Produce", exact: true }).click();
     await dialog.getByLabel("Key", { exact: true }).fill("by hand");
-    await dialog.getByLabel("Partition").selectOption("1");
-    await dialog.getByLabel("Schema of the value").fill("orders-value");
+    await dialog.getByLabel("Partition").fill("1");
+    assert.equal(await dialog.getByLabel("Value format").locator(":checked").textContent(), "orders-value v1 (AVRO)");
     await dialog.getByLabel("Value", { exact: true }).fill('{"id": "x"}');
-    await dialog.getByLabel("Headers, one a line").fill("trace=4711");
-    await dialog.getByRole("button", { name: "Write", exact: true }).click();
-    await sees(page, "the value does not fit schema");
+    await dialog.getByRole("button", { name: "Add header" }).click();
+    await dialog.getByLabel("Header name").fill("trace");
+    await dialog.getByLabel("Header value", { exact: true }).fill("4711");
+    await produce();
+    await dialog.getByRole("status").getByText(/value .*schema 1/).waitFor();
     await dialog.getByLabel("Value", { exact: true }).fill('{"id": 8}');
-    await dialog.getByRole("button", { name: "Write", exact: true }).click();
-    await sees(page, "Written to partition 1");
+    await produce();
+    await sees(page, "Produced to orders, partition 1");
     await dialog.getByRole("button", { name: "Close" }).click();
-    await page.getByLabel("Condition").fill("$.id == 8 && headers.trace == 4711");
+    await page.getByLabel("Filter expression").fill("$.id == 8 && headers.trace == 4711");
     await read(page);
-    await sees(page, /^1 found among/);
+    await sees(page, /^1 found/);
+    await sees(page, "AVRO, schema ID 1");
   }, { expected: [REFUSED] });
-  await check("the same in a shell", "#/topics/orders", async (page) => {
-    await page.getByLabel("Begin with").selectOption("oldest");
-    await page.getByLabel("Key, value or header contains").fill("'; touch hacked; '\u0007");
-    await page.getByRole("button", { name: "The same in a shell" }).click();
-    const command = (await page.locator("pre").first().textContent()).replace("ottla", OTTLA);
-    assert.equal(String(execFileSync("bash", ["-c", `${command}; ls hacked 2>&1 || true`])).includes("No such file"), true);
+  await check("a search is kept in the URL", "#/topics/orders", async (page) => {
+    await page.getByLabel("Start from").selectOption("oldest");
+    await page.getByLabel("Contains text").fill(HOSTILE);
+    await read(page);
+    await sees(page, /^1 found/);
+    await page.reload();
+    await sees(page, /^1 found/);
+    assert.equal(await page.getByLabel("Contains text").inputValue(), HOSTILE);
+    assert.equal(await page.getByLabel("Start from").inputValue(), "oldest");
+    await page.goBack();
+    await sees(page, /^50 found/);
+    assert.equal(await page.getByLabel("Contains text").inputValue(), "");
   });
 
-  await check("a shell finds the same newest", "#/topics/many", async (page) => {
-    await page.getByLabel("Condition").fill("key contains 'k49'");
-    await read(page);
-    await sees(page, /^50 found among/);
-    const shown = await page.locator("tbody tr td:nth-child(3)").allTextContents();
-    await page.getByRole("button", { name: "The same in a shell" }).click();
-    const command = (await page.locator("pre").first().textContent()).replace("ottla", OTTLA);
-    const lines = String(execFileSync("bash", ["-c", command])).trim().split("\n");
-    assert.deepEqual(lines.map((line) => JSON.parse(line).offset.toLocaleString("en")), shown);
+  /** Runs the command that the page offers. It has to exit by itself. */
+  async function runCommand(page, suffix = "") {
+    await page.getByRole("button", { name: "CLI command" }).click();
+    const script = (await page.getByRole("dialog").locator("pre").first().textContent()).replace(/^ottla/gm, OTTLA);
+    return String(execFileSync("bash", ["-ec", script + suffix], { timeout: 60_000 }));
+  }
+  await check("the CLI command quotes the search", `#/topics/orders?from=oldest&contains=${encodeURIComponent("'; touch hacked; '\u0007")}`, async (page) => {
+    await sees(page, /^0 found, [\d,]+ scanned$/);
+    assert.match(await runCommand(page, "; ls hacked 2>&1 || true"), /No such file/);
   });
+  const views = [
+    ["many", "filter=key contains 'k49'"], ["many", "from=oldest"], ["many", "from=oldest&contains=k49&limit=120"],
+    ["many", "from=1000&partition=1"], ["many", "partition=2"], ["orders", "since_ms=1&contains=hello"],
+  ];
+  for (const [topic, search] of views) {
+    await check(`the CLI command prints the records of ${topic}?${search}`, `#/topics/${topic}?${search}`, async (page) => {
+      await sees(page, /^[1-9]\d* found, [\d,]+ scanned( \(limit reached\))?$/);
+      const shown = await page.locator("tr.record > td:nth-child(3) a").evaluateAll((links) => links.map((link) => link.hash.split("/records/")[1]));
+      // Neither a newer record nor an edit that was not submitted belongs to the view.
+      ottla(["produce", topic, "--key-separator", ":"], "k49:hello\n");
+      await page.getByLabel("Contains text").fill("not submitted");
+      const printed = (await runCommand(page)).trim().split("\n").map((line) => JSON.parse(line)).map(({ partition, offset }) => `${partition}/${offset}`);
+      assert.deepEqual(printed.sort(), shown.sort());
+    });
+  }
   await check("a time in nanoseconds", "#/topics/orders", async (page) => {
     const told = await page.evaluate(async () => (await import("./console/dom.js")).moment(1.8e18));
     assert.equal(told, "1,800,000,000,000,000,000 ms");

@@ -71,6 +71,7 @@ try {
     await page.waitForTimeout(CURVE_MS);
     // What was opened tells of the machine that the pictures are made on.
     await page.evaluate(() => document.querySelectorAll("main > div > details").forEach((one) => { one.open = false; }));
+    if (name === "messages") await page.locator("tr.record summary").nth(1).click();
     for (const colorScheme of ["light", "dark"]) {
       await page.emulateMedia({ colorScheme });
       writeFileSync(`${SHOTS}/console-${name}-${colorScheme}.webp`, await small(await page.screenshot()));

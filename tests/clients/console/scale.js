@@ -28,17 +28,17 @@ export async function fill({ ottla, CONSOLE }) {
   }
 }
 
-export async function scale({ check, sees, CONSOLE }) {
+export async function scale({ check, CONSOLE }) {
   const pages = [
     ["#/", WELL],
     ["#/topics", "warehouse-1.events"],
     ["#/topics/many", `"id":${RECORDS - 1}`],
-    ["#/groups", "Groups"],
+    ["#/groups", "Consumer groups"],
     ["#/schemas", "Schemas"],
   ];
   for (const [path, text] of pages) {
-    await check(`${path} among ${TOPICS} topics`, "#/connect", async (page) => {
-      await sees(page, "Connect");
+    await check(`${path} among ${TOPICS} topics`, "#/clients", async (page) => {
+      await page.getByRole("heading", { name: "Client setup" }).waitFor();
       const begun = Date.now();
       await page.evaluate((hash) => { location.hash = hash; }, path);
       await page.locator("main").getByText(text).first().waitFor();

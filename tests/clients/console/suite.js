@@ -5,11 +5,14 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { chromium } from "playwright-core";
+import { availability } from "./availability.js";
 import { connect } from "./connect.js";
 import { connectors } from "./connectors.js";
 import { groups } from "./groups.js";
 import { health } from "./health.js";
+import { landing } from "./landing.js";
 import { messages } from "./messages.js";
+import { records } from "./records.js";
 import { fill, scale } from "./scale.js";
 import { schemas } from "./schemas.js";
 import { security } from "./security.js";
@@ -37,14 +40,15 @@ const browser = await chromium.launch({
 let failed = false;
 
 /** Opens a page, and fails with whatever the browser complains about, or those would whom a screen reader tells of it. */
-async function check(name, path, work, { scheme = "light", width = 1280, expected = [] } = {}) {
-  const page = await browser.newPage({ colorScheme: scheme, viewport: { width, height: 800 } });
+async function check(name, path, work, { scheme = "light", width = 1280, expected = [], origin = CONSOLE, httpCredentials } = {}) {
+  const page = await browser.newPage({ colorScheme: scheme, viewport: { width, height: 800 }, httpCredentials });
+  await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
   const complaints = [];
   page.on("pageerror", (error) => complaints.push(String(error)));
   page.on("console", (message) => message.type() === "error" && complaints.push(message.text()));
   page.setDefaultTimeout(20_000);
   try {
-    await page.goto(`${CONSOLE}/${path}`);
+    await page.goto(`${origin}/${path}`);
     await work(page);
     assert.deepEqual(complaints, expected);
     assert.match(await page.title(), /Ottla$/, "no text of a user was run");
@@ -68,7 +72,7 @@ async function barriers(page) {
   return violations.map(({ id, nodes }) => `${id}: ${nodes[0].html.slice(0, 200)}, ${nodes[0].failureSummary}`);
 }
 
-const sees = (page, text) => page.getByText(text).first().waitFor();
+const sees = (page, text) => page.getByText(text).filter({ visible: true }).first().waitFor();
 
 /** What the checks of each page, in a file of its own, are given. */
 const tools = { check, sees, ottla, HOSTILE, BROKER, CONSOLE, REGISTRY, OTTLA };
@@ -77,11 +81,14 @@ await fill(tools);
 await health(tools);
 await topics(tools);
 await messages(tools);
+await records(tools);
 await groups(tools);
 await schemas(tools);
 await security(tools);
 await connectors(tools);
 await connect(tools);
 await scale(tools);
+await landing(tools);
+await availability(tools);
 await browser.close();
 process.exit(failed ? 1 : 0);
