@@ -85,7 +85,7 @@ impl Filter {
         let mut parser = Parser { text, at: 0, depth: 0 };
         if text.len() > FILTER_MAX_BYTES {
             parser.at = text.floor_char_boundary(FILTER_MAX_BYTES);
-            return Err(parser.expected("the end, since 4096 bytes are the longest,"));
+            return Err(parser.expected("the end of the filter (the limit is 4096 bytes)"));
         }
         let condition = parser.any()?;
         match parser.rest() {
@@ -149,7 +149,7 @@ impl<'a> Parser<'a> {
     fn single(&mut self) -> Result<Condition, FilterError> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return Err(self.expected("fewer parentheses, one in the other,"));
+            return Err(self.expected("at most 32 levels of nesting"));
         }
         let condition = if self.takes("!") {
             Condition::Not(Box::new(self.single()?))
@@ -192,9 +192,9 @@ impl<'a> Parser<'a> {
         let literal = self.literal()?;
         let wrong = match (operator, &literal) {
             (Operator::Equal, _) | (_, Value::String(_)) => return Ok(Condition::Compares(place, operator, literal)),
-            (Operator::Contains, _) => "a text in quotes",
+            (Operator::Contains, _) => "a quoted string",
             (_, Value::Number(_)) => return Ok(Condition::Compares(place, operator, literal)),
-            _ => "a number, or a text in quotes,",
+            _ => "a number or a quoted string",
         };
         self.at = begin;
         Err(self.expected(wrong))
@@ -209,7 +209,7 @@ impl<'a> Parser<'a> {
             match self.step()? {
                 Some(Step::Name(name)) => PartName::Header(Some(name)),
                 Some(Step::Each) => PartName::Header(None),
-                _ => return Err(self.expected("the name of a header, as headers.trace or headers['my trace'],")),
+                _ => return Err(self.expected("a header name, such as headers.trace or headers['my trace'],")),
             }
         } else {
             return Err(self.expected("$ or value, key, headers, ! or ("));
@@ -249,14 +249,14 @@ impl<'a> Parser<'a> {
             Some('"' | '\'') => Step::Name(self.quoted()?),
             _ => {
                 let digits = self.while_in("0123456789");
-                Step::Index(digits.parse().map_err(|_| self.expected("a name in quotes, a number or *"))?)
+                Step::Index(digits.parse().map_err(|_| self.expected("a quoted name, an index or *"))?)
             }
         };
         if self.takes("]") { Ok(Some(step)) } else { Err(self.expected("]")) }
     }
 
     fn literal(&mut self) -> Result<Value, FilterError> {
-        const EXPECTED: &str = "a text in quotes, a number, true, false or null";
+        const EXPECTED: &str = "a quoted string, a number, true, false or null";
         if self.rest().starts_with(['"', '\'']) {
             return self.quoted().map(Value::String);
         }
@@ -280,7 +280,7 @@ impl<'a> Parser<'a> {
     /// A text in quotes of either kind, with the escapes of JSON.
     fn quoted(&mut self) -> Result<String, FilterError> {
         let mut characters = self.rest().char_indices();
-        let Some((_, quote)) = characters.next() else { return Err(self.expected("a text in quotes")) };
+        let Some((_, quote)) = characters.next() else { return Err(self.expected("a quoted string")) };
         let mut json = String::from('"');
         while let Some((place, character)) = characters.next() {
             match character {
@@ -294,7 +294,7 @@ impl<'a> Parser<'a> {
                 character if character == quote => {
                     json.push('"');
                     let text =
-                        serde_json::from_str(&json).map_err(|_| self.expected("a text with the escapes of JSON"));
+                        serde_json::from_str(&json).map_err(|_| self.expected("a string with valid JSON escapes"));
                     self.at += place + character.len_utf8();
                     return text;
                 }
@@ -302,7 +302,7 @@ impl<'a> Parser<'a> {
             }
         }
         self.at = self.text.len();
-        Err(self.expected("the other quote"))
+        Err(self.expected("a closing quote"))
     }
 }
 
@@ -359,18 +359,18 @@ mod tests {
             ("$.a = 1", "==, !=, <, <=, >, >= or contains at character 5"),
             ("ä", "$ or value, key, headers, ! or ( at character 1"),
             ("keys == 1", "$ or value, key, headers, ! or ( at character 1"),
-            ("key == k1", "a text in quotes, a number, true, false or null at character 8"),
-            ("key == 'ä", "the other quote at character 10"),
+            ("key == k1", "a quoted string, a number, true, false or null at character 8"),
+            ("key == 'ä", "a closing quote at character 10"),
             ("key == 'ä' x", "&&, || or the end at character 12"),
-            ("key == 1e", "a text in quotes, a number, true, false or null at character 8"),
-            ("key contains 1", "a text in quotes at character 14"),
-            ("key < null", "a number, or a text in quotes, at character 7"),
-            ("headers == 1", "the name of a header, as headers.trace or headers['my trace'], at character 8"),
+            ("key == 1e", "a quoted string, a number, true, false or null at character 8"),
+            ("key contains 1", "a quoted string at character 14"),
+            ("key < null", "a number or a quoted string at character 7"),
+            ("headers == 1", "a header name, such as headers.trace or headers['my trace'], at character 8"),
             ("$. == 1", "a name or * at character 3"),
-            ("$[-1] == 1", "a name in quotes, a number or * at character 3"),
+            ("$[-1] == 1", "a quoted name, an index or * at character 3"),
             ("$[0 == 1", "] at character 5"),
             ("($.a", "&&, || or ) at character 5"),
-            ("key == '\\x'", "a text with the escapes of JSON at character 8"),
+            ("key == '\\x'", "a string with valid JSON escapes at character 8"),
         ] {
             assert_eq!(
                 Filter::parse(text).unwrap_err().to_string(),

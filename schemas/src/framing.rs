@@ -77,17 +77,35 @@ impl Framed<'_> {
     /// # Errors
     /// When it was not written with this schema, or exceeds the budget.
     pub fn decode_within(&self, schema: &Schema, budget: &Budget) -> Result<String, Invalid> {
+        let (indexes, payload) = self.message(schema)?;
+        schema.decode_within(&indexes, payload, budget)
+    }
+
+    /// [`Framed::decode_within`], with Avro's logical types in readable form; see [`Schema::decode_logical`].
+    ///
+    /// # Errors
+    /// When it was not written with this schema, or exceeds the budget.
+    pub fn decode_logical(&self, schema: &Schema, budget: &Budget) -> Result<String, Invalid> {
+        let (indexes, payload) = self.message(schema)?;
+        schema.decode_logical(&indexes, payload, budget)
+    }
+
+    /// The Protobuf message indexes and the payload after them. The indexes are empty for the first message, and for other formats.
+    ///
+    /// # Errors
+    /// When the indexes are malformed.
+    pub fn message(&self, schema: &Schema) -> Result<(Vec<usize>, &[u8]), Invalid> {
         let mut payload = self.payload;
         if schema.kind() != Kind::Protobuf {
-            return schema.decode_within(&[], payload, budget);
+            return Ok((Vec::new(), payload));
         }
-        let wrong = || Invalid("it does not say which message it is".to_owned());
+        let wrong = || Invalid("the Protobuf message indexes are missing or malformed".to_owned());
         let indexes = match self.in_header {
             Some([]) => Vec::new(),
             Some(mut header) => message_indexes(&mut header).ok_or_else(wrong)?,
             None => message_indexes(&mut payload).ok_or_else(wrong)?,
         };
-        schema.decode_within(&indexes, payload, budget)
+        Ok((indexes, payload))
     }
 }
 
@@ -104,12 +122,34 @@ pub fn encode(id: u32, schema: &Schema, json: &str) -> Result<Vec<u8>, Invalid> 
 /// # Errors
 /// When the text does not fit the schema, or exceeds the budget.
 pub fn encode_within(id: u32, schema: &Schema, json: &str, budget: &Budget) -> Result<Vec<u8>, Invalid> {
+    encode_message(id, schema, &[], json, budget)
+}
+
+/// [`encode_within`] for the Protobuf message at `indexes`. Other formats ignore the indexes.
+///
+/// # Errors
+/// When there is no such message, or the text does not fit it or exceeds the budget.
+pub fn encode_message(
+    id: u32,
+    schema: &Schema,
+    indexes: &[usize],
+    json: &str,
+    budget: &Budget,
+) -> Result<Vec<u8>, Invalid> {
     let mut bytes = vec![MAGIC];
     bytes.extend(id.to_be_bytes());
     if schema.kind() == Kind::Protobuf {
-        bytes.push(0);
+        for number in std::iter::once(&indexes.len()).chain(indexes) {
+            // A zigzag varint.
+            let mut bits = number << 1;
+            while bits >= 0x80 {
+                bytes.push(bits as u8 | 0x80);
+                bits >>= 7;
+            }
+            bytes.push(bits as u8);
+        }
     }
-    bytes.extend(schema.encode_within(&[], json, budget)?);
+    bytes.extend(schema.encode_within(indexes, json, budget)?);
     Ok(bytes)
 }
 
@@ -171,6 +211,15 @@ mod tests {
             assert_eq!((found.id, found.decode(&schema).unwrap()), (SchemaId::Number(258), r#"{"id":7}"#.to_owned()));
             assert!(encode(258, &schema, "{").is_err());
         }
+    }
+
+    #[test]
+    fn a_later_protobuf_message_keeps_its_indexes() {
+        let text = r#"syntax = "proto3"; message A { int32 a = 1; } message B { int32 b = 1; }"#;
+        let schema = Schema::parse(Kind::Protobuf, text, &[], Strictness::Known).unwrap();
+        let bytes = encode_message(1, &schema, &[1], r#"{"b":7}"#, &Budget::for_input(0)).unwrap();
+        assert_eq!(bytes, [0, 0, 0, 0, 1, 2, 2, 8, 7]);
+        assert_eq!(framed(&bytes, None).unwrap().message(&schema).unwrap(), (vec![1], &[8, 7][..]));
     }
 
     #[test]

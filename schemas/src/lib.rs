@@ -264,6 +264,18 @@ impl Schema {
         }
     }
 
+    /// [`Schema::decode_within`], with Avro's logical types in readable form: decimals as exact numbers, dates and times in
+    /// ISO 8601. [`Schema::encode`] accepts both forms.
+    ///
+    /// # Errors
+    /// When the payload was not written with this schema, or exceeds the budget.
+    pub fn decode_logical(&self, indexes: &[usize], payload: &[u8], budget: &Budget) -> Result<String, Invalid> {
+        match self {
+            Schema::Avro(schema) => schema.decode_logical(payload, budget),
+            _ => self.decode_within(indexes, payload, budget),
+        }
+    }
+
     /// JSON text as a payload, the reverse of [`Schema::decode`].
     ///
     /// # Errors

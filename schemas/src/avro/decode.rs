@@ -1,5 +1,6 @@
 //! Payloads in Avro's binary encoding as its JSON: values of unions have the name of their type, bytes are characters up to U+00FF.
 
+use super::logical_json::{Logical, LogicalTypes};
 use super::numbers;
 use super::types::{Primitive, Record, Shape, TypeId, Types};
 use crate::Invalid;
@@ -10,11 +11,18 @@ use std::fmt::{self, Write as _};
 const DEPTH_MAX: usize = 1000;
 
 /// A payload as JSON text of about `max_bytes` at most: items of no size let a few bytes stand for any amount of it.
-pub(super) fn json(types: &Types, root: TypeId, payload: &[u8], max_bytes: usize) -> Result<String, Invalid> {
-    let mut decoder = Decoder { types, payload, at: 0, out: String::new(), max_bytes };
+/// With `logical`, values of logical types get their readable form.
+pub(super) fn json(
+    types: &Types,
+    root: TypeId,
+    payload: &[u8],
+    max_bytes: usize,
+    logical: Option<LogicalTypes>,
+) -> Result<String, Invalid> {
+    let mut decoder = Decoder { types, payload, at: 0, out: String::new(), max_bytes, logical };
     // Confluent's serializers write bytes as they are if they are the whole payload.
     if matches!(types[root].shape, Shape::Primitive(Primitive::Bytes)) {
-        decoder.characters(payload);
+        decoder.binary(root, payload);
     } else {
         decoder.value(root, 0)?;
     }
@@ -27,11 +35,12 @@ struct Decoder<'a> {
     at: usize,
     out: String,
     max_bytes: usize,
+    logical: Option<LogicalTypes>,
 }
 
 impl<'a> Decoder<'a> {
     fn refusal(&self, why: impl fmt::Display) -> Invalid {
-        Invalid(format!("the payload was not written with this schema: at byte {} {why}", self.at))
+        Invalid(format!("the payload was not written with this schema: at byte {}, {why}", self.at))
     }
 
     fn push(&mut self, text: fmt::Arguments<'_>) {
@@ -47,7 +56,7 @@ impl<'a> Decoder<'a> {
             return Err(self.refusal(format!("the JSON text is longer than {} bytes", self.max_bytes)));
         }
         match &self.types[of].shape {
-            Shape::Primitive(primitive) => self.primitive(*primitive),
+            Shape::Primitive(primitive) => self.primitive(of, *primitive),
             Shape::Array(items) => self.blocks(*items, depth, false),
             Shape::Map(values) => self.blocks(*values, depth, true),
             Shape::Union(branches) => self.union(branches, depth),
@@ -55,36 +64,36 @@ impl<'a> Decoder<'a> {
             Shape::Enum(of) => {
                 let at = self.long()?;
                 let symbol = usize::try_from(at).ok().and_then(|at| of.symbols.get(at));
-                let symbol = symbol.ok_or_else(|| self.refusal(format!("an enum has no symbol {at}")))?;
+                let symbol = symbol.ok_or_else(|| self.refusal(format!("enum index {at} is out of range")))?;
                 self.push(format_args!("{}", Quoted(symbol)));
                 Ok(())
             }
             Shape::Fixed(fixed) => {
                 let bytes = self.take(fixed.size)?;
-                self.characters(bytes);
+                self.binary(of, bytes);
                 Ok(())
             }
-            Shape::Reference(_) => Err(self.refusal("a type is not known")),
+            Shape::Reference(_) => Err(self.refusal("the schema has an unresolved type")),
         }
     }
 
-    fn primitive(&mut self, primitive: Primitive) -> Result<(), Invalid> {
+    fn primitive(&mut self, of: TypeId, primitive: Primitive) -> Result<(), Invalid> {
         match primitive {
             Primitive::Null => self.out.push_str("null"),
             Primitive::Boolean => match self.take(1)? {
                 [0] => self.out.push_str("false"),
                 [1] => self.out.push_str("true"),
-                _ => return Err(self.refusal("there is no boolean")),
+                _ => return Err(self.refusal("a boolean is neither 0 nor 1")),
             },
             Primitive::Int => {
                 let value = self.long()?;
                 let value =
                     i32::try_from(value).map_err(|_| self.refusal(format!("{value} is too large for an int")))?;
-                self.push(format_args!("{value}"));
+                self.integer(of, value.into());
             }
             Primitive::Long => {
                 let value = self.long()?;
-                self.push(format_args!("{value}"));
+                self.integer(of, value);
             }
             Primitive::Float => {
                 let bytes = self.array()?;
@@ -96,18 +105,39 @@ impl<'a> Decoder<'a> {
             }
             Primitive::Bytes => {
                 let bytes = self.sized()?;
-                self.characters(bytes);
+                self.binary(of, bytes);
             }
             Primitive::String => self.string()?,
         }
         Ok(())
     }
 
+    fn logical_type(&mut self, of: TypeId) -> Option<Logical> {
+        self.logical.as_mut()?.of(self.types, of)
+    }
+
+    fn integer(&mut self, of: TypeId, value: i64) {
+        if let Some(Logical::Temporal(logical)) = self.logical_type(of)
+            && let Some(json) = logical.to_json(value)
+        {
+            return self.out.push_str(&json);
+        }
+        self.push(format_args!("{value}"));
+    }
+
+    fn binary(&mut self, of: TypeId, bytes: &[u8]) {
+        if let Some(Logical::Binary(logical)) = self.logical_type(of)
+            && let Some(json) = logical.to_json(bytes)
+        {
+            return self.out.push_str(&json);
+        }
+        self.characters(bytes);
+    }
+
     fn take(&mut self, length: usize) -> Result<&'a [u8], Invalid> {
         let left = &self.payload[self.at..];
         let taken = left.get(..length);
-        let taken =
-            taken.ok_or_else(|| self.refusal(format!("{length} bytes should follow, and {} do", left.len())))?;
+        let taken = taken.ok_or_else(|| self.refusal(format!("expected {length} more bytes, found {}", left.len())))?;
         self.at += length;
         Ok(taken)
     }
@@ -128,12 +158,12 @@ impl<'a> Decoder<'a> {
                 return Ok((bits >> 1).cast_signed() ^ -(bits & 1).cast_signed());
             }
         }
-        Err(self.refusal("a number has no end"))
+        Err(self.refusal("a varint is longer than 10 bytes"))
     }
 
     fn sized(&mut self) -> Result<&'a [u8], Invalid> {
         let length = self.long()?;
-        let length = usize::try_from(length).map_err(|_| self.refusal(format!("a length is {length}")))?;
+        let length = usize::try_from(length).map_err(|_| self.refusal(format!("length {length} is negative")))?;
         self.take(length)
     }
 
@@ -178,7 +208,7 @@ impl<'a> Decoder<'a> {
     fn union(&mut self, branches: &[TypeId], depth: usize) -> Result<(), Invalid> {
         let at = self.long()?;
         let branch = usize::try_from(at).ok().and_then(|at| branches.get(at));
-        let &branch = branch.ok_or_else(|| self.refusal(format!("a union has no type {at}")))?;
+        let &branch = branch.ok_or_else(|| self.refusal(format!("union index {at} is out of range")))?;
         if matches!(self.types[branch].shape, Shape::Primitive(Primitive::Null)) {
             self.out.push_str("null");
             return Ok(());

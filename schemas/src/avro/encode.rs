@@ -1,5 +1,6 @@
 //! Avro's JSON as a payload in its binary encoding: the way back from `decode`.
 
+use super::logical_json::{Logical, LogicalTypes};
 use super::numbers;
 use super::types::{Field, Primitive, Record, Shape, TypeId, Types};
 use crate::document::{Quoted, Value};
@@ -12,18 +13,19 @@ const SHOWN_MAX: usize = 20;
 
 /// JSON text as a payload.
 pub(super) fn payload(types: &Types, root: TypeId, json: &str, budget: &Budget) -> Result<Vec<u8>, Invalid> {
-    let value = Value::parse_within(json, budget).map_err(|e| Invalid(format!("it is not JSON: {e}")))?;
+    let value = Value::parse_within(json, budget).map_err(|e| Invalid(format!("invalid JSON: {e}")))?;
     let mut encoder = Encoder {
         types,
         out: Vec::new(),
         place: Vec::new(),
         positions: HashMap::new(),
+        logical: LogicalTypes::default(),
         values: 0,
         max_bytes: budget.limit_bytes(),
     };
     // Confluent's serializers write bytes as they are if they are the whole payload.
     if matches!(types[root].shape, Shape::Primitive(Primitive::Bytes)) {
-        return encoder.characters(&value);
+        return encoder.binary(root, &value);
     }
     encoder.value(root, &value)?;
     Ok(encoder.out)
@@ -36,6 +38,7 @@ struct Encoder<'a> {
     place: Vec<Step<'a>>,
     /// Where the symbols of enums and the types of unions stand, for those that were met.
     positions: HashMap<TypeId, HashMap<&'a str, usize>>,
+    logical: LogicalTypes,
     /// How many values were written. Through aliases several fields can take the same member, at every level.
     values: usize,
     /// The limit on the payload, in which each value counts as at least one byte.
@@ -66,11 +69,11 @@ impl<'a> Encoder<'a> {
             Value::Null => "null",
             Value::Bool(_) => "a boolean",
             Value::Number(digits) => digits,
-            Value::String(_) => "a text",
-            Value::Array(_) => "a list",
+            Value::String(_) => "a string",
+            Value::Array(_) => "an array",
             Value::Object(_) => "an object",
         };
-        self.refusal(format!("{wanted} was expected, not {found}"))
+        self.refusal(format!("expected {wanted}, found {found}"))
     }
 
     fn value(&mut self, of: TypeId, value: &'a Value) -> Result<(), Invalid> {
@@ -78,10 +81,17 @@ impl<'a> Encoder<'a> {
         if self.values.max(self.out.len()) > self.max_bytes {
             return Err(Invalid(format!("the payload has more than {} bytes or values", self.max_bytes)));
         }
+        if let Value::String(text) = value
+            && let Some(Logical::Temporal(logical)) = self.logical.of(self.types, of)
+        {
+            let number = logical.parse(text).map_err(|expected| self.refusal(format!("expected {expected}")))?;
+            self.long(number);
+            return Ok(());
+        }
         match &self.types[of].shape {
-            Shape::Primitive(primitive) => self.primitive(*primitive, value),
+            Shape::Primitive(primitive) => self.primitive(of, *primitive, value),
             Shape::Array(of) => {
-                let items = value.as_array().ok_or_else(|| self.misfit("a list", value))?;
+                let items = value.as_array().ok_or_else(|| self.misfit("an array", value))?;
                 self.items(*of, items.iter().enumerate().map(|(at, item)| (Step::Item(at), item)))
             }
             Shape::Map(of) => {
@@ -91,29 +101,32 @@ impl<'a> Encoder<'a> {
             Shape::Union(branches) => self.union(of, branches, value),
             Shape::Record(record) => self.record(record, value),
             Shape::Enum(symbols) => {
-                let symbol = value.as_str().ok_or_else(|| self.misfit("a symbol", value))?;
+                let symbol = value.as_str().ok_or_else(|| self.misfit("an enum symbol", value))?;
                 let at = self.position(of, symbol, symbols.symbols.iter().map(String::as_str));
                 let at = at.ok_or_else(|| {
                     let known =
                         symbols.symbols.iter().take(SHOWN_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
-                    self.refusal(format!("{} has no symbol {symbol:?}, but {known}", symbols.named.name.full()))
+                    self.refusal(format!(
+                        "enum {} has no symbol {symbol:?}; use one of {known}",
+                        symbols.named.name.full()
+                    ))
                 })?;
                 self.count(at);
                 Ok(())
             }
             Shape::Fixed(fixed) => {
-                let bytes = self.characters(value)?;
+                let bytes = self.binary(of, value)?;
                 if bytes.len() != fixed.size {
-                    return Err(self.refusal(format!("{} bytes were expected, not {}", fixed.size, bytes.len())));
+                    return Err(self.refusal(format!("expected {} bytes, found {}", fixed.size, bytes.len())));
                 }
                 self.out.extend(bytes);
                 Ok(())
             }
-            Shape::Reference(_) => Err(self.refusal("the type is not known")),
+            Shape::Reference(_) => Err(self.refusal("the schema has an unresolved type")),
         }
     }
 
-    fn primitive(&mut self, primitive: Primitive, value: &Value) -> Result<(), Invalid> {
+    fn primitive(&mut self, of: TypeId, primitive: Primitive, value: &Value) -> Result<(), Invalid> {
         let misfit = || self.misfit(primitive.name(), value);
         match primitive {
             Primitive::Null if *value == Value::Null => {}
@@ -145,7 +158,7 @@ impl<'a> Encoder<'a> {
                 self.out.extend(number.ok_or_else(misfit)?.to_le_bytes());
             }
             Primitive::Bytes => {
-                let bytes = self.characters(value)?;
+                let bytes = self.binary(of, value)?;
                 self.sized(&bytes);
             }
             Primitive::String => {
@@ -175,12 +188,22 @@ impl<'a> Encoder<'a> {
         self.out.extend_from_slice(bytes);
     }
 
+    /// The content of a `bytes` or `fixed` value, given in the readable form of its logical type or as characters.
+    fn binary(&mut self, of: TypeId, value: &Value) -> Result<Vec<u8>, Invalid> {
+        if let Some(Logical::Binary(logical)) = self.logical.of(self.types, of)
+            && let Some(parsed) = logical.parse(value)
+        {
+            return parsed.map_err(|expected| self.refusal(format!("expected {expected}")));
+        }
+        self.characters(value)
+    }
+
     /// Bytes that are written as characters.
     fn characters(&self, value: &Value) -> Result<Vec<u8>, Invalid> {
-        let text = value.as_str().ok_or_else(|| self.misfit("bytes as a text", value))?;
+        let text = value.as_str().ok_or_else(|| self.misfit("bytes as a string", value))?;
         let byte = |char: char| {
-            let cure = "each character is a byte, from \\u0000 to \\u00ff";
-            u8::try_from(char).map_err(|_| self.refusal(format!("{char:?} is no byte: {cure}")))
+            let cure = "write each byte as one character from \\u0000 to \\u00ff";
+            u8::try_from(char).map_err(|_| self.refusal(format!("{char:?} is not a valid byte; {cure}")))
         };
         text.chars().map(byte).collect()
     }
@@ -224,7 +247,7 @@ impl<'a> Encoder<'a> {
             let names: Vec<String> = names
                 .map(|name| if name == "null" { name.to_owned() } else { format!("{{{}: …}}", Quoted(name)) })
                 .collect();
-            return Err(self.refusal(format!("a value of a union has the name of its type: {}", names.join(" or "))));
+            return Err(self.refusal(format!("a union value must name its type; use {}", names.join(" or "))));
         };
         self.count(at);
         self.value(branches[at], inner)
@@ -240,7 +263,7 @@ impl<'a> Encoder<'a> {
             let given = names.filter_map(|name| by_name.get(name.as_str())).next();
             let Some(given) = given else {
                 let record = record.named.name.full();
-                return Err(self.refusal(format!("{record} has a field {:?}: give it a value", field.name)));
+                return Err(self.refusal(format!("field {:?} of {record} is missing", field.name)));
             };
             used += 1;
             self.place.push(Step::Name(&field.name));
@@ -257,7 +280,7 @@ impl<'a> Encoder<'a> {
         let is_known = |name: &String| record.fields.iter().any(|field: &Field| field.aliases.contains(name));
         let unknown = members.iter().find(|(name, _)| record.field(name).is_none() && !is_known(name));
         let name = unknown.map_or("", |(name, _)| name);
-        self.refusal(format!("{} has no field {name:?}: remove it", record.named.name.full()))
+        self.refusal(format!("{} has no field {name:?}; remove it", record.named.name.full()))
     }
 }
 

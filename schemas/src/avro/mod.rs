@@ -4,11 +4,13 @@
 //! another, `decode` and `encode` turn payloads into Avro's JSON and back.
 
 mod compatibility;
+mod decimal;
 mod decode;
 mod defaults;
 mod differences;
 mod encode;
 mod logical;
+mod logical_json;
 mod names;
 mod normalize;
 mod numbers;
@@ -22,6 +24,7 @@ mod types;
 
 use crate::tags::{Change, Tagged};
 use crate::{Budget, Difference, Import, Invalid, Strictness, allocation_bytes, imports_heap_bytes, input_bytes};
+use logical_json::LogicalTypes;
 use parse::Parser;
 use types::{TypeId, Types};
 
@@ -91,7 +94,11 @@ impl Schema {
     }
 
     pub(crate) fn decode(&self, payload: &[u8], budget: &Budget) -> Result<String, Invalid> {
-        decode::json(&self.types, self.root, payload, budget.limit_bytes())
+        decode::json(&self.types, self.root, payload, budget.limit_bytes(), None)
+    }
+
+    pub(crate) fn decode_logical(&self, payload: &[u8], budget: &Budget) -> Result<String, Invalid> {
+        decode::json(&self.types, self.root, payload, budget.limit_bytes(), Some(LogicalTypes::default()))
     }
 
     pub(crate) fn encode(&self, json: &str, budget: &Budget) -> Result<Vec<u8>, Invalid> {

@@ -123,9 +123,8 @@ fn advice_names_the_field_and_a_change_that_passes() {
     assert_eq!(
         advice,
         [
-            "what was written as string is not read as int: keep the type of the field \"id\" of User, or let it be a \
-             union of both",
-            "give the field \"age\" of User a default, such as 0, or have it in both schemas"
+            "data written as string cannot be read as int: keep the type of the field \"id\" of User, or use a union of both types",
+            "give the field \"age\" of User a default, such as 0, or include it in both schemas"
         ]
     );
     let passes = r#"{"type":"record","name":"User","fields":[{"name":"id","type":["int","string"]},{"name":"age","type":"int","default":0}]}"#;
@@ -170,17 +169,15 @@ fn a_schema_that_is_new_is_looked_at_more_closely() {
     let cases = [
         (
             r#"{"type":"record","name":"R","fields":[{"name":"a","type":"int","default":1.5}]}"#,
-            "field \"a\" of R: the default 1.5 is no value of its type, int: change one of them",
+            "field \"a\" of R: the default 1.5 does not match the type int: change the default or the type",
         ),
         (
             r#"{"type":"record","name":"R","fields":[{"name":"a-b","type":"int"}]}"#,
-            "field \"a-b\" of R: the name \"a-b\" is not valid: it has to begin with a letter or _, and only letters, \
-             digits and _ may follow",
+            "field \"a-b\" of R: the name \"a-b\" is not valid: it must start with a letter or _ and contain only letters, digits and _",
         ),
         (
             r#"{"type":"fixed","name":"R","namespace":"a-b","size":1}"#,
-            "the namespace's part \"a-b\" is not valid: it has to begin with a letter or _, and only letters, digits and _ \
-             may follow",
+            "the namespace component \"a-b\" is not valid: it must start with a letter or _ and contain only letters, digits and _",
         ),
     ];
     for (text, why) in cases {
@@ -193,17 +190,17 @@ fn a_schema_that_is_new_is_looked_at_more_closely() {
 fn refusals_name_the_place_and_the_cure() {
     let field = |of: &str| format!(r#"{{"type":"record","name":"x.R","fields":[{{"name":"a","type":{of}}}]}}"#);
     let cases = [
-        ("{", "it is not JSON: line 1, column 2: a name in quotes was expected"),
-        ("7", "7 is no type: write a name in quotes, an object or a union"),
+        ("{", "the schema is not valid JSON: line 1, column 2: expected a quoted property name"),
+        ("7", "7 is not a valid type: use a quoted name, an object or a union"),
         (
             &field("\"Order\""),
-            "field \"a\" of x.R: the type x.Order is not known: define it, or add a reference to the subject that has it",
+            "field \"a\" of x.R: the type x.Order is not defined: define it, or add a reference to the subject that defines it",
         ),
         (
             &field("{\"type\":[\"null\"]}"),
-            "field \"a\" of x.R: the \"type\" of a type is a name in quotes: leave out the object around it",
+            "field \"a\" of x.R: \"type\" must be a quoted name here: remove the enclosing object",
         ),
-        (&field("[\"int\",\"int\"]"), "field \"a\" of x.R: the union has int twice: keep one of them"),
+        (&field("[\"int\",\"int\"]"), "field \"a\" of x.R: the union contains int twice: remove one"),
         (
             r#"[{"type":"fixed","name":"F","size":1},{"type":"array","items":{"type":"fixed","name":"F","size":2}}]"#,
             "F is defined twice: use its name the second time, or rename one",
@@ -218,16 +215,16 @@ fn refusals_name_the_place_and_the_cure() {
 fn payloads_that_do_not_fit_are_refused() {
     let record = schema(r#"{"type":"record","name":"R","fields":[{"name":"a","type":["null","int"]}]}"#);
     for (json, why) in [
-        (r#"{"a":5}"#, "a: a value of a union has the name of its type: null or {\"int\": …}"),
-        (r#"{"a":{"int":"5"}}"#, "a: int was expected, not a text"),
-        ("{}", "R has a field \"a\": give it a value"),
-        (r#"{"a":null,"b":1}"#, "R has no field \"b\": remove it"),
+        (r#"{"a":5}"#, "a: a union value must name its type; use null or {\"int\": …}"),
+        (r#"{"a":{"int":"5"}}"#, "a: expected int, found a string"),
+        ("{}", "field \"a\" of R is missing"),
+        (r#"{"a":null,"b":1}"#, "R has no field \"b\"; remove it"),
     ] {
         assert_eq!(record.encode(&[], json).expect_err(json).0, why);
     }
     // A length of 2^62 allocates nothing, and as many items of no size end at the limit of the text.
     let long = [0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f];
-    assert!(schema(r#""string""#).decode(&[], &long).unwrap_err().0.contains("bytes should follow"));
+    assert!(schema(r#""string""#).decode(&[], &long).unwrap_err().0.contains("more bytes, found"));
     assert!(schema(r#"{"type":"array","items":"null"}"#).decode(&[], &long).unwrap_err().0.contains("longer than"));
     let list = schema(r#"{"type":"record","name":"L","fields":[{"name":"n","type":["null","L"]}]}"#);
     assert!(list.decode(&[], &[2; 100_000]).unwrap_err().0.contains("levels deep"));
@@ -341,7 +338,7 @@ fn normalized_texts_are_those_of_the_registry() {
 fn a_default_that_has_the_record_around_it_as_its_value_is_refused() {
     let field =
         |of: &str| format!(r#"{{"type":"record","name":"R","fields":[{{"name":"a","type":{of},"default":{{}}}}]}}"#);
-    assert!(refused(&field(r#""R""#)).contains("is no value of its type"));
-    assert!(refused(&field(r#"["R",{"type":"map","values":"string"}]"#)).contains("is no value of its type"));
+    assert!(refused(&field(r#""R""#)).contains("does not match the type"));
+    assert!(refused(&field(r#"["R",{"type":"map","values":"string"}]"#)).contains("does not match the type"));
     assert!(parse(&field(r#"[{"type":"map","values":"string"},"R"]"#)).is_ok());
 }

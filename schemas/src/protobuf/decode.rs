@@ -50,7 +50,7 @@ struct Decoder<'a> {
 type Written = Result<(), Invalid>;
 
 fn too_large(max_bytes: usize) -> Invalid {
-    Invalid(format!("as JSON the payload has more than {max_bytes} bytes, or it has too many fields"))
+    Invalid(format!("the payload has more than {max_bytes} bytes as JSON, or has too many fields"))
 }
 
 impl<'a> Decoder<'a> {
@@ -256,7 +256,7 @@ impl<'a> Decoder<'a> {
                 Ok(text) => self.quoted(text),
                 Err(_) => {
                     return Err(Invalid(
-                        "a text of the payload is not UTF-8: it was not written with this schema".to_owned(),
+                        "the payload was not written with this schema: a string is not valid UTF-8".to_owned(),
                     ));
                 }
             },
@@ -290,7 +290,7 @@ impl<'a> Decoder<'a> {
         match form {
             Form::Timestamp => {
                 let text = well_known::timestamp(long(1), long(2) as i32);
-                self.quoted(&text.ok_or_else(|| Invalid("the payload has a time out of range".to_owned()))?);
+                self.quoted(&text.ok_or_else(|| Invalid("a Timestamp in the payload is out of range".to_owned()))?);
             }
             Form::Duration => self.quoted(&well_known::duration(long(1), long(2) as i32)),
             Form::FieldMask => {

@@ -27,7 +27,7 @@ struct Encoder<'a> {
 
 fn wrong<T>(place: &str, wanted: &str, found: &Value) -> Result<T, Invalid> {
     let found: String = clipped(found, 240).chars().take(60).collect();
-    Err(Invalid(format!("{place} has to be {wanted}, not {found}")))
+    Err(Invalid(format!("{place} must be {wanted}, not {found}")))
 }
 
 impl Encoder<'_> {
@@ -67,7 +67,7 @@ impl Encoder<'_> {
                     let names: Vec<&str> =
                         layout.fields.iter().take(20).map(|field| field.json_name.as_str()).collect();
                     let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-                    return Err(Invalid(format!("{} has no field {name}; it has {names}", layout.full_name)));
+                    return Err(Invalid(format!("{} has no field {name}; its fields are: {names}", layout.full_name)));
                 }
             }
         }
@@ -77,7 +77,7 @@ impl Encoder<'_> {
         for (at, value) in values {
             let field = &layout.fields[at];
             if last.replace(at) == Some(at) {
-                return Err(Invalid(format!("{}.{} is there twice", layout.full_name, field.name)));
+                return Err(Invalid(format!("{}.{} is set twice", layout.full_name, field.name)));
             }
             let is_null_value = matches!(field.kind, Kind::Message(at) if self.layouts.messages[at].form == Form::Value)
                 || matches!(field.kind, Kind::Enum(at) if self.layouts.enums[at].full_name == "google.protobuf.NullValue");
@@ -196,11 +196,11 @@ impl Encoder<'_> {
         let text = json.as_str();
         match layout.form {
             Form::Timestamp => {
-                parts(text.and_then(well_known::parse_timestamp), "a time such as 2024-01-31T12:00:00Z", payload)
+                parts(text.and_then(well_known::parse_timestamp), "a timestamp such as 2024-01-31T12:00:00Z", payload)
             }
-            Form::Duration => parts(text.and_then(well_known::parse_duration), "a span of time such as 1.5s", payload),
+            Form::Duration => parts(text.and_then(well_known::parse_duration), "a duration such as 1.5s", payload),
             Form::FieldMask => {
-                let Some(paths) = text else { return wrong(place, "names with commas between them", json) };
+                let Some(paths) = text else { return wrong(place, "a comma-separated list of field paths", json) };
                 for path in paths.split(',').filter(|path| !path.is_empty()) {
                     put_bytes(payload, 1, well_known::snake_case(path).as_bytes());
                 }
@@ -272,7 +272,7 @@ fn scalar_value(scalar: Scalar, json: &Value, place: &str, payload: &mut Vec<u8>
         },
         Scalar::String => match json {
             Value::String(text) => payload.extend_from_slice(text.as_bytes()),
-            _ => return wrong(place, "a text", json),
+            _ => return wrong(place, "a string", json),
         },
         Scalar::Bytes => match json.as_str().and_then(|text| base64::decode(text, true)) {
             Some(bytes) => payload.extend_from_slice(&bytes),
@@ -305,7 +305,7 @@ fn integer_value(scalar: Scalar, json: &Value, place: &str, payload: &mut Vec<u8
         _ => (i128::from(i64::MIN), i128::from(i64::MAX)),
     };
     let Some(number) = integer(json).filter(|number| (least..=most).contains(number)) else {
-        return wrong(place, &format!("a whole number from {least} to {most}"), json);
+        return wrong(place, &format!("an integer from {least} to {most}"), json);
     };
     match scalar {
         Scalar::Sint32 | Scalar::Sint64 => put_varint(payload, zigzag(number as i64)),

@@ -15,7 +15,7 @@ pub(super) enum Raw<'p> {
 }
 
 fn cut() -> Invalid {
-    Invalid("the payload ends in the middle of a field: it was not written with this schema".to_owned())
+    Invalid("the payload was not written with this schema: it ends in the middle of a field".to_owned())
 }
 
 pub(super) fn varint(payload: &mut &[u8]) -> Result<u64, Invalid> {
@@ -28,7 +28,7 @@ pub(super) fn varint(payload: &mut &[u8]) -> Result<u64, Invalid> {
             return Ok(value);
         }
     }
-    Err(Invalid("a number in the payload is too long: it was not written with this schema".to_owned()))
+    Err(Invalid("the payload was not written with this schema: a varint is too long".to_owned()))
 }
 
 fn fixed<const N: usize>(payload: &mut &[u8]) -> Result<[u8; N], Invalid> {
@@ -56,7 +56,7 @@ fn tag(payload: &mut &[u8]) -> Result<(u32, u8), Invalid> {
     let tag = varint(payload)?;
     match u32::try_from(tag >> 3) {
         Ok(number) if number > 0 => Ok((number, (tag & 7) as u8)),
-        _ => Err(Invalid("a field of the payload has no valid number: it was not written with this schema".to_owned())),
+        _ => Err(Invalid("the payload was not written with this schema: a field number is invalid".to_owned())),
     }
 }
 
@@ -82,7 +82,7 @@ fn skip_group(payload: &mut &[u8], number: u32) -> Result<(), Invalid> {
         let (number, kind) = tag(payload)?;
         match kind {
             3 if open.len() == GROUPS_MAX => {
-                return Err(Invalid("groups of the payload are nested too deep".to_owned()));
+                return Err(Invalid("groups in the payload are nested too deeply".to_owned()));
             }
             3 => open.push(number),
             4 if number == *innermost => drop(open.pop()),
