@@ -33,7 +33,7 @@ use crate::replication;
 use crate::server::{self, BoundListener};
 use mode::Chosen;
 use ports::{bind_all, bind_controllers, turn_away};
-use registration::register;
+use registration::{bootstrap_address, register};
 
 /// How often clients are looked for that were silent for long.
 const FORGETTING_INTERVAL: Duration = Duration::from_secs(60);
@@ -159,11 +159,11 @@ pub(crate) async fn start_unless(
     let cleaner = Cleaner::start(Arc::clone(&partitions))?;
     spawn_maintenance(&broker, &stopped);
     let addresses: Vec<_> = listeners.iter().map(|bound| bound.address).collect();
-    let bootstrap = listeners.first().map(|bound| registration::bootstrap_address(&config, bound));
-    let others = listeners.iter().flat_map(|bound| bound.sockets.iter().skip(1));
-    let ipv6: Vec<_> = others.filter_map(|socket| socket.local_addr().ok()).collect();
-    let ipv6 = (!ipv6.is_empty()).then(|| tracing::field::debug(ipv6));
-    if config.roles() != Roles::Controller {
+    // Controller-only nodes serve no Kafka clients and no console.
+    let is_broker = config.roles() != Roles::Controller;
+    let bootstrap = listeners.first().filter(|_| is_broker).map(|bound| display(bootstrap_address(&config, bound)));
+    let ipv6 = ipv6_addresses(&listeners).map(tracing::field::debug);
+    if is_broker {
         broker.cluster().create_first_topics().await;
         broker.cluster().make_declared_topics().await;
     }
@@ -176,13 +176,14 @@ pub(crate) async fn start_unless(
     }
     health.enter(Phase::Running);
     let (ms, topics, node_id) = (started.elapsed().as_millis() as u64, broker.image().topic_count(), broker.node_id());
-    // Controller-only nodes serve no Kafka clients and no console.
-    let is_broker = config.roles() != Roles::Controller;
-    let bootstrap = bootstrap.filter(|_| is_broker).map(display);
     let console = http.as_ref().filter(|_| is_broker).map(|server| display(server.url()));
     let schema_registry = registry.as_ref().map(|server| display(server.url()));
     // Whoever waits for this line may know it by this name.
-    info!(target: "broker::broker", node_id, topics, ms, listeners = ?addresses, ipv6, bootstrap, console, schema_registry, "ready");
+    info!(
+        target: "broker::broker",
+        node_id, topics, ms, listeners = ?addresses, ipv6, bootstrap, console, schema_registry,
+        "ready"
+    );
     if let Some(lines) = addresses.first().and_then(|address| config.client_lines(address.port())) {
         info!(name: crate::logging::MULTILINE, "{lines}");
     }
@@ -305,6 +306,13 @@ async fn start_quorum(config: QuorumConfig, health: &Health) -> Result<Quorum, B
         quorum = Quorum::start(config) => Ok(quorum?),
         never = publish => never,
     }
+}
+
+/// The second address of each dual-stack listener, if there are any.
+fn ipv6_addresses(listeners: &[BoundListener]) -> Option<Vec<SocketAddr>> {
+    let others = listeners.iter().flat_map(|bound| bound.sockets.iter().skip(1));
+    let addresses: Vec<_> = others.filter_map(|socket| socket.local_addr().ok()).collect();
+    (!addresses.is_empty()).then_some(addresses)
 }
 
 /// Opens a listener for HTTP, if there is to be one.

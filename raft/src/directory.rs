@@ -158,7 +158,8 @@ pub(crate) fn find(config: &QuorumConfig) -> Result<Option<MetaProperties>, Raft
     let has_log =
         listing::list(&*config.disk, &config.dir.join(METADATA_DIR), ".log").is_ok_and(|logs| !logs.is_empty());
     if has_log {
-        let reason = "the directory has a metadata log but no meta.properties: restore that file from a backup, or empty the directory";
+        let reason = "the directory has a metadata log but no meta.properties: restore that file from a backup, \
+                      or empty the directory";
         return Err(RaftError::Mismatch { path: config.dir.clone(), reason: reason.to_owned() });
     }
     Ok(None)

@@ -111,7 +111,8 @@ async fn alter(context: &Context, users: Users) -> BTreeMap<String, Result<(), R
             let names = |some: &[(&i8, &Option<StoredScram>)]| {
                 some.iter().map(|(id, _)| if **id == 1 { "SCRAM-SHA-256" } else { "SCRAM-SHA-512" }).collect::<Vec<_>>()
             };
-            info!(user, set = names(&set).join(","), removed = names(&removed).join(","), %by, "SCRAM credentials changed");
+            let (set, removed) = (names(&set).join(","), names(&removed).join(","));
+            info!(user, set, removed, %by, "SCRAM credentials changed");
         }
         outcomes.insert(user, result);
     }

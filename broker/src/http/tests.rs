@@ -319,7 +319,10 @@ async fn who_has_to_log_in_does_so_as_kafkas_clients_do() {
         assert!(ask("/login", "first").await.ends_with("GET /login? - User:bob []"));
     }
     let refused = ask("/cluster", "first").await;
-    assert!(refused.starts_with("HTTP/1.1 403 ") && refused.contains("User:bob lacks the right DESCRIBE"), "{refused}");
+    assert!(
+        refused.starts_with("HTTP/1.1 403 ") && refused.contains("User:bob does not have the DESCRIBE permission"),
+        "{refused}"
+    );
     store("second").await;
     assert!(ask("/login", "first").await.starts_with("HTTP/1.1 401 "), "what was right once is forgotten");
     assert!(ask("/login", "second").await.starts_with("HTTP/1.1 200 "));
