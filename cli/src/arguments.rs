@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::error::ErrorKind;
-use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 use client::Acks;
 use protocol::records::Codec;
@@ -102,26 +102,28 @@ pub fn parse() -> Invocation {
             Err(code) => std::process::exit(code),
         };
     }
-    match CommandLine::parse().into_invocation(&|name| std::env::var(name).ok()) {
+    let parsed = CommandLine::from_arg_matches(&declaration().get_matches());
+    match parsed.and_then(|line| line.into_invocation(&|name| std::env::var(name).ok())) {
         Ok(invocation) => invocation,
         Err(error) => error.exit(),
     }
 }
 
-/// A Kafka-compatible broker, and tools to talk to one. Without a command it runs a broker.
+/// A Kafka-compatible broker and its command-line tools. With no command, ottla starts a broker.
 #[derive(Debug, Parser)]
 #[command(name = "ottla", version)]
 struct CommandLine {
     #[command(flatten)]
     broker: BrokerArgs,
-    /// Broker that the tools talk to [default: 127.0.0.1:9092, or $OTTLA_BOOTSTRAP_SERVER]
+    /// Bootstrap brokers, separated by commas [default: $OTTLA_BOOTSTRAP_SERVER, or 127.0.0.1:9092]
     #[arg(short = 'b', long = "bootstrap-server", value_name = "HOST:PORT", global = true)]
     bootstrap: Option<String>,
-    /// How the tools connect, in the properties of Kafka's clients: security.protocol, sasl.jaas.config, ssl.truststore.location and so on [default: $OTTLA_CLIENT_CONFIG]
+    /// Kafka client properties file with TLS and SASL settings, such as security.protocol [default:
+    /// $OTTLA_CLIENT_CONFIG]
     #[arg(long, value_name = "FILE", global = true)]
     command_config: Option<PathBuf>,
-    /// Print the names of Kafka's tools that this program is when it is called by them, one a line
-    #[arg(long)]
+    /// List the kafka-* tools that this binary provides when it is invoked under their names
+    #[arg(long, visible_alias = "list-kafka-tools")]
     list_faces: bool,
     #[command(subcommand)]
     command: Option<Command>,
@@ -129,73 +131,78 @@ struct CommandLine {
 
 #[derive(Debug, Default, Args)]
 struct BrokerArgs {
-    /// Read settings from a file in the form of server.properties
+    /// Read the broker configuration from a server.properties file
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Set one broker setting; may be repeated and wins over environment and file
+    /// Set a broker setting; overrides the environment and --config (repeatable)
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
     set: Vec<String>,
-    /// Be one of these nodes, which are one cluster; the same list on each, and port 9093 where none is given
+    /// Form a cluster of these nodes; use the same list on every node (the default port is 9093)
     #[arg(long, value_name = "HOST:PORT,…")]
     cluster: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a broker
+    /// Start a broker (the default command)
     Broker(BrokerArgs),
-    /// Create, list, describe and delete topics
+    /// Manage topics
     #[command(subcommand)]
     Topic(TopicVerb),
-    /// Write each line of standard input as a record
+    /// Produce each line of standard input as a record
     Produce(ProduceArgs),
-    /// Print the records of topics
+    /// Consume records from topics and print them
     Consume(Box<ConsumeArgs>),
-    /// List, describe, move and delete consumer groups
+    /// Manage consumer groups and their offsets
     #[command(subcommand)]
     Group(GroupVerb),
-    /// Exit with 0 if a broker answers, else with 1
+    /// Check whether a broker responds; exits with 0 if it does, and with 1 otherwise
     ///
-    /// Without --bootstrap-server it asks the broker that is configured as this process is: by the environment, and by
-    /// the same --config.
+    /// Without --bootstrap-server, the address is taken from the broker configuration in the environment and in
+    /// --config.
     Healthcheck {
-        /// The broker's file of settings
+        /// The broker's server.properties file
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
     },
-    /// Show and change the settings of topics, brokers and groups
+    /// Show and change the configuration of topics, brokers and groups
     #[command(subcommand)]
     Config(ConfigVerb),
-    /// Let users log in with passwords
+    /// Manage SASL/SCRAM users
     #[command(subcommand)]
     User(UserVerb),
-    /// Say who may do what, and ask which rule decides
+    /// Manage ACLs and check a user's permissions
     #[command(subcommand)]
     Acl(AclVerb),
-    /// Limit what users, client ids and addresses may use
+    /// Manage client quotas for users, client IDs and IP addresses
     #[command(subcommand)]
     Quota(QuotaVerb),
-    /// Print what to write into a program so that it connects as this would: in Java, Python, Go and others
+    /// Print client code or configuration for connecting to this cluster from Java, Python, Go and others
     Snippet(SnippetArgs),
-    /// Show, restart and pause what a cluster of Kafka Connect runs
+    /// Manage the connectors of a Kafka Connect cluster
     Connector(ConnectorArgs),
-    /// List, show, check and register the schemas of records
+    /// Manage schemas in the Schema Registry
     Schema(SchemaArgs),
-    /// Make certificates for brokers and clients; it needs no broker
+    /// Generate TLS certificates for brokers and clients (works offline)
     #[command(subcommand)]
     Cert(CertVerb),
-    /// Show the cluster and its brokers, or recover it from one data directory
+    /// Show the cluster's brokers and health, or recover a cluster from one data directory
     Cluster(ClusterArgs),
-    /// Find out why clients cannot use a broker, and what to do about it
+    /// Diagnose connection and cluster problems, and suggest fixes
     Doctor(DoctorArgs),
-    /// Measure what a broker can do, of whatever make
+    /// Benchmark any Kafka-compatible cluster
     #[command(subcommand)]
     Perf(PerfVerb),
-    /// Show what is in the files of a partition; it needs no broker
+    /// Inspect the log segments of a partition (works offline)
     #[command(subcommand)]
     Log(LogVerb),
-    /// Print a script that completes ottla's commands, as `source <(ottla completion bash)`
-    Completion { shell: Shell },
+    /// Print a shell completion script
+    ///
+    /// To enable completion in the current shell, run `source <(ottla completion bash)`.
+    Completion {
+        /// The shell to generate the script for
+        shell: Shell,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -208,13 +215,16 @@ struct ClusterArgs {
 
 #[derive(Debug, Subcommand)]
 enum ClusterVerb {
-    /// Restart a cluster from one stopped node's data directory, after a majority is lost or from a single copy
+    /// Show the brokers, the controller and unhealthy partitions (the default)
+    #[command(visible_aliases = ["info", "status"])]
+    Describe(OutputArgs),
+    /// Recover a cluster from one stopped node's data directory, after losing the quorum or from a backup
     Recover(RecoverArgs),
 }
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct OutputArgs {
-    /// How to print
+    /// Output format
     #[arg(short, long, value_enum, default_value_t = Format::Table)]
     pub(crate) output: Format,
 }
@@ -235,10 +245,15 @@ impl CommandLine {
         }
         let verb = match command.unwrap_or(Command::Broker(BrokerArgs::default())) {
             Command::Broker(_) if bootstrap.is_some() => {
-                return Err(conflict("--bootstrap-server is for the tools; a broker takes --set listeners=…"));
+                return Err(conflict(
+                    "--bootstrap-server applies only to client commands; to set a broker's address, use --set \
+                     listeners=…",
+                ));
             }
             Command::Broker(_) if command_config.is_some() => {
-                return Err(conflict("--command-config is for the tools; a broker takes --config"));
+                return Err(conflict(
+                    "--command-config applies only to client commands; to configure a broker, use --config",
+                ));
             }
             Command::Broker(inner) => return Ok(outer.then(inner)),
             Command::Healthcheck { config } => {
@@ -247,12 +262,13 @@ impl CommandLine {
             }
             _ if outer.config.is_some() || !outer.set.is_empty() || outer.cluster.is_some() => {
                 return Err(conflict(
-                    "--config, --set and --cluster are for the broker; the tools take --command-config",
+                    "--config, --set and --cluster apply only to the broker; to configure a client command, use \
+                     --command-config",
                 ));
             }
             Command::Topic(verb) => Verb::Topic(verb),
             Command::Produce(args) if args.idempotent && args.acks != Acks::All => {
-                return Err(conflict("--idempotent needs --acks all"));
+                return Err(conflict("--idempotent requires --acks all"));
             }
             Command::Produce(args) => Verb::Produce(args),
             Command::Consume(args) => Verb::Consume(args),
@@ -265,7 +281,8 @@ impl CommandLine {
             Command::Connector(args) => Verb::Connector(args),
             Command::Schema(args) => Verb::Schema(args),
             Command::Cert(verb) => Verb::Cert(verb),
-            Command::Cluster(ClusterArgs { output, verb: None }) => Verb::Cluster(output),
+            Command::Cluster(ClusterArgs { output, verb: None })
+            | Command::Cluster(ClusterArgs { verb: Some(ClusterVerb::Describe(output)), .. }) => Verb::Cluster(output),
             Command::Cluster(ClusterArgs { verb: Some(ClusterVerb::Recover(args)), .. }) => Verb::Recover(args),
             Command::Completion { shell } => return Ok(Invocation::Completion(shell)),
             Command::Doctor(args) => Verb::Doctor(args),
@@ -289,7 +306,7 @@ impl BrokerArgs {
 
 /// The declaration of our command lines.
 pub(crate) fn declaration() -> clap::Command {
-    CommandLine::command()
+    crate::examples::attach(CommandLine::command(), "ottla")
 }
 
 /// Writes the script that completes our command lines in a shell.
@@ -302,7 +319,7 @@ pub(crate) fn completion(shell: Shell) -> Vec<u8> {
 pub(crate) fn key_value(text: &str) -> Result<String, String> {
     match text.split_once('=') {
         Some((key, _)) if !key.trim().is_empty() => Ok(text.into()),
-        _ => Err("write it as key=value".into()),
+        _ => Err("expected KEY=VALUE".into()),
     }
 }
 
@@ -311,12 +328,12 @@ pub(crate) fn acks(text: &str) -> Result<Acks, String> {
         "all" | "-1" => Ok(Acks::All),
         "1" | "leader" => Ok(Acks::Leader),
         "0" | "none" => Ok(Acks::None),
-        _ => Err("all, 1 (the leader) or 0 (nobody)".into()),
+        _ => Err("expected all, 1 (leader only) or 0 (no acknowledgement)".into()),
     }
 }
 
 pub(crate) fn codec(text: &str) -> Result<Codec, String> {
-    Codec::from_name(text).ok_or_else(|| "none, gzip, snappy, lz4 or zstd".into())
+    Codec::from_name(text).ok_or_else(|| "expected none, gzip, snappy, lz4 or zstd".into())
 }
 
 #[cfg(test)]

@@ -63,8 +63,9 @@ impl Controller {
 impl Broker {
     fn note(&self, controller: Option<i32>) -> String {
         match (self.fenced, self.silent_ms) {
-            (true, Some(ms)) => format!("fenced, not heard for {}", duration(ms)),
+            (true, Some(ms)) => format!("fenced, last seen {} ago", duration(ms)),
             (true, None) => "fenced".into(),
+            _ if controller.is_none() => "state unknown".into(),
             _ if controller == Some(self.broker) => "controller".into(),
             _ => String::new(),
         }

@@ -5,18 +5,22 @@ use client::Cluster;
 use serde::Serialize;
 
 use crate::admin::configs::{self, Change, Kind, source};
-use crate::arguments::{OutputArgs, key_value};
+use crate::arguments::OutputArgs;
 use crate::failure::Outcome;
 use crate::output::{print_as, say};
 use crate::table::Table;
+use crate::units::config_entry;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigVerb {
-    /// Show settings that are not the default
+    /// Show the settings that differ from their defaults
+    #[command(visible_aliases = ["get", "describe"])]
     Show(ConfigShowArgs),
-    /// Change settings
+    /// Set dynamic settings
+    #[command(visible_alias = "alter")]
     Set(ConfigSetArgs),
-    /// Take settings back
+    /// Remove dynamic settings, which restores their defaults
+    #[command(visible_alias = "delete")]
     Unset(ConfigUnsetArgs),
 }
 
@@ -24,7 +28,7 @@ pub(crate) enum ConfigVerb {
 pub(crate) struct ConfigShowArgs {
     #[command(flatten)]
     pub(crate) entity: EntityArgs,
-    /// Show those too that are the default
+    /// Include settings that have their default value
     #[arg(short, long)]
     pub(crate) all: bool,
     #[command(flatten)]
@@ -35,7 +39,8 @@ pub(crate) struct ConfigShowArgs {
 pub(crate) struct ConfigSetArgs {
     #[command(flatten)]
     pub(crate) entity: EntityArgs,
-    #[arg(required = true, value_name = "KEY=VALUE", value_parser = key_value)]
+    /// Settings to change; durations and sizes accept units, such as 7d and 1GiB
+    #[arg(required = true, value_name = "KEY=VALUE", value_parser = config_entry)]
     pub(crate) settings: Vec<String>,
 }
 
@@ -43,6 +48,7 @@ pub(crate) struct ConfigSetArgs {
 pub(crate) struct ConfigUnsetArgs {
     #[command(flatten)]
     pub(crate) entity: EntityArgs,
+    /// Settings to remove
     #[arg(required = true, value_name = "KEY")]
     pub(crate) names: Vec<String>,
 }
@@ -51,16 +57,16 @@ pub(crate) struct ConfigUnsetArgs {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub(crate) struct EntityArgs {
-    /// Of this topic
+    /// The topic to configure
     #[arg(long, value_name = "NAME")]
     pub(crate) topic: Option<String>,
-    /// Of this broker
+    /// The broker to configure
     #[arg(long, value_name = "ID")]
     pub(crate) broker: Option<String>,
-    /// Of this group
+    /// The consumer group to configure
     #[arg(long, value_name = "NAME")]
     pub(crate) group: Option<String>,
-    /// Of all brokers
+    /// Configure the cluster-wide defaults for all brokers
     #[arg(long)]
     pub(crate) brokers: bool,
 }
@@ -127,5 +133,5 @@ async fn show(cluster: &Cluster, args: &ConfigShowArgs) -> Outcome {
 async fn alter(cluster: &Cluster, entity: &EntityArgs, changes: Vec<Change>) -> Outcome {
     let (kind, name, text) = entity.entity();
     configs::alter(cluster, kind, name, changes, false).await?;
-    say(&format!("changed the settings of {text}\n"))
+    say(&format!("updated the configuration of {text}\n"))
 }

@@ -26,7 +26,7 @@ const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(60), answer
 
 #[derive(Debug, Args)]
 pub(crate) struct ConnectorArgs {
-    /// Kafka Connect [default: $OTTLA_CONNECT_URL, or http://localhost:8083]
+    /// URL of the Kafka Connect REST API [default: $OTTLA_CONNECT_URL, or http://localhost:8083]
     #[arg(long, value_name = "URL", global = true)]
     connect: Option<String>,
     #[command(subcommand)]
@@ -36,24 +36,34 @@ pub(crate) struct ConnectorArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConnectorVerb {
     /// List connectors and their state
+    #[command(visible_alias = "ls")]
     List(OutputArgs),
-    /// Show the tasks of a connector, and why they failed
+    /// Show the state of a connector and its tasks, with the stack traces of failures
+    #[command(visible_alias = "status")]
     Describe {
+        /// Connector name
         name: String,
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Start a connector and its tasks anew, or one task
+    /// Restart a connector and its tasks, or a single task
     Restart {
+        /// Connector name
         name: String,
-        /// Only this one
+        /// Restart only this task
         #[arg(long, value_name = "N")]
         task: Option<u32>,
     },
-    /// Have a connector do nothing until it is resumed
-    Pause { name: String },
-    /// Have a paused connector go on
-    Resume { name: String },
+    /// Pause a connector and its tasks
+    Pause {
+        /// Connector name
+        name: String,
+    },
+    /// Resume a paused connector
+    Resume {
+        /// Connector name
+        name: String,
+    },
 }
 
 /// How a connector is, as Connect tells it.
@@ -105,19 +115,22 @@ pub(crate) fn run(args: &ConnectorArgs, properties: &Properties) -> Outcome {
         }
         ConnectorVerb::Restart { name, task: None } => {
             connect.send("POST", &path(name, "restart?includeTasks=true"))?;
-            say(&format!("{name} starts anew\n"))
+            say(&format!("restarting connector {name}\n"))
         }
         ConnectorVerb::Restart { name, task: Some(task) } => {
             connect.send("POST", &path(name, &format!("tasks/{task}/restart")))?;
-            say(&format!("task {task} of {name} starts anew\n"))
+            say(&format!("restarting task {task} of connector {name}\n"))
         }
         ConnectorVerb::Pause { name } => {
             connect.send("PUT", &path(name, "pause"))?;
-            say(&format!("{name} pauses; `ottla connector resume {}` has it go on\n", ShellOperand(name)))
+            say(&format!(
+                "pausing connector {name}; to resume it, run `ottla connector resume {}`\n",
+                ShellOperand(name)
+            ))
         }
         ConnectorVerb::Resume { name } => {
             connect.send("PUT", &path(name, "resume"))?;
-            say(&format!("{name} goes on\n"))
+            say(&format!("resuming connector {name}\n"))
         }
     }
 }
@@ -173,12 +186,12 @@ impl Connect {
         let request = HttpRequest { method, target: &target, authorization: self.authorization.as_ref(), body };
         let answer = ask(place, self.tls.as_ref().map(ClientTls::config), request, LIMITS);
         let answer = answer.map_err(|why| {
-            Failure::Input(format!("no Kafka Connect answers: {why}; name it with --connect or ${URL_VARIABLE}"))
+            Failure::Input(format!("cannot reach Kafka Connect: {why}; set its URL with --connect or ${URL_VARIABLE}"))
         })?;
         match answer.status {
             200..=299 => Ok(answer.body),
             401 => Err(Failure::Input(format!(
-                "{url} asks for a login: set {LOGIN}=NAME:PASSWORD in the file of --command-config"
+                "{url} requires authentication; set {LOGIN}=NAME:PASSWORD in the --command-config file"
             ))),
             status => {
                 let said: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
@@ -189,7 +202,7 @@ impl Connect {
     }
 
     fn read<T: DeserializeOwned>(&self, target: &str) -> Result<T, Failure> {
-        let not_connects = |error| format!("{}: its answer is not Kafka Connect's: {error}", self.place.url);
+        let not_connects = |error| format!("{} did not return a Kafka Connect response: {error}", self.place.url);
         serde_json::from_slice(&self.send("GET", target)?).map_err(|error| Failure::Input(not_connects(error)))
     }
 }

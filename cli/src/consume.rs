@@ -5,26 +5,31 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use bytes::Bytes;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use client::{
-    ClientError, Cluster, Consumer, FetchedRecord, GroupConfig, GroupConsumer, StartOffset, TopicPartition,
+    ClientError, Cluster, Consumer, FetchedRecord, GroupConfig, GroupConsumer, Isolation, StartOffset, TopicPartition,
     list_offsets,
 };
 use readable::{Coordinator, Filter, Part, Sought, csv};
 use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::admin::available;
+use crate::bounded;
 use crate::failure::{Failure, Outcome};
 use crate::interrupts::Interrupts;
-use crate::newest;
+use crate::units::{duration_ms, timestamp_ms};
+
 use crate::output::say_data;
-use crate::print::{PrintArgs, write_record, write_row};
-use crate::schema::{Decoder, Registry, RegistryArgs};
+use crate::print::{PrintArgs, RecordFormat, write_record, write_row};
+use crate::schema::{Decoder, RegistryArgs};
 use crate::subscription::{ReadSettings, Subscription};
 
 /// How long one wait for a record takes when nothing says when to give up.
 const WAIT: Duration = Duration::from_secs(60);
 /// Between two tries of somebody who waits for a broker.
 const PAUSE: Duration = Duration::from_secs(1);
+/// How often a group member checks whether it has caught up.
+const END_POLL: Duration = Duration::from_millis(50);
 /// A goodbye to the group may take so long.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -32,45 +37,86 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct ConsumeArgs {
     #[command(flatten)]
     pub(crate) read: ReadArgs,
-    /// Print only records that fulfil a condition, as '$.customer.id == 17 && key contains "eu"'
-    #[arg(long, value_name = "CONDITION", value_parser = Filter::parse)]
+    /// Print only the records that match an expression, such as '$.customer.id == 17 && key contains "eu"'
+    #[arg(long, value_name = "EXPRESSION", value_parser = Filter::parse)]
     pub(crate) filter: Option<Filter>,
-    /// Print the newest N records, of those that fulfil the condition if there is one, and end; the newest comes first
+    /// Print the newest N matching records, newest first, and exit
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=10_000),
         conflicts_with_all = ["from_beginning", "group", "offset", "since_ms", "max_messages", "timeout_ms"])]
     pub(crate) newest: Option<u16>,
+    /// Exit at the end of every partition instead of waiting for new records
+    ///
+    /// Starts at the earliest offset unless --offset, --since-ms or a group's committed offset applies. Exits with 1 if a
+    /// partition is unavailable.
+    #[arg(short, long)]
+    pub(crate) exit_at_end: bool,
+    /// Stop before this offset in each partition; implies --exit-at-end
+    #[arg(long, value_name = "N", conflicts_with = "group", value_parser = clap::value_parser!(i64).range(0..))]
+    pub(crate) until_offset: Option<i64>,
+    /// Stop before the first record at or after this time, written as for --since-ms; implies --exit-at-end
+    #[arg(long, visible_alias = "until", value_name = "TIME", conflicts_with = "group", value_parser = timestamp_ms)]
+    pub(crate) until_ms: Option<i64>,
+    /// Whether to hide aborted and open transactions [default: read_uncommitted; read_committed with --newest]
+    #[arg(long, value_enum, value_name = "LEVEL")]
+    isolation_level: Option<IsolationLevel>,
     #[command(flatten)]
     pub(crate) print: PrintArgs,
     #[command(flatten)]
     pub(crate) registry: RegistryArgs,
 }
 
+#[derive(Clone, Copy, Debug, ValueEnum)]
+#[value(rename_all = "snake_case")]
+enum IsolationLevel {
+    ReadUncommitted,
+    ReadCommitted,
+}
+
+impl ConsumeArgs {
+    pub(crate) fn isolation(&self) -> Isolation {
+        match (self.isolation_level, self.newest) {
+            (Some(IsolationLevel::ReadCommitted), _) | (None, Some(_)) => Isolation::ReadCommitted,
+            _ => Isolation::ReadUncommitted,
+        }
+    }
+
+    fn is_bounded(&self) -> bool {
+        self.exit_at_end || self.newest.is_some() || self.until_offset.is_some() || self.until_ms.is_some()
+    }
+}
+
 /// What is read, whatever becomes of it.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct ReadArgs {
+    /// Topics to consume
     #[arg(required = true, value_name = "TOPIC")]
     pub(crate) topics: Vec<String>,
-    /// Start at the first record instead of the next one; with --group, where the group has no position
+    /// Start at the earliest offset instead of the latest; a group's committed offsets take precedence
     #[arg(long, conflicts_with = "offset")]
     pub(crate) from_beginning: bool,
-    /// Read as a member of this consumer group, which remembers its position
+    /// Join this consumer group and commit offsets
     #[arg(short, long, value_name = "GROUP", conflicts_with_all = ["offset", "partition"])]
     pub(crate) group: Option<String>,
-    /// Start at this offset; a negative one counts from the end
+    /// Start at this offset in each partition; a negative value counts back from the end
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) offset: Option<i64>,
-    /// Start at the first record of this time, ms since 1970-01-01 UTC; with --group, only where the group has no position
-    #[arg(long, value_name = "MS", conflicts_with_all = ["offset", "from_beginning"], value_parser = clap::value_parser!(i64).range(0..))]
+    /// Start at this time: epoch milliseconds, 2026-01-31T12:00Z, or a duration ago such as 2h; a group's committed
+    /// offsets take precedence
+    #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = timestamp_ms,
+        conflicts_with_all = ["offset", "from_beginning"])]
     pub(crate) since_ms: Option<i64>,
-    /// Read only this partition; may be repeated
+    /// Consume only this partition (repeatable)
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     pub(crate) partition: Vec<i32>,
-    /// End after this many records
-    #[arg(short = 'n', long, value_name = "N")]
+    /// Exit after printing N records
+    #[arg(short = 'n', long, visible_alias = "num", value_name = "N")]
     pub(crate) max_messages: Option<u64>,
-    /// End when no record came for so long
-    #[arg(long, value_name = "MS")]
+    /// Exit if no record arrives for this long, in milliseconds or with a unit such as 5s
+    #[arg(long, visible_alias = "timeout", value_name = "DURATION", value_parser = duration_ms)]
     pub(crate) timeout_ms: Option<u64>,
+    /// Whether a group member stops when it has caught up.
+    #[arg(skip)]
+    pub(crate) stops_at_end: bool,
     /// Whether a topic that does not exist is made by asking for it, where the broker does that.
     #[arg(skip)]
     pub(crate) create: bool,
@@ -85,11 +131,11 @@ pub(crate) struct ReadArgs {
 pub(crate) type WriteRecord<'a> = &'a mut dyn FnMut(&mut dyn Write, &FetchedRecord) -> io::Result<bool>;
 
 /// `ottla consume`.
-pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, registry: Option<Registry>) -> Outcome {
-    let mut decoder = Decoder::new(registry);
-    if args.print.csv {
+pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, mut decoder: Decoder) -> Outcome {
+    let is_csv = args.print.format() == RecordFormat::Csv;
+    if is_csv {
         if args.read.topics.len() > 1 {
-            return Err(Failure::Usage("--csv has no column for the topic: read one at a time".into()));
+            return Err(Failure::Usage("CSV output has no topic column; consume one topic at a time".into()));
         }
         say_data(csv::HEAD)?;
     }
@@ -102,16 +148,24 @@ pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, registry: Option<
         if args.filter.as_ref().is_some_and(|filter| !filter.matches(&sought(shown))) {
             return Ok(false);
         }
-        match args.print.csv {
+        match is_csv {
             true => write_row(out, record, decoded.as_ref())?,
             false => write_record(out, &args.print, shown)?,
         }
         Ok(true)
     };
-    match args.newest {
-        Some(count) => newest::read(cluster, &args.read, count.into(), &mut write).await,
-        None => read(cluster, &args.read, &mut write).await.1,
+    if args.is_bounded() && args.read.group.is_none() {
+        return bounded::read(cluster, args, &mut write).await;
     }
+    let mut reading = args.read.clone();
+    reading.settings.isolation = args.isolation();
+    if args.exit_at_end {
+        // A group member cannot skip a partition, so it does not join if one is unavailable.
+        let (_, partitions) = Subscription::open(cluster, &reading).await?;
+        bounded::incomplete(&available::offsets(cluster, &partitions, StartOffset::Latest).await?.unavailable)?;
+        (reading.stops_at_end, reading.from_beginning) = (true, true);
+    }
+    read(cluster, &reading, &mut write).await.1
 }
 
 /// What a coordinator has written, as JSON; nothing if it cannot be read.
@@ -179,6 +233,10 @@ async fn pump(source: &mut Source, args: &ReadArgs, write: WriteRecord<'_>, prin
         let record = match by(end, source.next(Duration::ZERO)).await? {
             Some(record) => record,
             // Nothing is at hand: show what there was before waiting for more.
+            None if args.stops_at_end => match source.next_before_end(limit).await? {
+                Some(record) => record,
+                None => break,
+            },
             None => {
                 out.flush()?;
                 let wait = end.map_or(limit.unwrap_or(WAIT), |end| end.saturating_duration_since(Instant::now()));
@@ -281,6 +339,20 @@ impl Source {
         }
     }
 
+    /// The next record of a group member, or nothing once it has caught up.
+    async fn next_before_end(&mut self, limit: Option<Duration>) -> Result<Option<FetchedRecord>, Failure> {
+        let deadline = Instant::now() + limit.unwrap_or(WAIT);
+        while !matches!(&self.reader, Reader::InGroup(consumer) if consumer.is_caught_up()) {
+            if let Some(record) = self.next(END_POLL).await? {
+                return Ok(Some(record));
+            }
+            if Instant::now() >= deadline {
+                return Err(Failure::incomplete("timed out before the end of the assigned partitions".into()));
+            }
+        }
+        Ok(None)
+    }
+
     /// Reads what has come since. New partitions of a topic are the group's own business.
     async fn look_again(&mut self) -> Result<(), ClientError> {
         let fresh = match self.subscription.look(&self.cluster).await {
@@ -318,7 +390,7 @@ pub(crate) async fn leave(consumer: GroupConsumer) -> Outcome {
 async fn in_time(patience: Duration, leaving: impl Future<Output = Result<(), ClientError>>) -> Outcome {
     match timeout(patience, leaving).await {
         Ok(left) => Ok(left?),
-        Err(_) => Err(io::Error::other("the group's coordinator does not answer").into()),
+        Err(_) => Err(io::Error::other("timed out leaving the group: the coordinator did not respond").into()),
     }
 }
 
@@ -344,6 +416,6 @@ mod tests {
     async fn nobody_waits_for_a_coordinator_that_does_not_answer() {
         assert!(in_time(LEAVE_TIMEOUT, std::future::ready(Ok(()))).await.is_ok());
         let failure = in_time(Duration::from_millis(1), std::future::pending()).await.unwrap_err();
-        assert!(failure.to_string().contains("coordinator does not answer"), "{failure}");
+        assert!(failure.to_string().contains("coordinator did not respond"), "{failure}");
     }
 }

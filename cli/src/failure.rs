@@ -24,6 +24,7 @@ pub(crate) enum Failure {
     Input(String),
     /// In how we were called.
     Usage(String),
+
     /// It was said already, in the tool's own way.
     Said,
     /// Of several things that were to be done, more than one went wrong. See [`keep`].
@@ -59,6 +60,22 @@ impl From<io::Error> for Failure {
 }
 
 impl Failure {
+    /// The cluster has no active controller.
+    pub(crate) fn no_quorum() -> Failure {
+        Failure::Input(
+            "the controller quorum is unavailable: a majority of the controller nodes must be running to change the \
+             cluster\n  start the stopped nodes (`ottla doctor` lists them), then check whether the change was applied \
+             before you retry"
+                .into(),
+        )
+    }
+
+    /// The output lacks the part that `missing` describes.
+    pub(crate) fn incomplete(missing: String) -> Failure {
+        let missing = escape::line(&missing);
+        Failure::Input(format!("incomplete result: {missing}\n  run `ottla doctor` to see which brokers are down"))
+    }
+
     /// Whether the reader of our output went away, as `head` does: nothing that needs words.
     pub(crate) fn is_closed_pipe(&self) -> bool {
         matches!(self, Failure::Io(error) if error.kind() == io::ErrorKind::BrokenPipe)
@@ -94,19 +111,26 @@ impl Failure {
     pub(crate) fn cure(&self) -> Option<&'static str> {
         match self {
             Failure::Client(ClientError::NoBroker { reason }) if reason.contains("it closed the connection") => Some(
-                "`ottla doctor` finds out whether the port wants TLS or a login, and --command-config says so to tools",
+                "the listener may require TLS or SASL; run `ottla doctor` to check, and pass the client settings \
+                 with --command-config",
             ),
-            Failure::Client(ClientError::NoBroker { .. } | ClientError::Io { .. }) => {
-                Some("start a broker with `ottla`, or name another with --bootstrap-server or $OTTLA_BOOTSTRAP_SERVER")
-            }
+            Failure::Client(ClientError::NoBroker { .. } | ClientError::Io { .. }) => Some(
+                "start a broker with `ottla`, or set its address with --bootstrap-server or \
+                     $OTTLA_BOOTSTRAP_SERVER",
+            ),
             Failure::Client(ClientError::Advertised { .. }) => Some(
-                "start that broker, or correct its advertised.listeners, from which the address comes; `ottla doctor` looks \
-                 closer",
+                "start that broker, or correct its advertised.listeners if it is running; `ottla doctor` shows \
+                 which applies",
             ),
-            Failure::Client(ClientError::NoAnswer { .. }) => {
-                Some("the broker's log may say why; `ottla doctor` finds out whether the port wants TLS or a login")
+            Failure::Client(ClientError::NoAnswer { reason, .. }) if reason.contains("timed out") => {
+                Some("run `ottla doctor` to check the brokers and the controller quorum, and check the broker log")
             }
-            Failure::Client(ClientError::Unsupported { .. }) => Some("a newer broker may serve it"),
+            Failure::Client(ClientError::NoAnswer { .. }) => {
+                Some("check the broker log, and run `ottla doctor` to see whether the listener requires TLS or SASL")
+            }
+            Failure::Client(ClientError::Unsupported { .. }) => {
+                Some("upgrade the broker to a version that supports it")
+            }
             Failure::Client(error) | Failure::Exception(error) => {
                 login_cure(error).or_else(|| error.code().and_then(cure_of))
             }
@@ -120,17 +144,19 @@ impl Failure {
 pub(crate) fn login_cure(error: &ClientError) -> Option<&'static str> {
     Some(match error {
         ClientError::Login { reason, .. } if reason.contains("enabled mechanisms are []") => {
-            "this listener takes no logins: set security.protocol to PLAINTEXT or SSL, or use the port of another"
+            "this listener does not use SASL; set security.protocol to PLAINTEXT or SSL, or connect to another \
+             listener"
         }
         ClientError::Login { reason, .. } if reason.contains("enabled mechanisms are") => {
-            "set sasl.mechanism to one of those"
+            "set sasl.mechanism to one of the enabled mechanisms"
         }
         ClientError::Login { reason, .. } if reason.contains("invalid_token") => {
-            "the token is over, or not of the issuer, audience or key that the broker expects: its log says which"
+            "the token has expired, or its issuer, audience or signing key is not accepted; check the broker log \
+             for the reason"
         }
         ClientError::Login { .. } => {
-            "name or password are wrong, or the user has none for this mechanism: the broker's log says which, and \
-             `ottla user list` shows who has what"
+            "the user name or password is wrong, or the user has no credential for this mechanism; check the \
+             broker log and `ottla user list`"
         }
         _ => return None,
     })
@@ -139,34 +165,40 @@ pub(crate) fn login_cure(error: &ClientError) -> Option<&'static str> {
 fn cure_of(code: ErrorCode) -> Option<&'static str> {
     Some(match code {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
-            "`ottla topic list` shows the topics there are, `ottla topic create NAME` makes one"
+            "run `ottla topic list` to see the existing topics, or `ottla topic create NAME` to create one"
         }
-        ErrorCode::TOPIC_ALREADY_EXISTS => "choose another name, or accept what is there with --if-not-exists",
+        ErrorCode::TOPIC_ALREADY_EXISTS => "choose another name, or add --if-not-exists to keep the existing topic",
         ErrorCode::INVALID_TOPIC_EXCEPTION => {
-            "a topic's name has 1 to 249 letters, digits, dots, underscores and hyphens, and is not . or .."
+            "use 1 to 249 letters, digits, dots, underscores and hyphens; the names . and .. are not allowed"
         }
         ErrorCode::INVALID_REPLICATION_FACTOR => {
-            "there must be at least as many brokers as replicas; leave --replication-factor out for the default"
+            "the replication factor cannot exceed the number of brokers; lower --replication-factor, or omit it \
+             to use the default"
         }
-        ErrorCode::OFFSET_OUT_OF_RANGE => "`ottla topic describe TOPIC` shows the first and the next offset",
+        ErrorCode::OFFSET_OUT_OF_RANGE => "run `ottla topic describe TOPIC` to see the start and end offsets",
         ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => {
             "raise the topic's max.message.bytes, or send smaller records"
         }
-        ErrorCode::GROUP_ID_NOT_FOUND => "`ottla group list` shows the groups there are",
+        ErrorCode::GROUP_ID_NOT_FOUND => "run `ottla group list` to see the existing groups",
         ErrorCode::NON_EMPTY_GROUP | ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC => {
-            "stop its members first: `ottla group describe GROUP` names them and their hosts"
+            "stop the group's consumers first; `ottla group describe GROUP` lists them with their hosts"
         }
         ErrorCode::TOPIC_AUTHORIZATION_FAILED
         | ErrorCode::GROUP_AUTHORIZATION_FAILED
         | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
         | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => {
-            "`ottla acl check USER OPERATION RESOURCE` says which rule decides, `ottla acl allow` adds one"
+            "run `ottla acl check USER OPERATION RESOURCE` to see the deciding ACL, and `ottla acl allow` to \
+             grant access"
         }
         ErrorCode::SECURITY_DISABLED => {
-            "the broker has no authorizer: set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+            "ACLs are disabled; to enable them, set \
+             authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+        }
+        ErrorCode::COORDINATOR_NOT_AVAILABLE => {
+            "the coordinator is unavailable; run `ottla doctor` to see which brokers are down"
         }
         ErrorCode::LEADER_NOT_AVAILABLE | ErrorCode::NOT_LEADER_OR_FOLLOWER => {
-            "the broker that leads the partition is not there; `ottla topic describe TOPIC` shows which one it is"
+            "the leader is unavailable; run `ottla doctor` to see which brokers are down"
         }
         _ => return None,
     })
@@ -198,12 +230,15 @@ mod tests {
         let text = Failure::from(unknown).explain("k:1");
         assert!(
             text.starts_with("ottla: topic t: UNKNOWN_TOPIC_OR_PARTITION (This server does not host")
-                && text.contains(".) [broker k:1]\n  `ottla topic list`"),
+                && text.contains(".) [broker k:1]\n  run `ottla topic list`"),
             "{text}"
         );
         let refused = ClientError::NoBroker { reason: "k:1: Connection refused".into() };
         let text = Failure::from(refused).explain("k:1");
-        assert!(text.starts_with("ottla: no broker answers: k:1: Connection refused\n  start a broker"), "{text}");
+        assert!(
+            text.starts_with("ottla: cannot connect to any broker: k:1: Connection refused\n  start a broker"),
+            "{text}"
+        );
         assert_eq!(Failure::Input("line 1 is bad".into()).explain("k:1"), "ottla: line 1 is bad\n");
     }
 

@@ -23,6 +23,7 @@ macro_rules! eprint {
 mod acl;
 mod admin;
 mod arguments;
+mod bounded;
 mod cert;
 mod clock;
 mod cluster;
@@ -31,45 +32,54 @@ mod config;
 mod connector;
 mod consume;
 mod doctor;
+mod examples;
 mod faces;
 mod failure;
 mod group;
 mod interrupts;
 mod json_file;
 mod log;
-mod newest;
+
 mod output;
 mod perf;
 mod print;
 mod produce;
+mod quorum_watch;
 mod quota;
 mod recover;
 mod reference;
 mod schema;
 mod small_file;
 mod snippet;
+mod static_users;
 mod stdin;
 mod subscription;
 mod table;
 mod target;
 mod topic;
 mod topic_apply;
+mod units;
 mod user;
 mod user_apply;
 
 use std::process::ExitCode;
 
 use clap_complete::Shell;
-use client::Target;
+use client::{Cluster, Target};
 
+use crate::acl::AclVerb;
 use crate::arguments::Verb;
 pub use crate::arguments::{Invocation, Tool, parse};
+use crate::config::ConfigVerb;
 use crate::faces::Properties;
 pub use crate::faces::{BrokerSettings, FaceCall, run as run_face};
 use crate::failure::{Failure, Outcome};
 use crate::log::LogVerb;
+use crate::quota::QuotaVerb;
 pub use crate::reference::command_lines;
-use crate::schema::{Registry, RegistryArgs};
+use crate::schema::{Decoder, Registry};
+use crate::topic::TopicVerb;
+use crate::user::UserVerb;
 
 /// How the tools introduce themselves to a broker.
 const CLIENT_ID: &str = "ottla-cli";
@@ -129,31 +139,48 @@ async fn work(verb: &Verb, target: &Target, properties: &Properties) -> Outcome 
         Verb::Perf(verb) => return perf::run(target, verb).await,
         _ => target.connect(CLIENT_ID).await?,
     };
-    let registry = |args: &RegistryArgs| Registry::find(args.registry.as_deref(), properties, &target.bootstrap);
+    let command = dispatch(verb, &cluster, target, properties);
+    if needs_controller(verb) { quorum_watch::guard(target, command).await } else { command.await }
+}
+
+/// Whether a command changes the cluster's metadata.
+fn needs_controller(verb: &Verb) -> bool {
     match verb {
-        Verb::Topic(verb) => topic::run(&cluster, verb).await,
+        Verb::Topic(verb) => !matches!(verb, TopicVerb::List(_) | TopicVerb::Describe(_) | TopicVerb::Purge(_)),
+        Verb::Config(verb) => !matches!(verb, ConfigVerb::Show(_)),
+        Verb::User(verb) => !matches!(verb, UserVerb::List(_)),
+        Verb::Acl(verb) => !matches!(verb, AclVerb::List(_) | AclVerb::Check(_)),
+        Verb::Quota(verb) => !matches!(verb, QuotaVerb::List(_)),
+        _ => false,
+    }
+}
+
+async fn dispatch(verb: &Verb, cluster: &Cluster, target: &Target, properties: &Properties) -> Outcome {
+    match verb {
+        Verb::Topic(verb) => topic::run(cluster, verb).await,
         // Whoever names no schema needs no registry, whatever the environment says of one.
         Verb::Produce(args) => {
-            let registry = if args.schema.is_some() { registry(&args.registry)? } else { None };
-            produce::run(&cluster, args, registry).await
+            let locate = || schema::locate(args.registry.registry.as_deref(), properties, target);
+            let registry = if args.schema.is_some() { locate()? } else { None };
+            produce::run(cluster, args, registry).await
         }
         Verb::Consume(args) => {
-            let registry = match registry(&args.registry) {
+            let registry = match Registry::find(args.registry.registry.as_deref(), properties, &target.bootstrap) {
                 // Records can be printed without it.
                 Err(why) if args.registry.registry.is_none() => {
-                    eprintln!("ottla: records are printed as they are: {why}");
+                    eprintln!("ottla: warning: records are printed without decoding: {why}");
                     None
                 }
                 found => found?,
             };
-            consume::run(&cluster, args, registry).await
+            consume::run(cluster, args, Decoder::new(registry).discovering(target, properties)).await
         }
-        Verb::Group(verb) => group::run(&cluster, verb).await,
-        Verb::Config(verb) => config::run(&cluster, verb).await,
-        Verb::User(verb) => user::run(&cluster, verb).await,
-        Verb::Acl(verb) => acl::run(&cluster, verb).await,
-        Verb::Quota(verb) => quota::run(&cluster, verb).await,
-        Verb::Cluster(output) => cluster::run(&cluster, *output).await,
+        Verb::Group(verb) => group::run(cluster, verb).await,
+        Verb::Config(verb) => config::run(cluster, verb).await,
+        Verb::User(verb) => user::run(cluster, verb).await,
+        Verb::Acl(verb) => acl::run(cluster, verb).await,
+        Verb::Quota(verb) => quota::run(cluster, verb).await,
+        Verb::Cluster(output) => cluster::run(cluster, *output).await,
         Verb::Doctor(_) | Verb::Perf(_) | Verb::Log(_) | Verb::Cert(_) | Verb::Recover(_) => Ok(()),
         Verb::Schema(_) | Verb::Snippet(_) | Verb::Connector(_) => Ok(()),
     }

@@ -14,15 +14,15 @@ const SHOWN_BYTES: usize = 120;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LogVerb {
-    /// Show segments, batches and records
+    /// Print the segments, record batches and records of a partition
     Dump(LogDumpArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct LogDumpArgs {
-    /// The directory of a partition, as DATA/TOPIC-0, or one of its .log files
+    /// A partition directory, such as DATA/TOPIC-0, or one of its .log files
     pub(crate) path: PathBuf,
-    /// Show the records of each batch too
+    /// Also print the records in each batch
     #[arg(long)]
     pub(crate) records: bool,
 }
@@ -38,7 +38,7 @@ pub(crate) fn dump(args: &LogDumpArgs) -> Outcome {
     out.flush()?;
     match is_sound {
         true => Ok(()),
-        false => Err(Failure::Input(format!("{}: not everything can be read", args.path.display()))),
+        false => Err(Failure::Input(format!("{}: the log contains corrupt data", args.path.display()))),
     }
 }
 
@@ -58,7 +58,7 @@ fn segments(path: &Path) -> Result<Vec<PathBuf>, Failure> {
     found.sort();
     if found.is_empty() {
         let text = format!(
-            "{}: no segment is here; give the directory of a partition, as DATA/TOPIC-0, or a .log file",
+            "{}: no log segments found; specify a partition directory, such as DATA/TOPIC-0, or a .log file",
             path.display()
         );
         return Err(Failure::Input(text));
@@ -78,7 +78,7 @@ fn show(out: &mut impl Write, path: &Path, with_records: bool) -> Result<bool, F
         is_sound &= batch.is_crc_valid();
         write_batch(out, &batch, position)?;
         if with_records && let Err(error) = write_records(out, &batch)? {
-            writeln!(out, "    BROKEN: {error}")?;
+            writeln!(out, "    CORRUPT: {error}")?;
             is_sound = false;
         }
         position += batch.size_bytes() as u64;
@@ -86,7 +86,7 @@ fn show(out: &mut impl Write, path: &Path, with_records: bool) -> Result<bool, F
     }
     writeln!(out, "  {count} records")?;
     if position < size {
-        writeln!(out, "  BROKEN: {} bytes from position {position} on are no batch", size - position)?;
+        writeln!(out, "  CORRUPT: {} bytes at position {position} are not a valid record batch", size - position)?;
         is_sound = false;
     }
     Ok(is_sound)
@@ -111,7 +111,7 @@ fn write_batch(out: &mut impl Write, batch: &Batch<'_>, position: u64) -> io::Re
     for (is_so, word) in [
         (batch.is_transactional(), "transactional"),
         (batch.is_control(), "control"),
-        (!batch.is_crc_valid(), "BROKEN: its checksum is another"),
+        (!batch.is_crc_valid(), "CORRUPT: CRC mismatch"),
     ] {
         if is_so {
             write!(out, "  {word}")?;
@@ -195,18 +195,18 @@ mod tests {
     fn what_is_broken_is_said_and_where() {
         let whole = segment();
         let (text, is_sound) = shown_of(&whole[..whole.len() - 1], false);
-        assert!(!is_sound && text.contains("BROKEN") && text.contains("2 records"), "{text}");
+        assert!(!is_sound && text.contains("CORRUPT") && text.contains("2 records"), "{text}");
         let mut flipped = whole;
         flipped[70] ^= 1;
         let (text, is_sound) = shown_of(&flipped, false);
-        assert!(!is_sound && text.contains("BROKEN: its checksum is another"), "{text}");
+        assert!(!is_sound && text.contains("CORRUPT: CRC mismatch"), "{text}");
     }
 
     #[test]
     fn a_path_without_segments_says_what_to_give() {
         let directory = tempfile::tempdir().unwrap();
         let refused = segments(directory.path()).unwrap_err().to_string();
-        assert!(refused.contains("the directory of a partition"), "{refused}");
+        assert!(refused.contains("specify a partition directory"), "{refused}");
         assert!(segments(&directory.path().join("gone")).is_err());
     }
 }

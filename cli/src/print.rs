@@ -3,14 +3,14 @@
 use std::io::{self, Write};
 
 use bytes::Bytes;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use client::FetchedRecord;
 use readable::csv::{Cell, Row};
 use serde::Serialize;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct PrintArgs {
-    /// Print the key, and a tab, before the value
+    /// Print the key before the value, separated by a tab
     #[arg(long)]
     pub(crate) print_key: bool,
     /// Print the partition
@@ -19,18 +19,41 @@ pub(crate) struct PrintArgs {
     /// Print the offset
     #[arg(long)]
     pub(crate) print_offset: bool,
-    /// Print the timestamp, ms since 1970-01-01 UTC
+    /// Print the timestamp in epoch milliseconds
     #[arg(long)]
     pub(crate) print_timestamp: bool,
-    /// Print the headers, as name:value,name:value
+    /// Print the headers as name:value,name:value
     #[arg(long)]
     pub(crate) print_headers: bool,
-    /// Print one JSON object a line, with everything
+    /// Print each record with its metadata as one line of JSON (same as -o json)
     #[arg(long, conflicts_with_all = ["print_key", "print_partition", "print_offset", "print_timestamp", "print_headers"])]
     pub(crate) json: bool,
-    /// Print a table for spreadsheets; a text that would be a formula has an apostrophe before it
+    /// Print CSV (same as -o csv); text that a spreadsheet would run as a formula is prefixed with an apostrophe
     #[arg(long, conflicts_with_all = ["json", "print_key", "print_partition", "print_offset", "print_timestamp", "print_headers"])]
     pub(crate) csv: bool,
+    /// Output format [default: text]
+    #[arg(short, long, value_enum, value_name = "FORMAT", conflicts_with_all = ["json", "csv"])]
+    pub(crate) output: Option<RecordFormat>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum RecordFormat {
+    #[value(alias = "table")]
+    Text,
+    #[value(alias = "jsonl")]
+    Json,
+    Csv,
+}
+
+impl PrintArgs {
+    pub(crate) fn format(&self) -> RecordFormat {
+        match self.output {
+            Some(format) => format,
+            None if self.json => RecordFormat::Json,
+            None if self.csv => RecordFormat::Csv,
+            None => RecordFormat::Text,
+        }
+    }
 }
 
 #[derive(Serialize)]
@@ -57,7 +80,7 @@ pub(crate) fn write_record(
     args: &PrintArgs,
     record: &FetchedRecord,
 ) -> io::Result<()> {
-    if args.json {
+    if args.format() == RecordFormat::Json {
         serde_json::to_writer(&mut *out, &json(record))?;
         return out.write_all(b"\n");
     }
@@ -169,6 +192,7 @@ mod tests {
             print_headers: false,
             json: false,
             csv: false,
+            output: None,
         }
     }
 
@@ -186,6 +210,7 @@ mod tests {
             print_headers: true,
             json: false,
             csv: false,
+            output: None,
         };
         let expected = "Timestamp:7\tPartition:1\tOffset:42\ta:1,b:null\tk\tv\n";
         assert_eq!(printed(all.clone(), Some("k"), &[("a", Some("1")), ("b", None)]), expected);

@@ -17,26 +17,27 @@ use crate::stdin;
 
 #[derive(Debug, Args)]
 pub(crate) struct ProduceArgs {
+    /// Topic to produce to
     pub(crate) topic: String,
-    /// Give each record this header; may be repeated
+    /// Add this header to every record (repeatable)
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = key_value)]
     pub(crate) headers: Vec<String>,
-    /// Split each line at the first occurrence into key and value
+    /// Split each line into key and value at the first occurrence of this separator
     #[arg(short = 'k', long, value_name = "TEXT")]
     pub(crate) key_separator: Option<String>,
-    /// Who must have a record before it counts as written
-    #[arg(long, value_name = "WHO", default_value = "all", value_parser = acks)]
+    /// Required acknowledgements: all, 1 (leader only) or 0 (none)
+    #[arg(long, value_name = "ACKS", default_value = "all", value_parser = acks)]
     pub(crate) acks: Acks,
-    /// none, gzip, snappy, lz4 or zstd
+    /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(short = 'z', long, value_name = "CODEC", default_value = "none", value_parser = codec)]
     pub(crate) compression: Codec,
-    /// Write to this partition [default: by key as Java's producer does; without one, spread]
+    /// Produce to this partition [default: hash the key as the Java producer does, and spread records without a key]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     pub(crate) partition: Option<i32>,
-    /// Let the broker drop what a retry sends twice; needs --acks all
+    /// Enable idempotence, so that retries do not create duplicates; requires --acks all
     #[arg(long)]
     pub(crate) idempotent: bool,
-    /// Take each value for JSON, and write it as this schema says; one of a file is registered for the topic
+    /// Parse each value as JSON and serialize it with this schema; a schema file is first registered as TOPIC-value
     #[arg(long, value_name = "SUBJECT[:VERSION]|FILE")]
     pub(crate) schema: Option<String>,
     #[command(flatten)]
@@ -73,7 +74,11 @@ pub(crate) async fn run(cluster: &Cluster, args: &ProduceArgs, registry: Option<
     let encoder = match (&args.schema, registry) {
         (None, _) => None,
         (Some(schema), Some(registry)) => Some(Encoder::find(&registry.needed(), &args.topic, schema)?),
-        (Some(_), None) => return Err(Failure::Input("--schema needs a registry, and it is said to be none".into())),
+        (Some(_), None) => {
+            return Err(Failure::Input(
+                "--schema requires a Schema Registry, but the registry is set to none; set --registry URL".into(),
+            ));
+        }
     };
     let writing = Writing {
         topic: &args.topic,
@@ -96,8 +101,9 @@ pub(crate) async fn run(cluster: &Cluster, args: &ProduceArgs, registry: Option<
     let read = |line: Bytes, number| match &args.key_separator {
         None => Ok(Line { key: None, value: value(line, number)?, headers: headers.clone() }),
         Some(separator) => {
-            let (key, rest) = split(&line, separator)
-                .ok_or_else(|| Failure::Input(format!("line {number} has no {separator:?} between key and value")))?;
+            let (key, rest) = split(&line, separator).ok_or_else(|| {
+                Failure::Input(format!("line {number} does not contain the key separator {separator:?}"))
+            })?;
             Ok(Line { key: Some(key), value: value(rest, number)?, headers: headers.clone() })
         }
     };

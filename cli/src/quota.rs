@@ -18,10 +18,12 @@ const OTHERS: &str = "*";
 #[derive(Debug, Subcommand)]
 pub(crate) enum QuotaVerb {
     /// List all quotas
+    #[command(visible_alias = "ls")]
     List(OutputArgs),
-    /// Limit a user, a client id, both together, or an address
+    /// Set quotas for a user, a client ID, a combination of both, or an IP address
     Set(QuotaSetArgs),
-    /// Take limits away
+    /// Remove quotas
+    #[command(visible_alias = "delete")]
     Unset(QuotaUnsetArgs),
 }
 
@@ -29,7 +31,8 @@ pub(crate) enum QuotaVerb {
 pub(crate) struct QuotaSetArgs {
     #[command(flatten)]
     whose: WhoseArgs,
-    /// producer-byte-rate, consumer-byte-rate and controller-mutation-rate a second, request-percentage; of an address connection-creation-rate
+    /// Quotas to set: producer-byte-rate and consumer-byte-rate (per second, such as 10MiB), controller-mutation-rate
+    /// and request-percentage, or connection-creation-rate with --ip
     #[arg(required = true, value_name = "LIMIT=NUMBER", value_parser = limit)]
     limits: Vec<(String, f64)>,
 }
@@ -38,6 +41,7 @@ pub(crate) struct QuotaSetArgs {
 pub(crate) struct QuotaUnsetArgs {
     #[command(flatten)]
     whose: WhoseArgs,
+    /// Quotas to remove, such as producer-byte-rate
     #[arg(required = true, value_name = "LIMIT")]
     limits: Vec<String>,
 }
@@ -46,13 +50,13 @@ pub(crate) struct QuotaUnsetArgs {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
 struct WhoseArgs {
-    /// Of this user, or * for all who have none of their own
+    /// User name, or * for the default user quota
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// Of this client id, or * for all that have none of their own
+    /// Client ID, or * for the default client quota
     #[arg(long, value_name = "ID")]
     client_id: Option<String>,
-    /// Of this address, or * for all that have none of their own
+    /// IP address, or * for the default IP quota
     #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["user", "client_id"])]
     ip: Option<String>,
 }
@@ -67,9 +71,11 @@ impl WhoseArgs {
 
 /// For clap.
 fn limit(text: &str) -> Result<(String, f64), String> {
-    let wrong = || "write it as producer-byte-rate=1000000".to_owned();
+    let wrong = || "expected NAME=NUMBER, such as producer-byte-rate=1000000 or producer-byte-rate=1MiB".to_owned();
     let (key, limit) = text.split_once('=').ok_or_else(wrong)?;
-    Ok((kafkas(key), limit.trim().parse().map_err(|_| wrong())?))
+    let key = kafkas(key);
+    let limit = if key.ends_with("_byte_rate") { crate::units::size_bytes(limit)? } else { limit.to_owned() };
+    Ok((key, limit.trim().parse().map_err(|_| wrong())?))
 }
 
 /// The same with underscores.
@@ -90,7 +96,7 @@ pub(crate) async fn run(cluster: &Cluster, verb: &QuotaVerb) -> Outcome {
     let entity = whose.entity();
     quotas::alter(cluster, &entity, changes).await?;
     let named = |(kind, name): &Part<'_>| format!("{kind} {}", if name.is_empty() { OTHERS } else { name });
-    say(&format!("changed the quota of {}\n", entity.iter().map(named).collect::<Vec<_>>().join(", ")))
+    say(&format!("updated the quotas of {}\n", entity.iter().map(named).collect::<Vec<_>>().join(", ")))
 }
 
 #[derive(Serialize)]

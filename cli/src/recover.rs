@@ -14,10 +14,10 @@ use crate::table::Table;
 
 #[derive(Debug, Args)]
 pub(crate) struct RecoverArgs {
-    /// The data directory (log.dirs) of a node that is stopped
+    /// The data directory (log.dirs) of a stopped node
     #[arg(value_name = "DATA_DIR")]
     dir: PathBuf,
-    /// Change the directory. Without this flag the command only shows what it would do
+    /// Perform the recovery; without this flag, the command only prints the plan
     #[arg(long)]
     execute: bool,
     #[command(flatten)]
@@ -129,7 +129,7 @@ impl Report {
         ];
         let at_risk = self.partitions.iter().filter(|partition| !partition.risks.is_empty()).count();
         if at_risk > 0 {
-            losses.push(format!("records of the partitions with a risk above ({at_risk})"));
+            losses.push(format!("records in the partitions that have a risk listed above ({at_risk})"));
         }
         if self.unreadable_metadata_entries > 0 {
             losses.push(format!(
@@ -139,7 +139,7 @@ impl Report {
         }
         if !self.stray_partitions.is_empty() {
             losses.push(format!(
-                "partitions of topics that the metadata lacks, which are set aside: {}",
+                "partitions of topics that are missing from the metadata (their files are moved aside): {}",
                 self.stray_partitions.join(", ")
             ));
         }

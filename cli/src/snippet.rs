@@ -15,10 +15,10 @@ use crate::small_file::read_text;
 
 #[derive(Debug, Args)]
 pub(crate) struct SnippetArgs {
-    /// For which client
+    /// Client library or tool
     #[arg(value_name = "CLIENT", value_parser = PossibleValuesParser::new(snippets::names()))]
     client: String,
-    /// The topic that it writes to
+    /// Topic name to use in the snippet
     #[arg(long, value_name = "NAME", default_value = "orders")]
     topic: String,
 }
@@ -28,7 +28,8 @@ pub(crate) fn run(args: &SnippetArgs, properties: &Properties, target: &Target) 
     let login = match login {
         Some(login) if login.mechanism() == Mechanism::OAuthBearer => {
             return Err(Failure::Input(
-                "tokens come from somebody else, who says how a program gets them: there is no snippet for OAUTHBEARER"
+                "no snippet is available for OAUTHBEARER, because obtaining a token depends on your identity \
+                 provider"
                     .into(),
             ));
         }
@@ -46,7 +47,7 @@ pub(crate) fn run(args: &SnippetArgs, properties: &Properties, target: &Target) 
     let left = left_to_do(&text, properties, access.authority.is_some());
     if !left.is_empty() {
         // Not among what goes into a file.
-        eprintln!("\nottla: still to do: {}", left.join("; "));
+        eprintln!("\nottla: next steps: {}", left.join("; "));
     }
     Ok(())
 }
@@ -55,12 +56,12 @@ pub(crate) fn run(args: &SnippetArgs, properties: &Properties, target: &Target) 
 fn left_to_do(text: &str, properties: &Properties, is_authority_pem: bool) -> Vec<String> {
     let has = |word: &str| text.contains(word);
     let named = properties.get("ssl.truststore.location").or_else(|| properties.get("ssl.ca.location"));
-    let authority = named.filter(|_| is_authority_pem).unwrap_or("the authority's certificate");
+    let authority = named.filter(|_| is_authority_pem).unwrap_or("the CA certificate");
     let all = [
-        has("PASSWORD").then(|| "put the password where PASSWORD stands".to_owned()),
-        has("ca.pem").then(|| format!("copy {authority} to ca.pem beside it")),
+        has("PASSWORD").then(|| "replace PASSWORD with the user's password".to_owned()),
+        has("ca.pem").then(|| format!("copy {authority} to ca.pem in the same directory")),
         has("client.pem").then(|| "copy the client's certificate and key to client.pem".to_owned()),
-        has("client.crt").then(|| "copy the client's certificate to client.crt, its key to client.key".to_owned()),
+        has("client.crt").then(|| "copy the client's certificate to client.crt and its key to client.key".to_owned()),
     ];
     all.into_iter().flatten().collect()
 }

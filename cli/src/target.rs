@@ -8,7 +8,7 @@ use crate::faces::Properties;
 use crate::failure::Failure;
 
 /// Where the tools look for a broker when they are not told.
-const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
+pub(crate) const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 
 /// What our own verbs were told: the cluster, and all properties, which may say where else to go.
 ///

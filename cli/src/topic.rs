@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::io::IsTerminal;
 
 use clap::{Args, Subcommand};
 use client::{ClientError, Cluster, PartitionMetadata, StartOffset, TopicMetadata, TopicPartition, list_offsets};
@@ -11,60 +12,76 @@ use serde::Serialize;
 
 use crate::admin;
 use crate::admin::configs::{Kind, source};
-use crate::admin::records;
 use crate::admin::topics::{self, BROKERS_DEFAULT};
-use crate::arguments::{OutputArgs, key_value};
+use crate::admin::{available, records};
+use crate::arguments::OutputArgs;
 use crate::failure::{Outcome, keep};
 use crate::output::{commas, or_nothing, print_as, say};
+use crate::quorum_watch::warn_if_stale;
 use crate::table::Table;
 use crate::topic_apply::{self, TopicApplyArgs};
+use crate::units::config_entry;
+
+/// Topics that `topic list` warns about by name.
+const WARNINGS_MAX: usize = 10;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TopicVerb {
     /// Create a topic
     Create(TopicCreateArgs),
     /// List topics
+    #[command(visible_alias = "ls")]
     List(TopicListArgs),
-    /// Show partitions, leaders, offsets and settings of topics
+    /// Show the partitions, leaders, ISRs, offsets and configuration of topics
     Describe(TopicDescribeArgs),
-    /// Give a topic more partitions
+    /// Increase the partition count of a topic
+    #[command(visible_alias = "add-partitions")]
     Grow(TopicGrowArgs),
-    /// Delete the records of a topic, and keep the topic
+    /// Change the configuration or the partition count of a topic
+    Alter(TopicAlterArgs),
+    /// Delete records from a topic without deleting the topic
+    #[command(visible_alias = "delete-records")]
     Purge(TopicPurgeArgs),
     /// Delete topics and all their records
+    #[command(visible_alias = "rm")]
     Delete(TopicDeleteArgs),
-    /// Make topics what files declare: Strimzi's KafkaTopic, or a list under `topics:`
+    /// Create and update topics from YAML or JSON files (Strimzi KafkaTopic resources, or a `topics:` list)
     Apply(TopicApplyArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct TopicCreateArgs {
+    /// Topic name
     pub(crate) name: String,
     /// Number of partitions [default: the broker's num.partitions]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub(crate) partitions: Option<i32>,
-    /// Number of replicas [default: the broker's default.replication.factor]
+    /// Replication factor [default: the broker's default.replication.factor]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     pub(crate) replication_factor: Option<i16>,
-    /// Set one topic setting, such as retention.ms=60000; may be repeated
-    #[arg(short, long, value_name = "KEY=VALUE", value_parser = key_value)]
+    /// Set a topic config, such as retention.ms=7d or segment.bytes=1GiB (repeatable)
+    #[arg(short, long, value_name = "KEY=VALUE", value_parser = config_entry)]
     pub(crate) config: Vec<String>,
-    /// Succeed when the topic exists already
+    /// Do not fail if the topic already exists
     #[arg(long)]
     pub(crate) if_not_exists: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct TopicListArgs {
-    /// Show the cluster's own topics too
+    /// Include internal topics
     #[arg(long)]
     pub(crate) internal: bool,
+    /// Add a STATUS column that counts offline and under-replicated partitions [default: only on a terminal]
+    #[arg(long)]
+    pub(crate) status: bool,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct TopicDescribeArgs {
+    /// Topic names
     #[arg(required = true, value_name = "NAME")]
     pub(crate) names: Vec<String>,
     #[command(flatten)]
@@ -73,28 +90,47 @@ pub(crate) struct TopicDescribeArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct TopicGrowArgs {
+    /// Topic name
     pub(crate) name: String,
-    /// Number of partitions in all; keys then go to others than before
+    /// New total partition count; this changes which partition a key maps to
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub(crate) partitions: i32,
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct TopicPurgeArgs {
+#[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
+pub(crate) struct TopicAlterArgs {
+    /// Topic name
     pub(crate) name: String,
-    /// Only of this partition
+    /// Increase the partition count to N; this changes which partition a key maps to
+    #[arg(short, long, value_name = "N", group = "change", value_parser = clap::value_parser!(i32).range(1..))]
+    pub(crate) partitions: Option<i32>,
+    /// Set a topic config, such as retention.ms=7d (repeatable)
+    #[arg(short, long, value_name = "KEY=VALUE", group = "change", value_parser = config_entry)]
+    pub(crate) config: Vec<String>,
+    /// Reset a topic config to its default (repeatable)
+    #[arg(long, value_name = "KEY", group = "change")]
+    pub(crate) delete_config: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct TopicPurgeArgs {
+    /// Topic name
+    pub(crate) name: String,
+    /// Delete records only from this partition
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     pub(crate) partition: Option<i32>,
-    /// Keep the records from this offset on
+    /// Delete only the records before this offset
     #[arg(long, value_name = "OFFSET", requires = "partition", value_parser = clap::value_parser!(i64).range(0..))]
     pub(crate) before: Option<i64>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct TopicDeleteArgs {
+    /// Topic names
     #[arg(required = true, value_name = "NAME")]
     pub(crate) names: Vec<String>,
-    /// Succeed when a topic does not exist
+    /// Do not fail if a topic does not exist
     #[arg(long)]
     pub(crate) if_exists: bool,
 }
@@ -105,6 +141,7 @@ pub(crate) async fn run(cluster: &Cluster, verb: &TopicVerb) -> Outcome {
         TopicVerb::List(args) => list(cluster, args).await,
         TopicVerb::Describe(args) => describe(cluster, args).await,
         TopicVerb::Grow(args) => grow(cluster, args).await,
+        TopicVerb::Alter(args) => alter(cluster, args).await,
         TopicVerb::Purge(args) => purge(cluster, args).await,
         TopicVerb::Delete(args) => delete(cluster, args).await,
         TopicVerb::Apply(args) => topic_apply::run(cluster, args).await,
@@ -125,7 +162,7 @@ async fn create(cluster: &Cluster, args: &TopicCreateArgs) -> Outcome {
     };
     let topic = match topics::create(cluster, topic, false).await {
         Err(error) if error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) && args.if_not_exists => {
-            return say(&format!("topic {} exists already\n", args.name));
+            return say(&format!("topic {} already exists\n", args.name));
         }
         created => created?,
     };
@@ -148,29 +185,62 @@ struct ListedTopic {
     partitions: usize,
     replication_factor: usize,
     internal: bool,
+    offline_partitions: usize,
+    under_replicated_partitions: usize,
+    /// The cluster has no active controller, so the two counts are only the last known ones.
+    stale: bool,
+}
+
+impl ListedTopic {
+    fn problem(&self) -> Option<String> {
+        let counts = [(self.offline_partitions, "offline"), (self.under_replicated_partitions, "under-replicated")];
+        let problems: Vec<String> =
+            counts.iter().filter(|(count, _)| *count > 0).map(|(count, state)| format!("{count} {state}")).collect();
+        (!problems.is_empty()).then(|| problems.join(", "))
+    }
 }
 
 async fn list(cluster: &Cluster, args: &TopicListArgs) -> Outcome {
+    let stale = warn_if_stale(cluster).await;
     let mut topics = Vec::new();
     for topic in cluster.topics(None).await? {
         let topic = topic?;
         if !topic.is_internal || args.internal {
+            let led = || topic.partitions.iter().filter(|partition| partition.leader.is_some());
             topics.push(ListedTopic {
                 name: topic.name.to_string(),
                 partitions: topic.partitions.len(),
                 replication_factor: replication_factor(&topic),
                 internal: topic.is_internal,
+                offline_partitions: topic.partitions.len() - led().count(),
+                under_replicated_partitions: led().filter(|one| one.isr.len() < one.replicas.len()).count(),
+                stale,
             });
         }
     }
     topics.sort_by(|a, b| a.name.cmp(&b.name));
+    // Scripts read three columns, so a pipe gets the fourth only on request.
+    let has_status = args.status || std::io::stdout().is_terminal();
     print_as(args.output, &topics, |topics| {
-        let mut table = Table::new(&["NAME", "PARTITIONS", "REPLICAS"]);
+        let headings = ["NAME", "PARTITIONS", "REPLICAS", "STATUS"];
+        let mut table = Table::new(if has_status { &headings } else { &headings[..3] });
         for topic in topics {
-            table.row([topic.name.clone(), topic.partitions.to_string(), topic.replication_factor.to_string()]);
+            let status = topic.problem().unwrap_or_else(|| if stale { "unknown" } else { "ok" }.to_owned());
+            table.row([topic.name.clone(), topic.partitions.to_string(), topic.replication_factor.to_string(), status]);
         }
         table.to_string()
-    })
+    })?;
+    if !has_status {
+        topics.sort_by_key(|topic| (topic.internal, topic.offline_partitions == 0));
+        let mut problems = topics.iter().filter_map(|topic| Some((topic, topic.problem()?)));
+        for (topic, problem) in problems.by_ref().take(WARNINGS_MAX) {
+            eprintln!("ottla: warning: topic {}: {problem} of {} partitions", topic.name, topic.partitions);
+        }
+        if let more @ 1.. = problems.count() {
+            eprintln!("ottla: warning: {more} more topics are affected; add --status to see all");
+        }
+    }
+    Ok(())
 }
 
 fn replication_factor(topic: &TopicMetadata) -> usize {
@@ -202,6 +272,7 @@ struct DescribedPartition {
 }
 
 async fn describe(cluster: &Cluster, args: &TopicDescribeArgs) -> Outcome {
+    warn_if_stale(cluster).await;
     let mut topics = Vec::new();
     for name in &args.names {
         topics.push(describe_one(cluster, name).await?);
@@ -211,11 +282,15 @@ async fn describe(cluster: &Cluster, args: &TopicDescribeArgs) -> Outcome {
 
 async fn describe_one(cluster: &Cluster, name: &str) -> Result<DescribedTopic, ClientError> {
     let topic = cluster.topic(name).await?;
-    let with_leader = topic.partitions.iter().filter(|partition| partition.leader.is_some());
-    let places: Vec<_> =
-        with_leader.map(|partition| TopicPartition::new(topic.name.clone(), partition.index)).collect();
+    let all: Vec<_> = topic.all_partitions().collect();
+    let available::Offsets { found: next, unavailable } =
+        available::offsets(cluster, &all, StartOffset::Latest).await?;
+    if !unavailable.is_empty() {
+        eprintln!("ottla: warning: offsets are unknown: {}", available::unavailable(&unavailable));
+    }
+    let places: Vec<_> = next.keys().cloned().collect();
     let first = list_offsets(cluster, &places, StartOffset::Earliest).await?;
-    let next = list_offsets(cluster, &places, StartOffset::Latest).await?;
+
     let mut elrs = elrs(cluster, name).await?;
     let partition = |partition: &PartitionMetadata| {
         let place = TopicPartition::new(topic.name.clone(), partition.index);
@@ -271,7 +346,8 @@ fn show(topic: &DescribedTopic) -> String {
         // Writing to a string cannot fail.
         let _ = write!(text, "  {part}");
     }
-    let mut table = Table::new(&["PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "ELR", "FIRST", "NEXT"]);
+    let mut table =
+        Table::new(&["PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "ELR", "START-OFFSET", "END-OFFSET"]);
     for partition in &topic.partitions {
         table.row([
             partition.partition.to_string(),
@@ -289,7 +365,22 @@ fn show(topic: &DescribedTopic) -> String {
 
 async fn grow(cluster: &Cluster, args: &TopicGrowArgs) -> Outcome {
     topics::grow(cluster, &args.name, args.partitions, None, false).await?;
-    say(&format!("topic {} has {} partitions now\n", args.name, args.partitions))
+    say(&format!("topic {} now has {} partitions\n", args.name, args.partitions))
+}
+
+async fn alter(cluster: &Cluster, args: &TopicAlterArgs) -> Outcome {
+    let set = args.config.iter().filter_map(|entry| entry.split_once('='));
+    let set = set.map(|(key, value)| (key.trim().to_owned(), Some(value.trim().to_owned())));
+    let changes: Vec<_> = set.chain(args.delete_config.iter().map(|key| (key.clone(), None))).collect();
+    // Added partitions cannot be removed, so the configuration, which may be rejected, goes first.
+    if !changes.is_empty() {
+        admin::configs::alter(cluster, Kind::Topic, &args.name, changes, false).await?;
+        say(&format!("updated the configuration of topic {}\n", args.name))?;
+    }
+    match args.partitions {
+        Some(partitions) => grow(cluster, &TopicGrowArgs { name: args.name.clone(), partitions }).await,
+        None => Ok(()),
+    }
 }
 
 async fn purge(cluster: &Cluster, args: &TopicPurgeArgs) -> Outcome {
@@ -304,7 +395,7 @@ async fn purge(cluster: &Cluster, args: &TopicPurgeArgs) -> Outcome {
     let mut failure = Ok(());
     for (place, result) in records::delete(cluster, &before).await? {
         match result {
-            Ok(first) => say(&format!("{place} begins at offset {first} now\n"))?,
+            Ok(first) => say(&format!("{place} now starts at offset {first}\n"))?,
             Err(error) => keep(&mut failure, error),
         }
     }

@@ -13,6 +13,7 @@ use crate::arguments::OutputArgs;
 use crate::failure::{Failure, Outcome, keep};
 use crate::output::{or_nothing, print_as, say};
 use crate::small_file::read_text;
+use crate::static_users;
 use crate::table::Table;
 use crate::user_apply::{self, UserApplyArgs};
 
@@ -25,34 +26,38 @@ const LETTERS: &[u8; 56] = b"abcdefghijkmnopqrstuvwxyzABCDEFGHJKLMNPQRSTUVWXYZ23
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserVerb {
-    /// List users who can log in with a password
+    /// List the users that have SCRAM credentials
+    #[command(visible_alias = "ls")]
     List(OutputArgs),
-    /// Let a user log in; the password is made and printed when none is given
+    /// Create a SCRAM user; generates and prints a password if none is given
     Create(PasswordArgs),
-    /// Give a user another password, made and printed when none is given
+    /// Change a user's password; generates and prints one if none is given
     SetPassword(PasswordArgs),
-    /// Take a user's passwords away
+    /// Delete users' SCRAM credentials
+    #[command(visible_alias = "rm")]
     Delete {
+        /// User names
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
     },
-    /// Make users what files declare: Strimzi's KafkaUser, with access rules and quotas
+    /// Create and update users, ACLs and quotas from Strimzi KafkaUser resources
     Apply(UserApplyArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct PasswordArgs {
+    /// User name
     pub(crate) name: String,
-    /// The password's file, or - for standard input; a line break at its end is not part of it
+    /// Read the password from this file, or - for standard input; a trailing newline is ignored
     #[arg(long, value_name = "FILE|-")]
     pub(crate) password_file: Option<PathBuf>,
-    /// The password itself, which others on this machine may see while this runs
+    /// The password; other users of this machine can see it in the process list, so prefer --password-file
     #[arg(long, value_name = "TEXT", conflicts_with = "password_file")]
     pub(crate) password: Option<String>,
-    /// Only for this mechanism; may be repeated [default: both]
+    /// Set the credential only for this mechanism (repeatable) [default: both]
     #[arg(long, value_enum, value_name = "MECHANISM")]
     pub(crate) mechanism: Vec<Scram>,
-    /// How often the password goes through the hash, up to 16384: more is slower to guess, and to log in
+    /// PBKDF2 iterations, from 4096 to 16384; more iterations slow down both password guessing and authentication
     #[arg(long, value_name = "N", default_value_t = ITERATIONS, value_parser = clap::value_parser!(u32).range(4096..=16_384))]
     pub(crate) iterations: u32,
     #[command(flatten)]
@@ -86,15 +91,18 @@ pub(crate) async fn run(cluster: &Cluster, verb: &UserVerb) -> Outcome {
             if exists(cluster, &args.name).await? {
                 let name = &args.name;
                 return Err(Failure::Input(format!(
-                    "user {name} exists already; `ottla user set-password {}` changes the password",
+                    "user {name} already exists; to change the password, run `ottla user set-password {}`",
                     ShellOperand(name)
                 )));
+            }
+            if let Some(notice) = static_users::refusal(cluster, &args.name, "change the configured password").await {
+                eprintln!("ottla: warning: {notice}");
             }
             give_password(cluster, args, "created").await
         }
         UserVerb::SetPassword(args) => match exists(cluster, &args.name).await? {
             true => give_password(cluster, args, "changed").await,
-            false => Err(unknown(&args.name)),
+            false => Err(unknown(cluster, &args.name, "change the password").await),
         },
         UserVerb::Delete { names } => delete(cluster, names).await,
         UserVerb::Apply(args) => user_apply::run(cluster, args).await,
@@ -116,6 +124,10 @@ async fn list(cluster: &Cluster, output: OutputArgs) -> Outcome {
         let of = |mechanism| credentials.iter().find(|(known, _)| *known == mechanism).map(|(_, count)| *count);
         let (scram_sha_256, scram_sha_512) = (of(Mechanism::ScramSha256), of(Mechanism::ScramSha512));
         users.push(ListedUser { name, scram_sha_256, scram_sha_512 });
+    }
+    let configured = static_users::names(cluster).await;
+    if !configured.is_empty() {
+        eprintln!("ottla: not listed, because they are defined in OTTLA_USERS: {}", configured.join(", "));
     }
     print_as(output, &users, |users| {
         let mut table = Table::new(&["NAME", "SCRAM-SHA-256", "SCRAM-SHA-512"]);
@@ -142,8 +154,10 @@ async fn described(cluster: &Cluster, name: &str) -> Result<Option<Described>, F
     }
 }
 
-fn unknown(name: &str) -> Failure {
-    Failure::Input(format!("there is no user {name}; `ottla user list` shows those who have a password"))
+async fn unknown(cluster: &Cluster, name: &str, action: &str) -> Failure {
+    static_users::refusal(cluster, name, action).await.unwrap_or_else(|| {
+        Failure::Input(format!("user {name} does not exist; run `ottla user list` to see the SCRAM users"))
+    })
 }
 
 #[derive(Serialize)]
@@ -204,13 +218,13 @@ fn read_password(file: &PathBuf) -> Result<Secret, Failure> {
     let invalid = |cause: &str| Err(Failure::Input(format!("{}: {cause}", file.display())));
     let password = declared::without_blank_end(&text);
     if declared::is_blank(password) {
-        return invalid("there is no password in it");
+        return invalid("the password is empty");
     }
     if password.contains(['\n', '\r']) {
-        return invalid("it has more than one line; write just the password into it");
+        return invalid("found more than one line; the file must contain only the password");
     }
     if password.trim() != password {
-        eprintln!("ottla: {}: the white space around the password is part of it", file.display());
+        eprintln!("ottla: warning: {}: leading and trailing whitespace is part of the password", file.display());
     }
     Ok(Secret::new(password))
 }
@@ -219,7 +233,8 @@ pub(crate) fn make_password() -> Result<Secret, Failure> {
     let mut password = String::new();
     while password.len() < PASSWORD_LENGTH {
         let mut random = [0; PASSWORD_LENGTH];
-        getrandom::fill(&mut random).map_err(|error| Failure::Input(format!("no random password: {error}")))?;
+        getrandom::fill(&mut random)
+            .map_err(|error| Failure::Input(format!("cannot generate a random password: {error}")))?;
         // What is beyond the last whole round of letters would make some of them likelier.
         let fair = random.iter().filter(|byte| usize::from(**byte) < 256 / LETTERS.len() * LETTERS.len());
         let letters = fair.map(|byte| char::from(LETTERS[usize::from(*byte) % LETTERS.len()]));
@@ -233,13 +248,16 @@ async fn delete(cluster: &Cluster, names: &[String]) -> Outcome {
     let mut outcome = Ok(());
     for name in names {
         let Some((_, Ok(credentials))) = described(cluster, name).await? else {
-            keep(&mut outcome, unknown(name));
+            keep(&mut outcome, unknown(cluster, name, "delete the user").await);
             continue;
         };
         for (mechanism, _) in credentials {
             scram::alter(&connection, name, &[], &[mechanism]).await?;
         }
-        say(&format!("deleted user {name}; access rules about it stay: `ottla acl remove {}`\n", ShellOperand(name)))?;
+        say(&format!(
+            "deleted user {name}; to remove the user's ACLs too, run `ottla acl remove {}`\n",
+            ShellOperand(name)
+        ))?;
     }
     outcome
 }
@@ -264,7 +282,9 @@ mod tests {
             file.write_all(written.as_bytes()).unwrap();
             assert_eq!(read_password(&file.path().to_owned()).unwrap().reveal(), read);
         }
-        for (written, cause) in [("", "no password"), (" \n", "no password"), ("# mine\na\n", "more than one line")] {
+        for (written, cause) in
+            [("", "password is empty"), (" \n", "password is empty"), ("# mine\na\n", "more than one line")]
+        {
             let mut file = tempfile::NamedTempFile::new().unwrap();
             file.write_all(written.as_bytes()).unwrap();
             assert!(read_password(&file.path().to_owned()).unwrap_err().to_string().contains(cause), "{written:?}");

@@ -26,10 +26,10 @@ const USER: &str = "user";
 
 #[derive(Debug, Args)]
 pub(crate) struct UserApplyArgs {
-    /// A YAML or JSON file, a directory of them, or - for standard input; may be repeated
+    /// A YAML or JSON file, a directory of such files, or - for standard input (repeatable)
     #[arg(short, long = "file", value_name = "FILE|DIR|-", required = true)]
     files: Vec<PathBuf>,
-    /// Print what would change, and change nothing
+    /// Print the changes without applying them
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -73,9 +73,9 @@ pub(crate) async fn run(cluster: &Cluster, args: &UserApplyArgs) -> Outcome {
         print_as(args.output, &applied, |_| String::new())?;
     }
     match (applied.iter().filter(|done| done.error.is_some()).count(), applied.len()) {
-        (0, 0) => Err(Failure::Input("no KafkaUser is declared there".into())),
+        (0, 0) => Err(Failure::Input("the input contains no KafkaUser resources".into())),
         (0, _) => Ok(()),
-        (failed, all) => Err(Failure::Input(format!("{failed} of {all} users failed; what can be done was done"))),
+        (failed, all) => Err(Failure::Input(format!("{failed} of {all} users failed; the others were processed"))),
     }
 }
 
@@ -133,7 +133,7 @@ async fn log_in(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool, done:
         // Nobody can ask whether it is the one that the user has.
         DeclaredLogin::PasswordOfSecret { secret, password: Some(password) } => {
             let password = plain(secret, password)?;
-            done.changes.push(format!("get the password of the secret {secret} for SCRAM-SHA-512"));
+            done.changes.push(format!("set the SCRAM-SHA-512 password from secret {secret}"));
             if dry_run {
                 return Ok(());
             }
@@ -141,12 +141,12 @@ async fn log_in(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool, done:
         }
         _ if user::exists(cluster, name).await? => Ok(()),
         DeclaredLogin::PasswordOfSecret { secret, password: None } => Err(Failure::Input(format!(
-            "the password is in the secret {secret}, which the files do not have: name its file, too, or give the password to \
-             `ottla user create --password-file - {}`, and apply this again",
+            "the password is in secret {secret}, which is not in the input; add its file, or run `ottla user \
+             create --password-file - {}` and apply again",
             ShellOperand(name)
         ))),
         DeclaredLogin::Password => {
-            done.changes.push("get a password for SCRAM-SHA-512".into());
+            done.changes.push("generate a SCRAM-SHA-512 password".into());
             if !dry_run {
                 let password = user::make_password()?;
                 user::set(cluster, name, &password, &[Mechanism::ScramSha512], ITERATIONS).await?;
@@ -166,7 +166,12 @@ fn plain(secret: &str, password: &SecretText) -> Result<Secret, Failure> {
         }
     };
     let text = text.filter(|text| !text.is_empty());
-    text.map(Secret::new).ok_or_else(|| Failure::Input(format!("the secret {secret} has no password there, in base64")))
+    text.map(Secret::new).ok_or_else(|| {
+        Failure::Input(format!(
+            "secret {secret} does not contain a valid password under the referenced key; values under data must be \
+         base64"
+        ))
+    })
 }
 
 async fn rule(connection: &Connection, declared: &[DeclaredRule], dry_run: bool, done: &mut Applied) -> Outcome {
@@ -181,8 +186,8 @@ async fn rule(connection: &Connection, declared: &[DeclaredRule], dry_run: bool,
         .collect();
     let new: Vec<Rule> = wanted.difference(&there).cloned().collect();
     let old: Vec<Rule> = there.difference(&wanted).cloned().collect();
-    done.changes.extend(new.iter().map(|rule| format!("get the rule: {}", crate::acl::sentence(rule))));
-    done.changes.extend(old.iter().map(|rule| format!("lose the rule: {}", crate::acl::sentence(rule))));
+    done.changes.extend(new.iter().map(|rule| format!("add ACL: {}", crate::acl::sentence(rule))));
+    done.changes.extend(old.iter().map(|rule| format!("remove ACL: {}", crate::acl::sentence(rule))));
     if dry_run {
         return Ok(());
     }
@@ -200,14 +205,16 @@ async fn rule(connection: &Connection, declared: &[DeclaredRule], dry_run: bool,
 fn rules(declared: &DeclaredRule, principal: &str) -> Result<Vec<Rule>, Failure> {
     let wrong = |reason: String| Failure::Input(format!("{}: {reason}", declared.place));
     // As Strimzi writes it, transactionalId.
-    let resource = Resource::parse(&declared.kind).ok_or_else(|| wrong(format!("{} is no resource", declared.kind)))?;
+    let resource =
+        Resource::parse(&declared.kind).ok_or_else(|| wrong(format!("unknown resource type {}", declared.kind)))?;
     let name = if resource == Resource::CLUSTER { CLUSTER_NAME.into() } else { declared.name.clone() };
     let pattern = if declared.is_prefix { Pattern::PREFIXED } else { Pattern::LITERAL };
     let place = Place { resource, name, pattern };
     let rule = |text: &String| {
         let known = |operation: &Operation| *operation == Operation::ALL || resource.operations().contains(operation);
         let operation = Operation::parse(text).filter(known);
-        let operation = operation.ok_or_else(|| wrong(format!("{text} cannot be done to a {resource}")))?;
+        let operation =
+            operation.ok_or_else(|| wrong(format!("operation {text} is not valid for resource type {resource}")))?;
         let permission = if declared.denies { Permission::DENY } else { Permission::ALLOW };
         let entry = Entry { principal: principal.into(), host: declared.host.clone(), operation, permission };
         Ok((place.clone(), entry))
@@ -229,8 +236,8 @@ async fn limit(
     let old = there.keys().filter(|key| !wanted.contains_key(key.as_str()));
     changes.extend(old.map(|key| (key.clone(), None)));
     done.changes.extend(changes.iter().map(|(key, limit)| match limit {
-        Some(limit) => format!("get the quota {key}={limit}"),
-        None => format!("lose the quota {key}"),
+        Some(limit) => format!("set quota {key}={limit}"),
+        None => format!("remove quota {key}"),
     }));
     if dry_run || changes.is_empty() {
         return Ok(());
@@ -270,6 +277,6 @@ spec:
         };
         assert_eq!(told(0).unwrap(), ["allow a describe transactional-id:x*", "allow a write transactional-id:x*"]);
         assert_eq!(told(1).unwrap(), ["deny a idempotent-write cluster"]);
-        assert_eq!(told(2).unwrap_err(), "f:13: Write cannot be done to a GROUP");
+        assert_eq!(told(2).unwrap_err(), "f:13: operation Write is not valid for resource type GROUP");
     }
 }

@@ -90,7 +90,7 @@ impl Cluster {
     /// When none answers.
     pub async fn any(&self) -> Result<Arc<Connection>, ClientError> {
         let known = self.known_addresses();
-        let mut reason = "the list of brokers is empty".to_string();
+        let mut reason = "the bootstrap server list is empty".to_string();
         for address in known.iter().chain(&self.inner.bootstrap) {
             match self.connection(address, Lane::Main).await {
                 Ok(connection) => return Ok(connection),
@@ -138,6 +138,11 @@ impl Cluster {
     /// Whether the metadata names one broker and no other.
     pub fn is_one_broker(&self) -> bool {
         self.state().addresses.len() == 1
+    }
+
+    /// The ids of the brokers in the latest metadata.
+    pub fn broker_ids(&self) -> Vec<i32> {
+        self.state().addresses.keys().copied().collect()
     }
 
     /// Where the broker with this id listens, as the metadata last said.

@@ -180,9 +180,9 @@ impl Connection {
         let Ok(answer) = timeout(ANSWER_TIMEOUT.saturating_add(parked), receiver).await else {
             // Answers come in order, so everything behind this one is stuck too.
             self.close();
-            return Err(self.line.no_answer("it took too long"));
+            return Err(self.line.no_answer("the request timed out"));
         };
-        let body = answer.map_err(|_| self.line.no_answer("it closed the connection; its log may say why"))?;
+        let body = answer.map_err(|_| self.line.no_answer("it closed the connection; check the broker log"))?;
         login::decode::<R>(&self.line.address, version, body)
     }
 
@@ -283,8 +283,8 @@ impl Asks for Held<'_> {
         let parked = self.writer.session.as_ref().map(|session| session.parked_until);
         let parked = parked.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()));
         let answer = timeout(ANSWER_TIMEOUT.saturating_add(parked), receiver).await;
-        let answer = answer.map_err(|_| self.line.no_answer("it took too long"))?;
-        let body = answer.map_err(|_| self.line.no_answer("it closed the connection; its log may say why"))?;
+        let answer = answer.map_err(|_| self.line.no_answer("the request timed out"))?;
+        let body = answer.map_err(|_| self.line.no_answer("it closed the connection; check the broker log"))?;
         login::decode::<R>(&self.line.address, version, body)
     }
 }

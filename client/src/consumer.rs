@@ -209,7 +209,7 @@ impl Consumer {
     async fn restart(&mut self, place: TopicPartition, start: StartOffset) -> Result<(), ClientError> {
         let found = list_offsets(&self.cluster, std::slice::from_ref(&place), start).await?;
         if let (Some(position), Some(offset)) = (self.positions.get_mut(&place), found.get(&place)) {
-            tracing::warn!(%place, from = position.fetch_offset, to = offset, "the offset is gone; reading goes on elsewhere");
+            tracing::warn!(%place, from = position.fetch_offset, to = offset, "offset out of range; resetting position");
             *position = Position { fetch_offset: *offset, end_offset: None };
         }
         Ok(())

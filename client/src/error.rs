@@ -11,7 +11,7 @@ use crate::TopicPartition;
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
     /// No broker of the bootstrap list answered.
-    #[error("no broker answers: {reason}")]
+    #[error("cannot connect to any broker: {reason}")]
     NoBroker {
         /// What the last one said.
         reason: String,
@@ -25,7 +25,7 @@ pub enum ClientError {
         source: io::Error,
     },
     /// The cluster says that a broker is there, and nobody can be reached.
-    #[error("the cluster sends its clients to {address}, which cannot be reached: {source}")]
+    #[error("cannot connect to the advertised broker address {address}: {source}")]
     Advertised {
         /// The broker, as its `advertised.listeners` has it.
         address: String,
@@ -41,7 +41,7 @@ pub enum ClientError {
         reason: String,
     },
     /// The broker refuses our login, or we its proof.
-    #[error("{address} refuses the login: {reason}")]
+    #[error("{address}: SASL authentication failed: {reason}")]
     Login {
         /// The broker.
         address: String,
@@ -49,7 +49,7 @@ pub enum ClientError {
         reason: String,
     },
     /// The broker closed the connection, or did not answer in time.
-    #[error("{address} did not answer: {reason}")]
+    #[error("{address} did not respond: {reason}")]
     NoAnswer {
         /// The broker.
         address: String,
@@ -57,7 +57,7 @@ pub enum ClientError {
         reason: &'static str,
     },
     /// The answer could not be read.
-    #[error("{address} gave an answer that cannot be read: {source}")]
+    #[error("cannot decode the response from {address}: {source}")]
     Decode {
         /// The broker.
         address: String,
@@ -65,7 +65,7 @@ pub enum ClientError {
         source: DecodeError,
     },
     /// The broker does not serve the API, or in no version that we know.
-    #[error("{address} does not serve {api}")]
+    #[error("{address} does not support {api}")]
     Unsupported {
         /// The broker.
         address: String,
@@ -91,7 +91,7 @@ pub enum ClientError {
         place: TopicPartition,
     },
     /// What a broker or another member sent does not make sense.
-    #[error("{what} cannot be read: {reason}")]
+    #[error("cannot read {what}: {reason}")]
     Corrupt {
         /// Which bytes.
         what: String,
@@ -111,7 +111,10 @@ impl ClientError {
 
     /// An answer that should say something about a partition and does not.
     pub(crate) fn silent_about(place: &TopicPartition) -> ClientError {
-        ClientError::Corrupt { what: format!("the answer about {place}"), reason: "it says nothing about it".into() }
+        ClientError::Corrupt {
+            what: format!("the response for {place}"),
+            reason: "the partition is missing from it".into(),
+        }
     }
 
     /// What is wrong, in the words that Kafka's tools have for it: the broker's, or those that belong to the code.

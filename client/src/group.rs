@@ -269,7 +269,7 @@ impl GroupConsumer {
         if config.commit_interval.is_some()
             && let Err(error) = self.commit().await
         {
-            tracing::warn!(%error, "the positions are not committed before the rebalance");
+            tracing::warn!(%error, "offset commit before rebalance failed");
         }
         self.heart = None;
         self.unplaced = None;
@@ -304,7 +304,7 @@ impl GroupConsumer {
         let now = Instant::now();
         if self.next_commit.is_some_and(|due| now >= due) {
             if let Err(error) = self.commit().await {
-                tracing::warn!(%error, "the positions are not committed");
+                tracing::warn!(%error, "offset commit failed");
             }
             self.next_commit = Some(now + interval);
         }
@@ -316,7 +316,7 @@ impl GroupConsumer {
         if stopped == Some(ErrorCode::REBALANCE_IN_PROGRESS) && self.coordinator.config.commit_interval.is_some() {
             // The last moment before the partitions are somebody else's.
             if let Err(error) = self.commit().await {
-                tracing::warn!(%error, "the positions are not committed before the rebalance");
+                tracing::warn!(%error, "offset commit before rebalance failed");
             }
         }
         self.heart = None;
@@ -483,7 +483,7 @@ async fn watch_topics(coordinator: &Coordinator, dealt: Option<BTreeMap<String, 
         match coordinator.partition_counts(names).await {
             Ok(now) if now != dealt => return ErrorCode::REBALANCE_IN_PROGRESS,
             Ok(_) => {}
-            Err(error) => tracing::debug!(%error, "the topics cannot be looked at"),
+            Err(error) => tracing::debug!(%error, "topic metadata refresh failed"),
         }
     }
 }

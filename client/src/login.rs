@@ -66,7 +66,7 @@ pub(crate) async fn log_in(
         code => return Err(refused(asks, code.sentence().into())),
     }
     let own = Arc::clone(security);
-    let begin = move || own.login.as_ref().ok_or("there is no login")?.begin(now_unix_ms());
+    let begin = move || own.login.as_ref().ok_or("no SASL credentials are configured")?.begin(now_unix_ms());
     let (mut exchange, mut message) = aside(begin).await.map_err(|reason| refused(asks, reason))?;
     for _ in 0..STEPS_MAX {
         let answer = asks.ask(&SaslAuthenticateRequest { auth_bytes: Bytes::from(message) }, version).await?;
@@ -80,12 +80,12 @@ pub(crate) async fn log_in(
             (_, None) => return Ok((lifetime_ms > 0).then(|| Duration::from_millis(lifetime_ms))),
         }
     }
-    Err(refused(asks, format!("{mechanism} does not come to an end")))
+    Err(refused(asks, format!("the {mechanism} exchange did not complete")))
 }
 
 /// Does what takes milliseconds, or asks somebody over the network, where it holds nobody up.
 async fn aside<T: Send + 'static>(work: impl FnOnce() -> Result<T, String> + Send + 'static) -> Result<T, String> {
-    tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| Err("the login was given up".into()))
+    tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| Err("authentication was cancelled".into()))
 }
 
 fn now_unix_ms() -> i64 {
@@ -177,16 +177,16 @@ impl Asks for Opening<'_> {
             Ok(Err(error)) => {
                 return Err(match broken(self.address, error) {
                     ClientError::Io { source, .. } if source.kind() == io::ErrorKind::InvalidData => {
-                        silent("what it says is not Kafka's protocol")
+                        silent("the response is not in the Kafka protocol")
                     }
-                    ClientError::Io { .. } => silent("it closed the connection; its log may say why"),
+                    ClientError::Io { .. } => silent("it closed the connection; check the broker log"),
                     other => other,
                 });
             }
-            Err(_) => return Err(silent("it took too long")),
+            Err(_) => return Err(silent("the request timed out")),
         };
         if answer.first_chunk::<4>().is_none_or(|found| i32::from_be_bytes(*found) != id) {
-            return Err(silent("what it says is no answer to the question"));
+            return Err(silent("the response does not match the request"));
         }
         decode::<R>(self.address, version, Bytes::from(answer))
     }

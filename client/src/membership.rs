@@ -129,7 +129,7 @@ impl Coordinator {
                 Ok(topic) => {
                     counts.insert(topic.name.to_string(), topic.partition_count());
                 }
-                Err(error) => tracing::warn!(%error, "nobody in the group reads the topic"),
+                Err(error) => tracing::warn!(%error, "cannot read topic metadata; its partitions are not assigned"),
             }
         }
         Ok(counts)

@@ -40,7 +40,7 @@ impl Retries {
         if self.failures == RETRIES_MAX {
             return Err(failure);
         }
-        tracing::debug!(error = %failure, attempt = self.failures + 1, "trying again");
+        tracing::debug!(error = %failure, attempt = self.failures + 1, "request failed; retrying");
         let pause = pause(self.failures);
         // Counted first: whoever asked may give up during the pause and come again.
         self.failures += 1;

@@ -69,16 +69,16 @@ impl Socket {
     pub(crate) async fn connect(address: &str, security: &ClientSecurity) -> Result<Socket, ClientError> {
         let late = |reason| ClientError::NoAnswer { address: address.into(), reason };
         let tcp = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
-        let tcp = tcp.map_err(|_| late("connecting took too long"))?.map_err(|error| broken(address, error))?;
+        let tcp = tcp.map_err(|_| late("the connection attempt timed out"))?.map_err(|error| broken(address, error))?;
         tcp.set_nodelay(true).map_err(|error| broken(address, error))?;
         let Some(tls) = &security.tls else { return Ok(Socket(Stream::Plain(tcp))) };
         let host = host_of(address);
         let name = ServerName::try_from(host.to_owned()).map_err(|_| ClientError::Tls {
             address: address.into(),
-            reason: format!("{host} is no name that a certificate could have"),
+            reason: format!("{host} is not a valid TLS server name"),
         })?;
         let stream = timeout(CONNECT_TIMEOUT, TlsConnector::from(tls.config()).connect(name, tcp)).await;
-        let stream = stream.map_err(|_| late("the TLS handshake took too long"))?;
+        let stream = stream.map_err(|_| late("the TLS handshake timed out"))?;
         Ok(Socket(Stream::Tls(Box::new(stream.map_err(|error| broken(address, error))?))))
     }
 
@@ -270,7 +270,7 @@ async fn exchange(
     stream.flush().await?;
     let size = usize::try_from(stream.read_i32().await?).unwrap_or(usize::MAX);
     if size > max_bytes {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "no frame of Kafka's has this size"));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "invalid Kafka frame size"));
     }
     let mut answer = vec![0; size];
     stream.read_exact(&mut answer).await?;
@@ -282,9 +282,10 @@ pub(crate) fn broken(address: &str, source: io::Error) -> ClientError {
     match source.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
         Some(error) => ClientError::Tls { address: address.into(), reason: explain_tls(error) },
         // The library says that it is no socket address, which helps nobody.
-        None if source.kind() == io::ErrorKind::InvalidInput => {
-            ClientError::Io { address: address.into(), source: io::Error::new(source.kind(), "this is no host:port") }
-        }
+        None if source.kind() == io::ErrorKind::InvalidInput => ClientError::Io {
+            address: address.into(),
+            source: io::Error::new(source.kind(), "not a valid host:port address"),
+        },
         None => ClientError::Io { address: address.into(), source },
     }
 }

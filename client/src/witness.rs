@@ -83,5 +83,5 @@ impl ServerCertVerifier for Witness {
 }
 
 fn refusal() -> Error {
-    Error::General("it was only looked at".into())
+    Error::General("the handshake was aborted after reading the certificate".into())
 }

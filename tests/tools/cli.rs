@@ -41,7 +41,7 @@ impl Broker {
     }
 }
 
-fn finish(mut command: Command, input: &str) -> Output {
+pub(crate) fn finish(mut command: Command, input: &str) -> Output {
     let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // A tool that fails early does not read its input.
     let _ = process.stdin.take().unwrap().write_all(input.as_bytes());
@@ -87,7 +87,11 @@ fn topics_are_created_listed_described_and_deleted() {
         "NAME    PARTITIONS  REPLICAS\norders           3         1\nplain            1         1\n"
     );
     let listed = broker.json(&["topic", "list", "-o", "json"]);
-    assert_eq!(listed[0], json!({"name": "orders", "partitions": 3, "replication_factor": 1, "internal": false}));
+    assert_eq!(
+        listed[0],
+        json!({"name": "orders", "partitions": 3, "replication_factor": 1, "internal": false,
+            "offline_partitions": 0, "under_replicated_partitions": 0, "stale": false})
+    );
 
     broker.run_with(&["produce", "orders", "--partition", "1"], "a\nb\n");
     let described = broker.json(&["topic", "describe", "orders", "-o", "json"]);
@@ -112,7 +116,7 @@ fn settings_are_shown_set_and_taken_back() {
     broker.run(&["topic", "create", "t"]);
     assert_eq!(broker.run(&["config", "show", "--topic", "t"]), "NAME  VALUE  SOURCE\n");
     let set = broker.run(&["config", "set", "--topic", "t", "retention.ms=60000", "cleanup.policy=compact,delete"]);
-    assert_eq!(set, "changed the settings of topic t\n");
+    assert_eq!(set, "updated the configuration of topic t\n");
     let shown = broker.json(&["config", "show", "--topic", "t", "-o", "json"]);
     assert_eq!((&shown[0]["name"], &shown[0]["value"]), (&json!("cleanup.policy"), &json!("compact,delete")));
     assert_eq!(shown[1]["source"], json!("DYNAMIC_TOPIC_CONFIG"));
@@ -136,17 +140,17 @@ fn settings_are_shown_set_and_taken_back() {
 fn a_topic_grows_and_is_emptied() {
     let broker = Broker::start(&["broker"]);
     broker.run(&["topic", "create", "t"]);
-    assert_eq!(broker.run(&["topic", "grow", "t", "--partitions", "2"]), "topic t has 2 partitions now\n");
+    assert_eq!(broker.run(&["topic", "grow", "t", "--partitions", "2"]), "topic t now has 2 partitions\n");
     let refused = broker.refused(&["topic", "grow", "t", "--partitions", "1"], "");
     assert!(refused.contains("INVALID_PARTITIONS"), "{refused}");
     broker.run_with(&["produce", "t", "--partition", "0"], "a\nb\nc\n");
     broker.run_with(&["produce", "t", "--partition", "1"], "d\n");
     let purged = broker.run(&["topic", "purge", "t", "--partition", "0", "--before", "2"]);
-    assert_eq!(purged, "t-0 begins at offset 2 now\n");
+    assert_eq!(purged, "t-0 now starts at offset 2\n");
     let refused = broker.refused(&["topic", "purge", "t", "--partition", "0", "--before", "9"], "");
     assert!(refused.contains("OFFSET_OUT_OF_RANGE"), "{refused}");
     assert_eq!(broker.run(&["consume", "t", "-p", "0", "--from-beginning", "-n", "1"]), "c\n");
-    assert_eq!(broker.run(&["topic", "purge", "t"]), "t-0 begins at offset 3 now\nt-1 begins at offset 1 now\n");
+    assert_eq!(broker.run(&["topic", "purge", "t"]), "t-0 now starts at offset 3\nt-1 now starts at offset 1\n");
     broker.refused(&["topic", "purge", "t", "--partition", "2"], "");
 }
 
@@ -218,7 +222,7 @@ fn what_is_produced_is_consumed() {
     assert!(refused.contains("OFFSET_OUT_OF_RANGE"), "{refused}");
 
     let refused = broker.refused(&["produce", "t", "-k", ":"], "k:v\nno key\n");
-    assert_eq!(refused, "ottla: line 2 has no \":\" between key and value\n");
+    assert_eq!(refused, "ottla: line 2 does not contain the key separator \":\"\n");
     broker.refused(&["produce", "t", "--partition", "9"], "x\n");
     broker.refused(&["consume", "nowhere"], "");
 }
@@ -359,7 +363,7 @@ fn a_snippet_connects_as_the_tool_does() {
          -X sasl.mechanisms=PLAIN -X sasl.username=bob -X sasl.password=PASSWORD \\\n  -b kafka:9\n"
     );
     let told = text(&output.stderr);
-    assert!(told.contains("put the password where PASSWORD stands") && !told.contains("ca.pem"), "{told}");
+    assert!(told.contains("replace PASSWORD with") && !told.contains("ca.pem"), "{told}");
 }
 
 fn ottla_with(words: &[&str]) -> Command {
@@ -388,7 +392,7 @@ fn who_is_sent_where_nobody_is_hears_it_and_waits_no_longer_than_wanted() {
         ["kafka-console-consumer", "--bootstrap-server", &broker.address, "--topic", "t", "--timeout-ms", "2000"];
     let output = finish(broker.tool(&consumer), "");
     let told = text(&output.stderr);
-    assert!(told.contains(&format!("waiting: the cluster sends its clients to {nowhere}")), "{told}");
+    assert!(told.contains(&format!("waiting: cannot connect to the advertised broker address {nowhere}")), "{told}");
     let begun = Instant::now();
     finish(broker.tool(&[&consumer[..], &["--group", "g"]].concat()), "");
     let took = begun.elapsed();

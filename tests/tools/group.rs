@@ -38,7 +38,10 @@ fn a_group_is_behind_in_records_and_in_time() {
 fn a_group_is_moved_after_a_look_at_what_that_means() {
     let broker = late_group();
     let preview = broker.run(&["group", "reset", "g", "--to", "earliest", "--dry-run"]);
-    assert_eq!(preview, "TOPIC  PARTITION  FROM  TO  AGAIN  SKIPPED\nt              0     2   0      2        0\n");
+    assert_eq!(
+        preview,
+        "TOPIC  PARTITION  FROM  TO  REPLAYED  SKIPPED\nt              0     2   0         2        0\n"
+    );
     let to = |words: &[&str]| {
         let moves = broker.json(&[&["group", "reset", "g", "-o", "json"], words].concat());
         moves.as_array().unwrap().iter().map(|one| one["to"].as_i64().unwrap()).collect::<Vec<_>>()
@@ -65,14 +68,18 @@ fn members_keep_a_group_where_it_is() {
         &["group", "delete-offsets", "g", "t"],
     ] {
         let refused = broker.refused(words, "");
-        assert!(refused.contains("stop its members first"), "{words:?}: {refused}");
+        assert!(refused.contains("stop the group's consumers first"), "{words:?}: {refused}");
     }
     let preview = broker.json(&["group", "reset", "g", "--to", "earliest", "--dry-run", "-o", "json"]);
     assert_eq!(preview[0]["to"], 0, "what it would mean can be seen before");
     interrupt(&member);
     member.wait().unwrap();
 
-    assert!(broker.run(&["group", "delete-offsets", "g", "t:0"]).contains("no position in t-0"));
+    assert!(
+        broker
+            .run(&["group", "delete-offsets", "g", "t:0"])
+            .contains("deleted the committed offset of group g for t-0")
+    );
     let described = broker.json(&["group", "describe", "g", "-o", "json"]);
     assert!(
         described["positions"].as_array().unwrap().iter().all(|position| position["partition"] == 1),

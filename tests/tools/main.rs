@@ -4,6 +4,7 @@
 mod cli;
 mod client;
 mod connector;
+mod consume;
 mod doctor;
 mod group;
 mod perf;

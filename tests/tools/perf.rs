@@ -156,9 +156,9 @@ fn what_cannot_be_done_says_how_it_could() {
     for (words, cure) in [
         ("consume -t nothing", "ottla perf produce --topic nothing --keep"),
         ("end-to-end -s 8", "at least 16 bytes"),
-        ("produce --idempotent --acks 1", "waits for all acks"),
-        ("produce --pre-encoded --keys 5", "leave one of the two out"),
-        ("produce --connections 20000", "1 to 10000 are possible"),
+        ("produce --idempotent --acks 1", "requires --acks all"),
+        ("produce --pre-encoded --keys 5", "--pre-encoded cannot be used with keys"),
+        ("produce --connections 20000", "must be from 1 to 10000"),
         ("produce --batch-size 100MB --connections 100", "smaller batches"),
     ] {
         let output = perf(&broker, words);
@@ -187,7 +187,7 @@ fn a_workload_file_is_carried_out() {
     assert_eq!((&summary["produced"]["records"], &summary["consumed"]["records"]), (&1200.into(), &2400.into()));
     std::fs::write(&path, format!("{text}nonsense: 1\n")).unwrap();
     let output = perf(&broker, &format!("run -f {}", path.display()));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("line 15: nonsense"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("line 15: unknown workload key nonsense"), "{output:?}");
 }
 
 #[test]
@@ -245,5 +245,5 @@ fn what_is_counted_as_committed_can_be_read() {
     assert_eq!(output.status.code(), Some(2), "{output:?}");
     // Nothing would be whole before the end.
     let output = perf(&broker, "transactions --rate 10 --transaction-records 100 --producers 2 --duration 2s");
-    assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("after 20.0 s"), "{output:?}");
+    assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("needs 20.0 s"), "{output:?}");
 }

@@ -34,7 +34,7 @@ fn schemas_are_registered_listed_shown_and_checked() {
     let (id, note) = (files.write("id.avsc", ID), files.write("note.avsc", ID_AND_NOTE));
     assert_eq!(broker.run(&["schema", "list"]), "SUBJECT  VERSIONS  TYPE  ID\n");
     let first = broker.run(&["schema", "check", "orders-value", &id]);
-    assert_eq!(first, "orders-value has no versions yet, so this schema may be its first\n");
+    assert_eq!(first, "orders-value has no versions yet, so this schema can be registered as its first version\n");
     assert_eq!(broker.run(&["schema", "register", "orders-value", &id]), "orders-value version 1 has id 1\n");
     let again = broker.run(&["schema", "register", "orders-value", &id, "--normalize"]);
     assert_eq!(again, "orders-value version 1 has id 1\n", "it is the same");
@@ -43,15 +43,15 @@ fn schemas_are_registered_listed_shown_and_checked() {
     let output = broker.tool(&words).output().unwrap();
     let told = String::from_utf8(output.stdout).unwrap();
     assert_eq!(output.status.code(), Some(1), "{told}");
-    for part in ["after version 1: under BACKWARD", "note", "READER_FIELD_MISSING_DEFAULT_VALUE", "what would pass: "] {
+    for part in ["version 1: with BACKWARD", "note", "READER_FIELD_MISSING_DEFAULT_VALUE", "to fix: "] {
         assert!(told.contains(part), "{part}: {told}");
     }
     let refused = broker.refused(&["schema", "register", "orders-value", &note], "");
-    assert!(refused.contains("note") && refused.contains("what would pass"), "{refused}");
+    assert!(refused.contains("note") && refused.contains("to fix"), "{refused}");
     let passes = files.write("passes.avsc", &ID_AND_NOTE.replace("\"string\"", "\"string\", \"default\": \"\""));
     assert_eq!(
         broker.run(&["schema", "check", "orders-value", &passes]),
-        "orders-value may have this schema as its next version\n"
+        "the schema is compatible with orders-value\n"
     );
     broker.run(&["schema", "register", "orders-value", &passes]);
     let proto = files.write("x.proto", "syntax = \"proto3\";\nmessage X {\n  int32 a = 1;\n}\n");
@@ -134,32 +134,32 @@ fn versions_are_compared_and_deleted_and_levels_are_set() {
     let diff = broker.run(&["schema", "diff", "s", &note]);
     assert!(diff.starts_with(&format!("--- s version 1\n+++ {note}\n")), "{diff}");
     assert!(diff.lines().any(|line| line.starts_with("+ ") && line.contains("\"note\"")), "{diff}");
-    assert!(diff.contains(&format!("{note} does not read what s version 1 has written\n")), "{diff}");
-    assert!(diff.ends_with(&format!("s version 1 reads what {note} has written\n")), "{diff}");
+    assert!(diff.contains(&format!("{note} cannot read data written with s version 1\n")), "{diff}");
+    assert!(diff.ends_with(&format!("s version 1 can read data written with {note}\n")), "{diff}");
 
-    assert_eq!(broker.run(&["schema", "config", "s"]), "s: BACKWARD, as for all subjects\n");
+    assert_eq!(broker.run(&["schema", "config", "s"]), "s: BACKWARD (global default)\n");
     assert_eq!(
         broker.run(&["schema", "config", "s", "--set", "forward-transitive"]),
-        "s: the level is FORWARD_TRANSITIVE\n"
+        "s: compatibility level set to FORWARD_TRANSITIVE\n"
     );
     broker.run(&["schema", "register", "s", &note]);
     let level = broker.json(&["schema", "config", "s", "-o", "json"]);
     assert_eq!(level, json!({"subject": "s", "value": "FORWARD_TRANSITIVE", "own": true}));
     for _ in 0..2 {
-        assert_eq!(broker.run(&["schema", "config", "s", "--unset"]), "s: the level is the usual one again\n");
+        assert_eq!(broker.run(&["schema", "config", "s", "--unset"]), "s: compatibility level reset to the default\n");
     }
-    assert_eq!(broker.run(&["schema", "config", "s"]), "s: BACKWARD, as for all subjects\n");
+    assert_eq!(broker.run(&["schema", "config", "s"]), "s: BACKWARD (global default)\n");
     let refused = broker.refused(&["schema", "config", "--set", "sideways"], "");
     assert!(refused.contains("Valid values are none, backward"), "{refused}");
-    assert_eq!(broker.run(&["schema", "mode", "--set", "readonly"]), "all subjects: the mode is READONLY\n");
+    assert_eq!(broker.run(&["schema", "mode", "--set", "readonly"]), "all subjects: mode set to READONLY\n");
     let refused = broker.refused(&["schema", "delete", "s"], "");
     assert!(refused.contains("read-only") && refused.contains("`ottla schema mode`"), "{refused}");
     broker.run(&["schema", "mode", "--set", "readwrite"]);
 
-    assert_eq!(broker.run(&["schema", "diff", "s", "1", "1"]), "s version 1 and s version 1 are the same\n");
+    assert_eq!(broker.run(&["schema", "diff", "s", "1", "1"]), "s version 1 and s version 1 are identical\n");
     assert_eq!(broker.run(&["schema", "delete", "s", "1"]), "deleted s version 1\n");
-    assert_eq!(broker.run(&["schema", "delete", "s", "1", "--permanent"]), "deleted s version 1 for good\n");
-    assert_eq!(broker.run(&["schema", "delete", "s", "--permanent"]), "deleted s version 2 for good\n");
+    assert_eq!(broker.run(&["schema", "delete", "s", "1", "--permanent"]), "deleted s version 1 permanently\n");
+    assert_eq!(broker.run(&["schema", "delete", "s", "--permanent"]), "deleted s version 2 permanently\n");
     let missing = broker.refused(&["schema", "delete", "s"], "");
     assert!(missing.contains("not found"), "{missing}");
 }
@@ -182,10 +182,10 @@ fn what_is_exported_can_be_imported_again_and_again() {
     assert_eq!(from.run(&["schema", "export", directory]), format!("exported 4 versions to {directory}\n"));
     let all = ["schema", "export", "-"];
     let exported = from.run(&all);
-    assert_eq!(to.run(&["schema", "import", directory]), "imported 4 versions; 0 were there already\n");
+    assert_eq!(to.run(&["schema", "import", directory]), "imported 4 versions; 0 already existed\n");
     let without_times = |text: &str| text.lines().filter(|line| !line.contains("\"ts\"")).collect::<String>();
     assert_eq!(without_times(&to.run(&all)), without_times(&exported));
-    assert_eq!(to.run_with(&["schema", "import", "-"], &exported), "imported 0 versions; 4 were there already\n");
+    assert_eq!(to.run_with(&["schema", "import", "-"], &exported), "imported 0 versions; 4 already existed\n");
     let listed = to.run(&["schema", "list", "--deleted"]);
     assert_eq!(listed, from.run(&["schema", "list", "--deleted"]));
     // The next one is registered as ever.
@@ -194,7 +194,10 @@ fn what_is_exported_can_be_imported_again_and_again() {
     to.run(&["schema", "delete", "a/value", "--permanent"]);
     to.run(&["schema", "register", "a/value", &id]);
     let refused = to.refused(&["schema", "import", directory], "");
-    assert!(refused.contains("a/value version 1 is another schema there, so nothing was imported"), "{refused}");
+    assert!(
+        refused.contains("nothing was imported: a/value version 1 already exists with a different schema"),
+        "{refused}"
+    );
 }
 
 #[test]

@@ -84,30 +84,30 @@ fn a_user_is_made_let_in_and_kept_out() {
     let made = scene.done("admin", "user create alice -o json");
     let made: Value = serde_json::from_str(&made).unwrap();
     scene.properties("alice", "SCRAM-SHA-512", made["password"].as_str().unwrap());
-    assert!(scene.run("admin", "user create alice").2.contains("exists already"));
+    assert!(scene.run("admin", "user create alice").2.contains("already exists"));
     assert!(scene.done("admin", "user list").contains("alice"));
 
     scene.done("admin", "topic create orders");
     let (code, _, error) = scene.run("alice", "topic describe orders");
     assert!(code == Some(1) && error.contains("TOPIC_AUTHORIZATION_FAILED") && error.contains("ottla acl"), "{error}");
     let (code, why, _) = scene.run("admin", "acl check alice write topic:orders");
-    assert!(code == Some(1) && why.starts_with("no: alice write topic:orders: no rule allows it"), "{why}");
+    assert!(code == Some(1) && why.starts_with("no: alice write topic:orders: no ACL allows it"), "{why}");
     scene.done("admin", "acl allow alice produce,consume topic:ord*");
     let why = scene.done("admin", "acl check alice write topic:orders");
-    assert_eq!(why, "yes: alice write topic:orders: by the rule: allow alice write topic:ord*\n");
+    assert_eq!(why, "yes: alice write topic:orders: matched ACL: allow alice write topic:ord*\n");
     scene.done("alice", "topic describe orders");
     scene.done("admin", "acl deny alice all topic:orders");
     let (code, why, _) = scene.run("admin", "acl check alice read topic:orders");
     assert_eq!(
         (code, why.trim_end()),
-        (Some(1), "no: alice read topic:orders: by the rule: deny alice all topic:orders")
+        (Some(1), "no: alice read topic:orders: matched ACL: deny alice all topic:orders")
     );
     assert!(scene.done("admin", "acl check admin read topic:orders").contains("super user"));
     assert_eq!(scene.done("admin", "acl remove alice").lines().count(), 5);
 
     scene.done("admin", "user set-password alice --password other");
     let (code, _, error) = scene.run("alice", "topic list");
-    assert!(code == Some(1) && error.contains("refuses the login") && error.contains("password"), "{error}");
+    assert!(code == Some(1) && error.contains("SASL authentication failed") && error.contains("password"), "{error}");
     scene.properties("alice", "SCRAM-SHA-256", "other");
     scene.done("alice", "topic list");
     scene.done("admin", "user delete alice");
@@ -128,16 +128,13 @@ fn what_is_declared_is_made_and_unmade() {
     };
     let apply = format!("user apply -f {}", file.display());
     declare("[Read, Describe]", "{producerByteRate: 1000000}");
-    assert!(scene.done("admin", &format!("{apply} --dry-run")).contains("would get the rule: allow bob read topic:t"));
+    assert!(scene.done("admin", &format!("{apply} --dry-run")).contains("would add ACL: allow bob read topic:t"));
     let first = scene.done("admin", &apply);
-    assert!(first.contains("password: ") && first.contains("get the quota producer_byte_rate=1000000"), "{first}");
+    assert!(first.contains("password: ") && first.contains("set quota producer_byte_rate=1000000"), "{first}");
     assert_eq!(scene.done("admin", &apply), "User:bob: unchanged\n");
     declare("[Read]", "{}");
     let second = scene.done("admin", &apply);
-    assert_eq!(
-        second,
-        "User:bob: lose the rule: allow bob describe topic:t\nUser:bob: lose the quota producer_byte_rate\n"
-    );
+    assert_eq!(second, "User:bob: remove ACL: allow bob describe topic:t\nUser:bob: remove quota producer_byte_rate\n");
 }
 
 /// As people have them for Strimzi: both in one file.
@@ -157,13 +154,13 @@ fn a_declared_user_logs_in_with_the_password_of_the_secret_beside_it() {
     for (secret, password) in [("data: {password: b25l}", "one"), ("stringData: {password: two}", "two")] {
         declare(secret);
         let told = scene.done("admin", &apply);
-        assert_eq!(told, "User:carol: get the password of the secret carols for SCRAM-SHA-512\n");
+        assert_eq!(told, "User:carol: set the SCRAM-SHA-512 password from secret carols\n");
         scene.properties("carol", "SCRAM-SHA-512", password);
         scene.done("carol", "topic list");
     }
     declare("data: {password: '?'}");
     let (code, _, error) = scene.run("admin", &apply);
-    assert!(code == Some(1) && error.contains("the secret carols has no password there"), "{error}");
+    assert!(code == Some(1) && error.contains("secret carols does not contain a valid password"), "{error}");
     declare("data: {}");
     let (code, _, error) = scene.run("admin", &apply);
     assert!(code == Some(0) && error.is_empty(), "she has one already: {error}");
@@ -218,4 +215,30 @@ fn kafkas_tools_log_in_as_their_files_say() {
     let words = "perf end-to-end --duration 1s --warmup 0s --record-size 5000 --quiet -o json";
     let summary: Value = serde_json::from_str(&scene.done("admin", words)).unwrap();
     assert!(summary["consumed"]["records"].as_u64().unwrap() > 0, "{summary}");
+}
+
+#[test]
+fn a_user_of_ottla_users_is_a_super_user_and_is_changed_in_the_configuration() {
+    for (super_users, code) in [(None, 0), (Some("super.users=User:admin"), 1)] {
+        let mut words = vec!["broker", "--set", "ottla.users=admin:secret,alice:secret"];
+        words.extend(["--set", "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT"]);
+        words.extend(super_users.into_iter().flat_map(|setting| ["--set", setting]));
+        let scene = Scene { broker: Broker::start(&words), files: tempfile::tempdir().unwrap() };
+        let login =
+            "security.protocol=SASL_PLAINTEXT\nsasl.mechanisms=PLAIN\nsasl.username=admin\nsasl.password=secret";
+        std::fs::write(scene.path("admin"), format!("bootstrap.servers={}\n{login}", scene.broker.address)).unwrap();
+
+        let (found, verdict, _) = scene.run("admin", "acl check alice write topic:t");
+        assert_eq!((found, verdict.contains("super user")), (Some(code), code == 0), "{verdict}");
+        assert_eq!(scene.run("admin", "acl check bob write topic:t").0, Some(1));
+        for command in ["user set-password alice", "user delete alice"] {
+            let (code, _, error) = scene.run("admin", command);
+            assert!(
+                code == Some(1) && error.contains("defined in OTTLA_USERS") && error.contains("restart"),
+                "{error}"
+            );
+        }
+        assert!(scene.run("admin", "user set-password bob").2.contains("does not exist"));
+        assert!(scene.run("admin", "user list").2.contains("admin, alice"));
+    }
 }

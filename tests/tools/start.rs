@@ -124,14 +124,14 @@ fn topics_of_a_mounted_directory_are_made_before_it_serves_and_followed_at_the_n
     let (_, log) = first.stop();
     // Each is told where it stands; a configuration map among them is no mistake.
     for (place, words) in
-        [("b.yaml:3", "soon"), ("b.yaml:5", "replication factor"), ("b.yaml:7", "partition: not known")]
+        [("b.yaml:3", "soon"), ("b.yaml:5", "replication factor"), ("b.yaml:7", "partition: unknown key")]
     {
         let line = log.lines().find(|line| line.contains(place)).unwrap_or_else(|| panic!("{place}: {log}"));
         assert!(line.contains("ERROR") && line.to_lowercase().contains(words), "{line}");
     }
     assert!(log.contains("a.yaml:10") || log.contains("a.yaml:11"), "{log}");
     assert_eq!(log.matches("ERROR").count(), 3, "{log}");
-    assert!(log.contains("but for those that failed"), "{log}");
+    assert!(log.contains("applied ottla.topics.file with errors"), "{log}");
 
     // The same again changes nothing, and says so.
     let mut second = start("KAFKA_OTTLA_TOPICS_FILE");
@@ -148,7 +148,7 @@ fn topics_of_a_mounted_directory_are_made_before_it_serves_and_followed_at_the_n
     assert!(third.tool(&["topic", "list"]).contains("orders"), "what no file declares stays");
     let (_, log) = third.stop();
     assert!(log.contains("changed: partitions 2 -> 5, segment.ms set to 9"), "{log}");
-    assert!(log.contains("topics are as ottla.topics.file declares them") && !log.contains("that failed"), "{log}");
+    assert!(log.contains("applied ottla.topics.file") && !log.contains("with errors"), "{log}");
 }
 
 #[test]

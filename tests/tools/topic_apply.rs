@@ -139,19 +139,19 @@ topics:
         assert_eq!(code, Some(1));
         assert_eq!(printed, if dry_run { "good: would be created\n" } else { "good: created\n" });
         for (topic, line, words) in [
-            ("wide", 2, "cannot remove partitions"),
-            ("moved", 6, "partitons: not known here"),
+            ("wide", 2, "partition count cannot be reduced"),
+            ("moved", 6, "partitons: unknown key"),
             ("bad/name", 7, "INVALID_TOPIC_EXCEPTION"),
             ("setting", 8, "no.such.setting"),
             ("value", 10, "retention.ms"),
-            ("copies", 12, "at least as many brokers"),
-            ("good", 15, "declared at stdin:14 already"),
+            ("copies", 12, "cannot exceed the number of brokers"),
+            ("good", 15, "already declared at stdin:14"),
         ] {
             let is_it = |complaint: &&str| complaint.contains(&format!("{topic} (stdin:{line})"));
             let complaint = complaints.lines().find(is_it).unwrap_or_else(|| panic!("{topic}:{line}: {complaints}"));
             assert!(complaint.contains(words), "{complaint}");
         }
-        assert!(complaints.ends_with("7 of 8 topics failed; what can be done was done\n"), "{complaints}");
+        assert!(complaints.ends_with("7 of 8 topics failed; the others were processed\n"), "{complaints}");
     }
     assert_eq!(described(&broker, "wide"), (3, json!({})), "a topic that is refused is left alone whole");
 }
@@ -242,7 +242,7 @@ fn values_settle_however_they_are_written() {
     assert_eq!(apply(&broker, theirs), "theirs: unchanged\n");
     let (code, _, complaint) =
         tool(&broker, &["topic", "apply", "-f", "-"], "- {name: odd, config: {retention.bytes: 1GB}}\n");
-    assert!(code == Some(1) && complaint.contains("write 1GiB, or bytes"), "{complaint}");
+    assert!(code == Some(1) && complaint.contains("write 1GiB, or a number of bytes"), "{complaint}");
 }
 
 #[test]

@@ -72,7 +72,7 @@ fn a_reset_file_is_executed_whole_or_not_at_all() {
     let reset = ["kafka-consumer-groups", "--reset-offsets", "--from-file", "plan.csv", "--execute", "--group", "g"];
     for (plan, more, cause) in [
         ("orders,0,\"1,200\"\norders,1,3\n", &[][..], "line 1: the offset"),
-        ("orders,0,1,200\norders,1,3\n", &[], "line 2: it has 3 columns"),
+        ("orders,0,1,200\norders,1,3\n", &[], "line 2: the row has 3 columns"),
         ("g,orders,0,1\nh,orders,9,1\n", &["--group", "h"], "do not exist"),
     ] {
         bench.file("plan.csv", plan);

@@ -14,33 +14,36 @@ use serde::Serialize;
 use self::decide::{Verdict, Wish, decide};
 use self::words::{Doing, Doings, doing, doings, place, principal, shown_operation, shown_place, shown_principal};
 use crate::admin::acls::{self, EVERYTHING, Entry, Filter, Operation, Pattern, Permission, Place, Resource, Rule};
-use crate::admin::configs::{self, Kind};
+use crate::admin::configs::{self, Kind, source};
 use crate::admin::nodes;
 use crate::arguments::OutputArgs;
 use crate::failure::{Failure, Outcome};
 use crate::output::{print_as, say};
+use crate::static_users;
 use crate::table::Table;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AclVerb {
-    /// List rules, or only those for a user or about a resource
+    /// List ACLs, optionally filtered by user or resource
+    #[command(visible_alias = "ls")]
     List(AclListArgs),
-    /// Let a user do something
+    /// Add ACLs that allow a user to perform operations
     Allow(AclRuleArgs),
-    /// Forbid a user to do something, whatever else allows it
+    /// Add ACLs that deny operations to a user; a deny overrides any allow
     Deny(AclRuleArgs),
-    /// Remove rules for a user: all, or those that say exactly this
+    /// Remove all ACLs of a user, or those that match the operations and resources exactly
+    #[command(visible_aliases = ["delete", "rm"])]
     Remove(AclRemoveArgs),
-    /// Ask whether a user may do something, and which rule decides; exit with 1 if not
+    /// Check whether a user is authorized and show the deciding ACL; exits with 1 if denied
     Check(AclCheckArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct AclListArgs {
-    /// Only rules for this user
+    /// Show only the ACLs of this user
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// Only rules that apply to this, such as topic:orders
+    /// Show only the ACLs that apply to this resource, such as topic:orders
     #[arg(value_name = "RESOURCE", value_parser = place)]
     resource: Option<Place>,
     #[command(flatten)]
@@ -49,42 +52,43 @@ pub(crate) struct AclListArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct AclRuleArgs {
-    /// A user's name, or * for everybody
+    /// User name, or * for all users
     user: String,
-    /// produce, consume, all, read, write, create, delete, alter, describe and so on, with commas between them
+    /// Comma-separated operations, such as read, write, create, describe or all, or the roles produce and consume
     #[arg(value_name = "OPERATION,…", value_parser = doings)]
     operations: Doings,
-    /// topic:orders, topic:orders-* for all names that begin so, topic:* for all; the same with group, transactional-id, token and user; or cluster
+    /// Resources: cluster, or TYPE:NAME, where TYPE is topic, group, transactional-id, token or user, and NAME is a
+    /// literal name, a prefix (orders-*) or *
     #[arg(value_name = "RESOURCE", required = true, value_parser = place)]
     resources: Vec<Place>,
-    /// Only from this address
+    /// Apply the ACLs only to clients at this IP address
     #[arg(long, value_name = "ADDRESS", default_value = EVERYTHING)]
     host: String,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct AclRemoveArgs {
-    /// A user's name, or * for the rules that are for everybody
+    /// User name, or * for the ACLs that apply to all users
     user: String,
-    /// Only rules about this operation
+    /// Remove only the ACLs for these operations
     #[arg(value_name = "OPERATION,…", requires = "resources", value_parser = doings)]
     operations: Option<Doings>,
-    /// Only rules that are written for exactly this
+    /// Remove only the ACLs with exactly these resource patterns
     #[arg(value_name = "RESOURCE", value_parser = place)]
     resources: Vec<Place>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct AclCheckArgs {
-    /// A user's name
+    /// User name
     user: String,
-    /// read, write, create and so on; produce and consume are all that is needed for them
+    /// An operation, such as read or write, or the role produce or consume to check all of its operations
     #[arg(value_name = "OPERATION", value_parser = doing)]
     operation: Doing,
-    /// One resource, such as topic:orders
+    /// A single resource, such as topic:orders
     #[arg(value_name = "RESOURCE", value_parser = place)]
     resource: Place,
-    /// From this address
+    /// Check for a client at this IP address
     #[arg(long, value_name = "ADDRESS")]
     host: Option<String>,
 }
@@ -212,7 +216,7 @@ async fn remove(connection: &Connection, args: &AclRemoveArgs) -> Outcome {
     if going.is_empty() {
         let user = &args.user;
         return Err(Failure::Input(format!(
-            "there is no such rule for {user}; `ottla acl list {}` shows them",
+            "no matching ACL was found for {user}; run `ottla acl list {}` to see the user's ACLs",
             ShellOption("--user", user)
         )));
     }
@@ -225,24 +229,26 @@ async fn remove(connection: &Connection, args: &AclRemoveArgs) -> Outcome {
 struct Settings {
     super_users: Vec<String>,
     is_free_without_rules: bool,
+    /// False if this user may not describe the broker's configuration.
+    is_known: bool,
 }
 
 async fn check(cluster: &Cluster, connection: &Connection, args: &AclCheckArgs) -> Outcome {
     let AclCheckArgs { user, operation, resource, host } = args;
     if resource.pattern == Pattern::PREFIXED {
         let shown = shown_place(resource);
-        return Err(Failure::Input(format!("{shown} is many, and rules may differ among them: ask about one name")));
+        return Err(Failure::Input(format!("{shown} is a prefix pattern; specify a single resource name")));
     }
     let (principal, shown) = (principal(user), shown_place(resource));
     let settings = settings(cluster).await?;
     if settings.super_users.contains(&principal) {
-        return say(&format!("yes: {user} is a super user, who may do everything\n"));
+        return say(&format!("yes: {user} is a super user and is allowed all operations\n"));
     }
     let applying =
         |place: &Place| Filter { place: Some(Place { pattern: Pattern::MATCH, ..place.clone() }), entry: None };
     let about = match acls::describe(connection, &applying(resource)).await {
         Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => {
-            return say("yes: the broker has no authorizer, and everybody may do everything\n");
+            return say("yes: the broker has no authorizer, so all operations are allowed\n");
         }
         rules => rules?,
     };
@@ -251,17 +257,17 @@ async fn check(cluster: &Cluster, connection: &Connection, args: &AclCheckArgs) 
         let wish = Wish { principal: &principal, host: host.as_deref(), operation };
         let name = shown_operation(operation);
         let (is_allowed, why) = match decide(&about, &wish) {
-            Verdict::Allowed(rule) => (true, format!("by the rule: {}", sentence(rule))),
-            Verdict::Denied(rule) => (false, format!("by the rule: {}", sentence(rule))),
+            Verdict::Allowed(rule) => (true, format!("matched ACL: {}", sentence(rule))),
+            Verdict::Denied(rule) => (false, format!("matched ACL: {}", sentence(rule))),
             Verdict::Unsaid { is_free: true } if settings.is_free_without_rules => {
-                (true, format!("there is no rule about {shown}, and allow.everyone.if.no.acl.found is true"))
+                (true, format!("no ACL applies to {shown}, and allow.everyone.if.no.acl.found is true"))
             }
             // Whoever may create every topic may create this one.
             Verdict::Unsaid { .. } if operation == Operation::CREATE && resource.resource == Resource::TOPIC => {
                 let cluster = place("cluster").map_err(Failure::Input)?;
                 let about = acls::describe(connection, &applying(&cluster)).await?;
                 match decide(&about, &wish) {
-                    Verdict::Allowed(rule) => (true, format!("by the rule: {}", sentence(rule))),
+                    Verdict::Allowed(rule) => (true, format!("matched ACL: {}", sentence(rule))),
                     _ => (false, missing(user, &name, &shown)),
                 }
             }
@@ -270,19 +276,22 @@ async fn check(cluster: &Cluster, connection: &Connection, args: &AclCheckArgs) 
         may &= is_allowed;
         say(&format!("{}: {user} {name} {shown}: {why}\n", if is_allowed { "yes" } else { "no" }))?;
     }
+    if !may && !settings.is_known {
+        eprintln!("ottla: warning: super users were not checked; that requires DescribeConfigs on the cluster");
+    }
     if may { Ok(()) } else { Err(Failure::Said) }
 }
 
 fn missing(user: &str, operation: &str, resource: &str) -> String {
     let (user, resource) = (ShellOperand(user), ShellWord(resource));
-    format!("no rule allows it; `ottla acl allow {user} {operation} {resource}` adds one")
+    format!("no ACL allows it; to add one, run `ottla acl allow {user} {operation} {resource}`")
 }
 
 async fn settings(cluster: &Cluster) -> Result<Settings, Failure> {
-    let Some(broker) = nodes::describe(cluster).await?.brokers.into_iter().next() else {
+    let Some((broker_id, _)) = nodes::reachable(cluster, "").await else {
         return Ok(Settings::default());
     };
-    let described = match configs::describe(cluster, Kind::Broker, &broker.broker_id.to_string()).await {
+    let described = match configs::describe(cluster, Kind::Broker, &broker_id.to_string()).await {
         // Who asks may see the rules, and not the settings.
         Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => return Ok(Settings::default()),
         described => described?,
@@ -291,9 +300,15 @@ async fn settings(cluster: &Cluster) -> Result<Settings, Failure> {
         let found = described.configs.iter().find(|config| config.name == name);
         found.and_then(|config| config.value.clone()).unwrap_or_default()
     };
-    let users = value("super.users");
+    let is_set = described.configs.iter().any(|one| one.name == "super.users" && one.config_source != source::DEFAULT);
+    // The users of OTTLA_USERS are the super users unless `super.users` is set.
+    let super_users = match is_set {
+        true => static_users::split(&value("super.users")).map(str::to_owned).collect(),
+        false => static_users::split(&value(static_users::NAMES_KEY)).map(|name| format!("User:{name}")).collect(),
+    };
     Ok(Settings {
-        super_users: users.split(';').map(|user| user.trim().to_owned()).filter(|user| !user.is_empty()).collect(),
+        super_users,
+        is_known: true,
         is_free_without_rules: value("allow.everyone.if.no.acl.found").trim() == "true",
     })
 }

@@ -45,7 +45,10 @@ impl Doing {
             _ => {
                 let known: Vec<String> = known.iter().map(|operation| shown_operation(*operation)).collect();
                 let what = shown_kind(resource);
-                return Err(format!("that cannot be done to a {what}; what can is {} and all", known.join(", ")));
+                return Err(format!(
+                    "the operation is not valid for a {what}; valid operations are {} and all",
+                    known.join(", ")
+                ));
             }
         };
         Ok(all.iter().copied().collect())
@@ -69,8 +72,8 @@ pub(crate) fn doing(text: &str) -> Result<Doing, String> {
         _ => {
             let found = Operation::parse(&text.replace('-', "_")).filter(|operation| *operation != Operation::ANY);
             found.map(Doing::One).ok_or_else(|| {
-                "produce, consume, all, read, write, create, delete, alter, describe, describe-configs, alter-configs, \
-                 cluster-action, idempotent-write, create-tokens or describe-tokens"
+                "expected produce, consume, all, read, write, create, delete, alter, describe, describe-configs, \
+                 alter-configs, cluster-action, idempotent-write, create-tokens or describe-tokens"
                     .into()
             })
         }
@@ -82,11 +85,11 @@ pub(crate) fn place(text: &str) -> Result<Place, String> {
     if text == "cluster" {
         return Ok(Place { resource: Resource::CLUSTER, name: CLUSTER_NAME.into(), pattern: Pattern::LITERAL });
     }
-    let wrong = || "write it as cluster, topic:orders, topic:orders-* or group:billing".to_string();
+    let wrong = || "expected a resource such as cluster, topic:orders, topic:orders-* or group:billing".to_string();
     let (kind, name) = text.split_once(':').filter(|(_, name)| !name.is_empty()).ok_or_else(wrong)?;
     let (_, resource) = KINDS.into_iter().find(|(known, _)| *known == kind).ok_or_else(|| {
         let known = KINDS.map(|(known, _)| known).join(", ");
-        format!("{kind} is nothing that there are rules about; there are cluster, {known}")
+        format!("unknown resource type {kind}; valid types are cluster, {known}")
     })?;
     let name = if resource == Resource::USER { principal(name) } else { name.into() };
     Ok(match name.strip_suffix(EVERYTHING) {
@@ -104,7 +107,7 @@ pub(crate) fn principal(text: &str) -> String {
 
 pub(super) fn shown_principal(principal: &str) -> &str {
     match principal.strip_prefix(USER) {
-        Some(EVERYTHING) => "everybody",
+        Some(EVERYTHING) => "all users",
         Some(name) => name,
         None => principal,
     }
@@ -156,7 +159,10 @@ mod tests {
         assert_eq!(told("alter-configs", Resource::CLUSTER), "alter-configs");
         assert!(doing("consume").unwrap().operations(Resource::CLUSTER).is_err());
         let refused = doing("write").unwrap().operations(Resource::GROUP).unwrap_err();
-        assert!(refused.starts_with("that cannot be done to a group; what can is read, delete"), "{refused}");
+        assert!(
+            refused.starts_with("the operation is not valid for a group; valid operations are read, delete"),
+            "{refused}"
+        );
         assert!(doing("any").is_err() && doing("reed").is_err());
     }
 }

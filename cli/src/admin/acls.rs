@@ -189,7 +189,7 @@ pub(crate) async fn describe(connection: &Connection, filter: &Filter) -> Result
         permission_type: filter.permission_type,
     };
     let answer = connection.send(&request).await?;
-    ClientError::check("the access rules", answer.error_code, answer.error_message)?;
+    ClientError::check("ACLs", answer.error_code, answer.error_message)?;
     let mut rules = Vec::new();
     for resource in answer.resources {
         let place = Place {
@@ -222,7 +222,7 @@ pub(crate) async fn create(connection: &Connection, rules: &[Rule]) -> Result<()
     };
     let answer = connection.send(&CreateAclsRequest { creations: rules.iter().map(creation).collect() }).await?;
     let mut results = answer.results.into_iter();
-    results.try_for_each(|result| ClientError::check("the access rule", result.error_code, result.error_message))
+    results.try_for_each(|result| ClientError::check("ACL", result.error_code, result.error_message))
 }
 
 /// Removes the rules that fit any of the filters; answers which those were, sorted.
@@ -233,9 +233,9 @@ pub(crate) async fn delete(connection: &Connection, filters: &[Filter]) -> Resul
     let answer = connection.send(&DeleteAclsRequest { filters: filters.iter().map(on_wire).collect() }).await?;
     let mut removed = Vec::new();
     for result in answer.filter_results {
-        ClientError::check("the access rules", result.error_code, result.error_message)?;
+        ClientError::check("ACLs", result.error_code, result.error_message)?;
         for acl in result.matching_acls {
-            ClientError::check("the access rule", acl.error_code, acl.error_message)?;
+            ClientError::check("ACL", acl.error_code, acl.error_message)?;
             let (resource, pattern) = (Resource(acl.resource_type), Pattern(acl.pattern_type));
             let (operation, permission) = (Operation(acl.operation), Permission(acl.permission_type));
             removed.push((

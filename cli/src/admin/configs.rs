@@ -40,6 +40,20 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
+    fn name(self) -> &'static str {
+        match self {
+            Kind::Topic => "topic",
+            Kind::Broker => "broker",
+            Kind::BrokerLogger => "broker logger",
+            Kind::ClientMetrics => "client metrics subscription",
+            Kind::Group => "group",
+        }
+    }
+
+    fn configuration_of(self, name: &str) -> String {
+        format!("the configuration of {} {}", self.name(), if name.is_empty() { "defaults" } else { name })
+    }
+
     fn on_wire(self) -> i8 {
         match self {
             Kind::Topic => 2,
@@ -65,7 +79,7 @@ pub(crate) async fn describe(cluster: &Cluster, kind: Kind, name: &str) -> Resul
         DescribeConfigsRequest { resources: vec![resource], include_synonyms: true, include_documentation: false };
     let answer = connection(cluster, kind, name).await?.send(&request).await?;
     let mut result = answer.results.into_iter().next().unwrap_or_default();
-    let what = format!("the settings of {kind:?} {name}");
+    let what = kind.configuration_of(name);
     ClientError::check(what, result.error_code, result.error_message.take())?;
     result.configs.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(result)
@@ -78,7 +92,7 @@ pub(crate) async fn describe(cluster: &Cluster, kind: Kind, name: &str) -> Resul
 pub(crate) async fn list(cluster: &Cluster, kind: Kind) -> Result<Vec<String>, ClientError> {
     let request = ListConfigResourcesRequest { resource_types: vec![kind.on_wire()] };
     let answer = cluster.any().await?.send(&request).await?;
-    ClientError::check(format!("the names of all {kind:?}"), answer.error_code, None)?;
+    ClientError::check(format!("the list of {} resources", kind.name()), answer.error_code, None)?;
     Ok(answer.config_resources.into_iter().map(|resource| resource.resource_name).collect())
 }
 
@@ -103,7 +117,7 @@ pub(crate) async fn alter(
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only };
     let answer = connection(cluster, kind, name).await?.send(&request).await?;
     for result in answer.responses {
-        let what = format!("the settings of {kind:?} {name}");
+        let what = kind.configuration_of(name);
         ClientError::check(what, result.error_code, result.error_message)?;
     }
     Ok(())

@@ -2,6 +2,7 @@
 //! differ in what they print.
 
 pub(crate) mod acls;
+pub(crate) mod available;
 pub(crate) mod configs;
 pub(crate) mod elections;
 pub(crate) mod endpoint;

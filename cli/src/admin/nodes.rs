@@ -1,6 +1,8 @@
 //! The brokers of a cluster, what they speak, and what they keep where.
 
-use client::{ClientError, Cluster};
+use std::sync::Arc;
+
+use client::{ClientError, Cluster, Connection};
 use protocol::messages::api_versions::ApiVersionsResponse;
 use protocol::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use protocol::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResult};
@@ -17,6 +19,18 @@ pub(crate) async fn describe(cluster: &Cluster) -> Result<DescribeClusterRespons
     ClientError::check("the cluster", answer.error_code, answer.error_message.take())?;
     answer.brokers.sort_by_key(|broker| broker.broker_id);
     Ok(answer)
+}
+
+/// A broker that accepts connections, with its id. The one at `preferred` is tried first.
+pub(crate) async fn reachable(cluster: &Cluster, preferred: &str) -> Option<(i32, Arc<Connection>)> {
+    let mut ids = cluster.broker_ids();
+    ids.sort_by_key(|id| cluster.address(*id).as_deref() != Some(preferred));
+    for id in ids {
+        if let Ok(connection) = cluster.broker(id).await {
+            return Some((id, connection));
+        }
+    }
+    None
 }
 
 /// What one broker speaks.

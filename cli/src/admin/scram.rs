@@ -55,7 +55,8 @@ pub(crate) async fn alter(
     }
     for Password { mechanism, password, iterations } in passwords {
         let mut salt = [0; SALT_BYTES];
-        getrandom::fill(&mut salt).map_err(|error| Failure::Input(format!("no random salt: {error}")))?;
+        getrandom::fill(&mut salt)
+            .map_err(|error| Failure::Input(format!("cannot generate a random salt: {error}")))?;
         request.upsertions.push(ScramCredentialUpsertion {
             name: user.into(),
             mechanism: number(*mechanism),

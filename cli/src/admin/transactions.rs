@@ -100,7 +100,7 @@ pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<(i32, Descri
     loop {
         let coordinator = cluster.transaction_coordinator_id(id).await?;
         let answer = cluster.broker(coordinator).await?.send(&request).await?;
-        let silent = || silent(format!("the answer about transactional id {id}"));
+        let silent = || silent(format!("the response for transactional id {id}"));
         let described = answer.transaction_states.into_iter().next().ok_or_else(silent)?;
         match ClientError::check(format!("transactional id {id}"), described.error_code, None) {
             Ok(()) => return Ok((coordinator, described)),
@@ -165,7 +165,7 @@ pub(crate) async fn producers_of(
     broker: Option<i32>,
 ) -> Result<Vec<ProducerState>, ClientError> {
     let mut found = producers(cluster, std::slice::from_ref(place), broker).await?;
-    found.remove(place).unwrap_or_else(|| Err(silent(format!("the answer about {place}"))))
+    found.remove(place).unwrap_or_else(|| Err(silent(format!("the response for {place}"))))
 }
 
 /// Ends in one partition what a producer has open there, without asking the coordinator: its leader writes the marker.
@@ -186,7 +186,7 @@ pub(crate) async fn abort(cluster: &Cluster, place: &TopicPartition, open: Open)
     let answer = cluster.broker(leader).await?.send(&WriteTxnMarkersRequest { markers: vec![marker] }).await?;
     let topics = answer.markers.into_iter().flat_map(|marker| marker.topics);
     let partition = topics.flat_map(|topic| topic.partitions).next();
-    let partition = partition.ok_or_else(|| silent(format!("the answer about {place}")))?;
+    let partition = partition.ok_or_else(|| silent(format!("the response for {place}")))?;
     ClientError::check(format!("the marker in {place}"), partition.error_code, None)
 }
 
@@ -200,5 +200,5 @@ pub(crate) async fn terminate(cluster: &Cluster, id: &str) -> Result<(), ClientE
 
 /// An answer that leaves out what was asked for.
 fn silent(what: String) -> ClientError {
-    ClientError::Corrupt { what, reason: "it says nothing about it".into() }
+    ClientError::Corrupt { what, reason: "the requested entry is missing".into() }
 }

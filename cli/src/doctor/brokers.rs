@@ -12,21 +12,20 @@ use protocol::messages::metadata::{MetadataRequest, MetadataResponse, MetadataRe
 use security::ClientSecurity;
 use tokio::time::timeout;
 
-use super::entry;
 use super::reach::{self, Reached, Trouble};
 use super::report::Finding;
+use super::{entry, health};
 use crate::CLIENT_ID;
 
 /// Brokers that are visited one after another.
 const BROKERS_MAX: usize = 64;
 /// What an administrator of a broker can do about an address that does not work here.
-const ADVERTISE: &str = "set advertised.listeners (KAFKA_ADVERTISED_LISTENERS) of that broker to an address that its clients \
-                         can reach; Ottla without this setting tells each client the address it came to";
+const ADVERTISE: &str = "set advertised.listeners (KAFKA_ADVERTISED_LISTENERS) on that broker to an address that clients can reach; \
+     if it is unset, Ottla advertises the address that each client connected to";
 
 /// The same where several brokers give the same address.
-const ADVERTISE_EACH: &str = "brokers look for each other there too, and nothing is replicated: set advertised.listeners \
-                              (KAFKA_ADVERTISED_LISTENERS) of each to a name of its own machine, and give clients on \
-                              that machine another listener, as docker/compose.yaml does";
+const ADVERTISE_EACH: &str = "replication also uses this address, so it cannot work; set advertised.listeners (KAFKA_ADVERTISED_LISTENERS) \
+     on each broker to its own host name, and add a second listener for local clients, as in docker/compose.yaml";
 
 /// What a cluster says of itself.
 pub(super) async fn metadata(
@@ -40,15 +39,15 @@ pub(super) async fn metadata(
         Ok(Ok(answer)) if answer.error_code == ErrorCode::NONE => return Ok(answer),
         Ok(Ok(answer)) => answer.error_code.to_string(),
         Ok(Err(ClientError::NoAnswer { reason, .. })) => {
-            let what = format!("{address} answers ApiVersions and then no more: {reason}");
-            let cure = "a listener with SASL does this to a client that does not log in: set security.protocol=SASL_…, \
-                        sasl.mechanism and sasl.jaas.config, or use another listener; the broker's log may say more";
+            let what = format!("{address} responded to ApiVersions but not to Metadata: {reason}");
+            let cure = "the listener probably requires SASL; set security.protocol=SASL_…, sasl.mechanism and \
+                 sasl.jaas.config, or use another listener, and check the broker log";
             return Err(Finding::fail("metadata", what, cure));
         }
         Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("no answer within {} ms", limit.as_millis()),
+        Err(_) => format!("timed out after {} ms", limit.as_millis()),
     };
-    let cure = "the broker may be starting or have lost its controller: look into its log";
+    let cure = "the broker may be starting or may have lost the controller; check its log";
     Err(Finding::fail("metadata", format!("{address}: {what}"), cure))
 }
 
@@ -69,32 +68,65 @@ pub(super) async fn visit(
 ) -> (Vec<Visited>, Vec<Finding>) {
     let (mut visited, mut findings) = (Vec::new(), Vec::new());
     let mut seen = BTreeSet::new();
+    // Brokers that accept no connection, each with the index of its finding.
+    let mut unreachable = Vec::new();
     for broker in metadata.brokers.iter().take(BROKERS_MAX) {
         match visit_one(metadata, broker, door, limit).await {
             Ok(found) => {
                 let address = found.connection.address();
-                let mut what = format!("broker {} is reached at {address}", broker.node_id);
+                let mut what = format!("broker {} is reachable at {address}", broker.node_id);
                 if !seen.insert(address.to_string()) {
-                    what.push_str(", where another broker is too");
+                    what.push_str(", but another broker advertises the same address");
                     findings.push(Finding::fail("advertised", what, ADVERTISE_EACH));
                     continue;
                 }
                 findings.push(Finding::ok("advertised", what));
                 visited.push(found);
             }
-            Err(finding) => findings.push(finding),
+            Err(Unusable::Misconfigured(finding)) => findings.push(finding),
+            Err(Unusable::Unreachable(trouble)) => {
+                let finding = unreached(&advertises(broker), &trouble);
+                unreachable.push((broker.node_id, findings.len(), trouble));
+                findings.push(finding);
+            }
+        }
+    }
+    if let Some(first) = visited.first() {
+        let ids: Vec<i32> = unreachable.iter().map(|(id, ..)| *id).collect();
+        let down = health::down(&first.connection, &ids, limit).await;
+        for (id, index, trouble) in unreachable.iter().filter(|(id, ..)| down.contains(id)) {
+            let what = format!("broker {id} is unreachable: {}", trouble.what());
+            findings[*index] =
+                Finding::fail("cluster", what, format!("start broker {id}, or check its log and network"));
         }
     }
     if metadata.brokers.is_empty() {
-        let cure = "the broker has not registered yet or was fenced: look into its log";
-        findings.push(Finding::fail("advertised", "the cluster names no broker", cure));
+        let cure = "the broker is fenced or has not registered yet; check its log";
+        findings.push(Finding::fail("advertised", "the cluster metadata lists no brokers", cure));
     }
     let left_out = metadata.brokers.len().saturating_sub(BROKERS_MAX);
     if left_out > 0 {
-        let what = format!("{left_out} brokers beyond the first {BROKERS_MAX} were not visited");
-        findings.push(Finding::warn("advertised", what, "run this against each of them"));
+        let what = format!("{left_out} brokers were skipped; only the first {BROKERS_MAX} are checked");
+        findings.push(Finding::warn("advertised", what, "run `ottla doctor` against each skipped broker"));
     }
     (visited, findings)
+}
+
+enum Unusable {
+    /// No connection could be opened: the broker is down, or its advertised address is wrong.
+    Unreachable(Trouble),
+    Misconfigured(Finding),
+}
+
+fn address_of(broker: &MetadataResponseBroker) -> String {
+    match broker.host.contains(':') {
+        true => format!("[{}]:{}", broker.host, broker.port),
+        false => format!("{}:{}", broker.host, broker.port),
+    }
+}
+
+fn advertises(broker: &MetadataResponseBroker) -> String {
+    format!("broker {} advertises {}", broker.node_id, address_of(broker))
 }
 
 async fn visit_one(
@@ -102,21 +134,15 @@ async fn visit_one(
     broker: &MetadataResponseBroker,
     (door, security): Door<'_>,
     limit: Duration,
-) -> Result<Visited, Finding> {
-    let address = if broker.host.contains(':') {
-        format!("[{}]:{}", broker.host, broker.port)
-    } else {
-        format!("{}:{}", broker.host, broker.port)
-    };
-    let sends = format!("broker {} sends clients to {address}", broker.node_id);
-    let fail = |why: &str| Finding::fail("advertised", format!("{sends}, {why}"), ADVERTISE);
+) -> Result<Visited, Unusable> {
+    let (address, sends) = (address_of(broker), advertises(broker));
+    let fail = |why: &str| Unusable::Misconfigured(Finding::fail("advertised", format!("{sends}, {why}"), ADVERTISE));
     if broker.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
-        return Err(fail("which is no address to connect to"));
+        return Err(fail("which is a wildcard address that clients cannot connect to"));
     }
-    let reached =
-        reach::reach(&address, security.tls.is_some(), limit).await.map_err(|trouble| unreached(&sends, &trouble))?;
+    let reached = reach::reach(&address, security.tls.is_some(), limit).await.map_err(Unusable::Unreachable)?;
     if is_elsewhere(&reached, door) {
-        return Err(fail("which is for every client its own machine"));
+        return Err(fail("which is a loopback address that remote clients cannot use"));
     }
     let request = MetadataRequest { topics: Some(Vec::new()), allow_auto_topic_creation: false, ..Default::default() };
     let ask = async {
@@ -128,12 +154,13 @@ async fn visit_one(
         Ok(Ok((connection, cluster_id))) if cluster_id == metadata.cluster_id => {
             Ok(Visited { node_id: broker.node_id, connection })
         }
-        Ok(Ok(_)) => Err(fail("where a broker of another cluster answers")),
+        Ok(Ok(_)) => Err(fail("but the broker at that address belongs to another cluster")),
         Ok(Err(error)) if error.is_distrust() => {
-            Err(Finding::fail("advertised", format!("{sends}, where it is not trusted"), entry::cure(&error)))
+            let what = format!("{sends}, but TLS or SASL authentication fails at that address");
+            Err(Unusable::Misconfigured(Finding::fail("advertised", what, entry::cure(&error))))
         }
-        Ok(Err(error)) => Err(fail(&format!("and there: {error}"))),
-        Err(_) => Err(fail(&format!("where no answer comes within {} ms", limit.as_millis()))),
+        Ok(Err(error)) => Err(fail(&format!("but a request to it failed: {error}"))),
+        Err(_) => Err(fail(&format!("but a request to it timed out after {} ms", limit.as_millis()))),
     }
 }
 
@@ -145,10 +172,11 @@ fn is_elsewhere(reached: &Reached, door: IpAddr) -> bool {
 fn unreached(sends: &str, trouble: &Trouble) -> Finding {
     let cure = match trouble {
         Trouble::Name { host, .. } if reach::is_inner(host) => format!(
-            "that name exists only inside a Kubernetes cluster or a Compose network: run the client there, or {ADVERTISE}"
+            "this name resolves only inside a Kubernetes cluster or a Compose network; run the client there, or \
+             {ADVERTISE}"
         ),
         Trouble::Language { language, .. } => format!("{}; or {ADVERTISE}", language.cure()),
-        _ => format!("the first connection works and all later ones fail: {ADVERTISE}"),
+        _ => format!("clients can bootstrap but cannot reach this broker; if it is running, {ADVERTISE}"),
     };
     Finding::fail("advertised", format!("{sends}; {}", trouble.what()), cure)
 }

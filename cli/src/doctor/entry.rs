@@ -21,12 +21,12 @@ pub(super) async fn enter(address: &str, security: &Arc<ClientSecurity>, limit: 
     if security.tls.is_none() && security.login.is_none() {
         return (Vec::new(), true);
     }
-    let late = ClientError::NoAnswer { address: address.into(), reason: "it took too long" };
+    let late = ClientError::NoAnswer { address: address.into(), reason: "the request timed out" };
     let result = timeout(limit, Socket::open(address, CLIENT_ID, security)).await.unwrap_or(Err(late));
     let logged_in = security
         .login
         .as_ref()
-        .map(|login| Finding::ok(LOGIN, format!("{address} accepts the login, by {}", login.mechanism())));
+        .map(|login| Finding::ok(LOGIN, format!("authenticated to {address} with {}", login.mechanism())));
     match result {
         Ok((socket, _)) => {
             let shown = socket.peer_certificate().and_then(|shown| CertificateFacts::read(shown).ok());
@@ -44,15 +44,12 @@ pub(super) async fn enter(address: &str, security: &Arc<ClientSecurity>, limit: 
             let facts = shown.first().and_then(|shown| CertificateFacts::read(shown).ok());
             let shown =
                 facts.map(|facts| format!("; {}", describe_certificate(&facts, now_ms() / 1000))).unwrap_or_default();
-            (
-                vec![Finding::fail(TLS, format!("{address} and the client do not agree on TLS{shown}"), cure(&error))],
-                false,
-            )
+            (vec![Finding::fail(TLS, format!("the TLS handshake with {address} failed{shown}"), cure(&error))], false)
         }
         Err(error @ ClientError::Login { .. }) => (vec![Finding::fail(LOGIN, error.to_string(), cure(&error))], false),
         Err(error) => {
             let check = if security.login.is_some() { LOGIN } else { TLS };
-            (vec![Finding::fail(check, error.to_string(), "the broker's log may say why")], false)
+            (vec![Finding::fail(check, error.to_string(), "check the broker log")], false)
         }
     }
 }
@@ -62,6 +59,6 @@ pub(super) fn cure(error: &ClientError) -> String {
     match error {
         // The reason says what to do, too.
         ClientError::Tls { reason, .. } => reason.clone(),
-        other => login_cure(other).unwrap_or("the broker's log says why").into(),
+        other => login_cure(other).unwrap_or("check the broker log").into(),
     }
 }

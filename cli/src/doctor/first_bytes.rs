@@ -169,23 +169,24 @@ impl Language {
     pub(super) fn cure(&self) -> &'static str {
         match self {
             Language::Kafka { .. } => {
-                "set security.protocol to PLAINTEXT, or with a login to SASL_PLAINTEXT; or use the port of a listener with \
-                 TLS"
+                "set security.protocol to PLAINTEXT or SASL_PLAINTEXT, or connect to a TLS listener"
             }
             Language::Tls => {
-                "set security.protocol to SSL, or with a login to SASL_SSL, in the file that --command-config names; a \
-                 client without TLS (Dapr with authType: none) fails here too, often as EOF"
+                "set security.protocol to SSL or SASL_SSL in the --command-config file; other clients without TLS \
+                 (such as Dapr with authType: none) fail here too, often with EOF"
             }
-            Language::Http => "this is a port for health and metrics or another program: Kafka's is 9092 as a rule",
+            Language::Http => {
+                "this is the HTTP port of the broker or of another service; use the Kafka port, usually 9092"
+            }
             Language::Closed => {
-                "a proxy or a port-forward without a broker behind it does this, and so does a broker that starts or \
-                 has too many connections: look into the broker's log"
+                "a proxy or port-forward may have no broker behind it, or the broker may be starting or at its \
+                 connection limit; check the broker log"
             }
             Language::Silent(_) => {
-                "the process hangs, or is another service that waits for its client: look into the broker's log, and \
-                 compare the port with its listeners"
+                "the broker may be hung, or another service may be using this port; check the broker log, and \
+                 compare the port with its listeners setting"
             }
-            Language::Other(_) => "another service listens there: compare the port with the broker's listeners",
+            Language::Other(_) => "another service is using this port; compare it with the broker's listeners setting",
         }
     }
 }
@@ -194,13 +195,17 @@ impl fmt::Display for Language {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Language::Kafka { apis } => {
-                write!(f, "speaks Kafka without TLS, {apis} APIs, and the client is set to use it")
+                write!(f, "is a plaintext Kafka listener ({apis} APIs), but the client is configured for TLS")
             }
-            Language::Tls => f.write_str("speaks TLS, and the client is not set to"),
-            Language::Http => f.write_str("speaks HTTP, not Kafka"),
-            Language::Closed => f.write_str("takes connections and closes them without a word"),
-            Language::Silent(limit) => write!(f, "takes connections and says nothing for {} ms", limit.as_millis()),
-            Language::Other(bytes) => write!(f, "speaks something else; it begins with \"{}\"", bytes.escape_ascii()),
+            Language::Tls => f.write_str("requires TLS, but the client is not configured for it"),
+            Language::Http => f.write_str("is an HTTP server, not a Kafka listener"),
+            Language::Closed => f.write_str("accepted the connection and closed it without a response"),
+            Language::Silent(limit) => {
+                write!(f, "accepted the connection but did not respond within {} ms", limit.as_millis())
+            }
+            Language::Other(bytes) => {
+                write!(f, "uses an unknown protocol; its response starts with \"{}\"", bytes.escape_ascii())
+            }
         }
     }
 }

@@ -1,10 +1,10 @@
 //! What the cluster says of its members and its groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use client::condition::Topology;
-use client::{ClientError, Cluster, Connection, TopicPartition, condition, fetch_committed};
+use client::{ClientError, Cluster, Connection, StartOffset, TopicPartition, condition, fetch_committed};
 use protocol::messages::list_groups::ListedGroup;
 use protocol::messages::metadata::MetadataResponse;
 use security::escape::ShellOperand;
@@ -12,17 +12,19 @@ use tokio::time::timeout;
 
 use super::brokers::Visited;
 use super::report::Finding;
-use crate::admin::{groups, topics};
+use crate::admin::available;
 use crate::condition::{Members, listed_controllers, min_isrs};
+use crate::quorum_watch::RESIGN_TIME;
 
 /// Groups whose lag is asked for; each takes a few requests.
 const GROUPS_MAX: usize = 200;
 
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const CLUSTER: &str = "cluster";
 
 /// Who leads the cluster and who is missing, and the members that the findings are about.
 pub(super) async fn members(connection: &Connection, limit: Duration) -> (Vec<Finding>, Option<Members>) {
-    let ill = |what: String| vec![Finding::warn(CLUSTER, what, "look into the broker's log")];
+    let ill = |what: String| vec![Finding::warn(CLUSTER, what, "check the broker log")];
     match timeout(limit, Members::ask(connection)).await {
         Ok(Ok(members)) => {
             (condition::members(&members.cluster.brokers, members.controller, &members.silences), Some(members))
@@ -30,8 +32,29 @@ pub(super) async fn members(connection: &Connection, limit: Duration) -> (Vec<Fi
         // One that is too old to say it.
         Ok(Err(ClientError::Unsupported { .. })) => Default::default(),
         Ok(Err(error)) => (ill(error.to_string()), None),
-        Err(_) => (ill(format!("no answer within {} ms", limit.as_millis())), None),
+        Err(_) => (ill(format!("timed out after {} ms", limit.as_millis())), None),
     }
+}
+
+/// Those of the `unreachable` brokers that are down, as opposed to misconfigured: the controller has fenced them, or the
+/// quorum is lost. The cluster needs a moment to notice a failure, so this waits for it.
+pub(super) async fn down(connection: &Connection, unreachable: &[i32], limit: Duration) -> Vec<i32> {
+    let mut down = Vec::new();
+    if unreachable.is_empty() {
+        return down;
+    }
+    let poll = async {
+        while let Ok(members) = Members::ask(connection).await {
+            let is_fenced = |id: i32| members.cluster.brokers.iter().any(|one| one.broker_id == id && one.is_fenced);
+            down = unreachable.iter().copied().filter(|id| members.controller.is_none() || is_fenced(*id)).collect();
+            if down.len() == unreachable.len() {
+                break;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    let _ = timeout(limit.min(RESIGN_TIME), poll).await;
+    down
 }
 
 /// The state of the quorum, and what the failure of each node would lose or stop. Nothing for a single node.
@@ -44,7 +67,7 @@ pub(super) async fn resilience(broker: &Visited, members: &Members, metadata: &M
         return Vec::new();
     }
     let mut findings = if voters.is_empty() {
-        let remedy = "this needs an active controller, and a user who may describe the cluster";
+        let remedy = "this check requires an active controller and the Describe permission on the cluster";
         vec![Finding::warn("quorum", "the metadata quorum could not be described", remedy)]
     } else {
         condition::quorum(voters, &listed)
@@ -56,24 +79,26 @@ pub(super) async fn resilience(broker: &Visited, members: &Members, metadata: &M
 /// How far groups are behind; `worrying` records and more are warned of.
 pub(super) async fn groups(cluster: &Cluster, worrying: i64, limit: Duration) -> Vec<Finding> {
     const CHECK: &str = "groups";
-    let cure = "the coordinator may be starting: look into its log";
+    let cure = "the group coordinator may still be loading; check its broker's log";
     match timeout(limit, lags(cluster)).await {
-        Err(_) => vec![Finding::warn(CHECK, format!("no answer within {} ms", limit.as_millis()), cure)],
+        Err(_) => vec![Finding::warn(CHECK, format!("timed out after {} ms", limit.as_millis()), cure)],
         Ok(Err(error)) => vec![Finding::fail(CHECK, error.to_string(), cure)],
-        Ok(Ok(groups)) => {
+        Ok(Ok((groups, gaps))) => {
             let behind = |(name, group): (&String, &Lag)| (group.records >= worrying).then(|| warning(name, group));
             let mut findings: Vec<Finding> = groups.iter().filter_map(behind).collect();
+            let remedy = "restore the unavailable brokers, then run `ottla doctor` again";
+            findings.extend(gaps.into_iter().map(|gap| Finding::warn(CHECK, gap, remedy)));
             if findings.is_empty() {
                 let most = groups.values().map(|group| group.records).max().unwrap_or(0);
                 let what = match groups.len() {
-                    0 => "there are none".into(),
-                    count => format!("{count}, at most {most} records behind"),
+                    0 => "no consumer groups".into(),
+                    count => format!("{count} checked, maximum lag {most} records"),
                 };
                 findings.push(Finding::ok(CHECK, what));
             }
             if groups.len() == GROUPS_MAX {
-                let what = format!("only {GROUPS_MAX} were looked at");
-                findings.push(Finding::warn(CHECK, what, "`ottla group list` shows all"));
+                let what = format!("only the first {GROUPS_MAX} groups were checked");
+                findings.push(Finding::warn(CHECK, what, "run `ottla group list` to see all groups"));
             }
             findings
         }
@@ -86,30 +111,42 @@ struct Lag {
 }
 
 fn warning(name: &str, group: &Lag) -> Finding {
-    let what = format!("{name} ({}) is {} records behind", group.state, group.records);
+    let what = format!("group {name} ({}) has a lag of {} records", group.state, group.records);
     let name = ShellOperand(name);
     let cure = if group.state == "Empty" {
         format!(
-            "no member reads: start its consumers, or delete the group if nobody needs it (`ottla group describe {name}`)"
+            "the group has no active members; start its consumers, or delete the group if it is unused (`ottla \
+             group describe {name}`)"
         )
     } else {
         format!(
-            "its consumers are too slow or stuck: `ottla group describe {name}` shows which partitions; add members"
+            "its consumers are slow or stuck; run `ottla group describe {name}` to see the lag per partition, and \
+             consider adding consumers"
         )
     };
     Finding::warn("groups", what, cure)
 }
 
-async fn lags(cluster: &Cluster) -> Result<BTreeMap<String, Lag>, ClientError> {
-    let listed = groups::list(cluster).await?.into_iter().take(GROUPS_MAX);
+/// The lag of each group, and descriptions of what could not be measured.
+async fn lags(cluster: &Cluster) -> Result<(BTreeMap<String, Lag>, Vec<String>), ClientError> {
+    let available::Groups { found, gaps, caveat } = available::groups(cluster).await?;
+    let mut gaps: Vec<String> = gaps.iter().chain(&caveat).map(|gap| format!("groups may be missing: {gap}")).collect();
+    let mut unavailable = BTreeSet::new();
+    let listed = found.into_iter().take(GROUPS_MAX);
     let unread = |group: ListedGroup| (group.group_id, Lag { state: group.group_state, records: 0 });
     let mut groups: BTreeMap<String, Lag> = listed.map(unread).collect();
     for (name, lag) in &mut groups {
         let committed = fetch_committed(cluster, name, None).await?;
-        let places: Vec<TopicPartition> = committed.keys().cloned().collect();
-        let ends = topics::ends(cluster, &places).await?;
+        let places: Vec<TopicPartition> =
+            committed.keys().filter(|place| !unavailable.contains(*place)).cloned().collect();
+        let offsets = available::offsets(cluster, &places, StartOffset::Latest).await?;
+        unavailable.extend(offsets.unavailable);
+        let ends = offsets.found;
         let behind = committed.iter().filter_map(|(place, done)| ends.get(place).map(|end| (end - done.offset).max(0)));
         lag.records = behind.sum();
     }
-    Ok(groups)
+    if !unavailable.is_empty() {
+        gaps.push(format!("consumer lag is partly unknown: {}", available::unavailable(&unavailable)));
+    }
+    Ok((groups, gaps))
 }

@@ -24,15 +24,15 @@ pub(super) fn memory(root: &Path) -> Finding {
     let limit = limit.filter(|limit| *limit < UNLIMITED);
     let killed: u64 = groups.iter().filter_map(|group| oom_kills(&group.directory)).max().unwrap_or(0);
     let what = match limit {
-        Some(limit) => format!("the limit here is {}", size(limit)),
-        None => "no limit is set here".into(),
+        Some(limit) => format!("the cgroup memory limit is {}", size(limit)),
+        None => "no cgroup memory limit is set".into(),
     };
     if killed == 0 {
         return Finding::ok(CHECK, what);
     }
-    let cure = "raise the container's limit (resources.limits.memory, docker run --memory), or give other processes in \
-                it less";
-    Finding::warn(CHECK, format!("{what}, and the kernel has killed {killed} processes for want of it"), cure)
+    let cure = "raise the container's memory limit (resources.limits.memory, docker run --memory), or reduce the memory \
+         use of its other processes";
+    Finding::warn(CHECK, format!("{what}, and the OOM killer has killed {killed} processes"), cure)
 }
 
 struct ControlGroup {
@@ -78,15 +78,17 @@ pub(super) async fn disk(broker: &Visited, limit: Duration) -> Vec<Finding> {
             answer.results.iter().map(|directory| condition::log_dir(broker.node_id, directory)).collect()
         }
         Ok(Ok(answer)) => vec![unknown(&whose, &answer.error_code.to_string())],
-        Ok(Err(ClientError::Unsupported { .. })) => vec![unknown(&whose, "it does not serve DescribeLogDirs")],
+        Ok(Err(ClientError::Unsupported { .. })) => {
+            vec![unknown(&whose, "the broker does not support DescribeLogDirs")]
+        }
         Ok(Err(error)) => vec![unknown(&whose, &error.to_string())],
-        Err(_) => vec![unknown(&whose, &format!("no answer within {} ms", limit.as_millis()))],
+        Err(_) => vec![unknown(&whose, &format!("timed out after {} ms", limit.as_millis()))],
     }
 }
 
 fn unknown(whose: &str, why: &str) -> Finding {
-    let cure = "look at the machine itself: df -h";
-    Finding::warn("disk", format!("{whose}: how full its disk is, is not known: {why}"), cure)
+    let cure = "run `df -h` on the broker's host";
+    Finding::warn("disk", format!("{whose}: disk usage is unknown: {why}"), cure)
 }
 
 #[cfg(test)]
@@ -102,18 +104,18 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         };
-        assert_eq!(memory(root.path()).what, "no limit is set here");
+        assert_eq!(memory(root.path()).what, "no cgroup memory limit is set");
         file("proc/self/cgroup", "0::/pod/broker\n");
         file("sys/fs/cgroup/pod/memory.max", "67108864\n");
         file("sys/fs/cgroup/pod/broker/memory.max", "max\n");
         file("sys/fs/cgroup/pod/broker/memory.events.local", "oom 4\noom_kill 0\n");
         let well = memory(root.path());
-        assert_eq!((well.level, well.what.as_str()), (Level::Ok, "the limit here is 64.0 MiB"));
+        assert_eq!((well.level, well.what.as_str()), (Level::Ok, "the cgroup memory limit is 64.0 MiB"));
         file("sys/fs/cgroup/pod/broker/memory.events.local", "oom 4\noom_kill 3\n");
         let ill = memory(root.path());
         assert!(ill.level == Level::Warn && ill.what.contains("killed 3 processes"), "{ill:?}");
         file("proc/self/cgroup", "7:memory:/x\n");
         file("sys/fs/cgroup/memory/x/memory.limit_in_bytes", "9223372036854771712\n");
-        assert_eq!(memory(root.path()).what, "no limit is set here", "what v1 says for none");
+        assert_eq!(memory(root.path()).what, "no cgroup memory limit is set", "what v1 says for none");
     }
 }

@@ -37,17 +37,25 @@ const LONG: u32 = 3;
 
 #[derive(Debug, Args)]
 pub(crate) struct DoctorArgs {
-    /// How long one check may take; the round trip and the groups have three times as long
-    #[arg(long, value_name = "MS", default_value_t = 5000, value_parser = clap::value_parser!(u64).range(100..=600_000))]
+    /// Timeout for each check, in milliseconds or with a unit such as 10s; tripled for the round-trip and group checks
+    #[arg(long, visible_alias = "timeout", value_name = "DURATION", default_value_t = 5000, value_parser = timeout_ms)]
     pub(crate) timeout_ms: u64,
-    /// Warn of groups that are at least so many records behind
+    /// Warn about consumer groups with at least this much lag
     #[arg(long, value_name = "RECORDS", default_value_t = 10_000, value_parser = clap::value_parser!(i64).range(1..))]
     pub(crate) lag: i64,
-    /// Create no temporary topic: without the round trip, and without the look at the broker's clock
+    /// Do not create a temporary topic; skips the round-trip and clock checks
     #[arg(long)]
     pub(crate) read_only: bool,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
+}
+
+fn timeout_ms(text: &str) -> Result<u64, String> {
+    let timeout_ms = crate::units::duration_ms(text)?;
+    (100..=600_000)
+        .contains(&timeout_ms)
+        .then_some(timeout_ms)
+        .ok_or_else(|| "must be between 100ms and 10m".to_owned())
 }
 
 pub(crate) async fn run(target: &Target, args: &DoctorArgs) -> Outcome {
@@ -91,8 +99,8 @@ async fn examine(target: &Target, args: &DoctorArgs, report: &mut Report) -> Out
             }
             Ok(())
         }
-        Ok(Err(error)) => report.add(Finding::fail("metadata", error.to_string(), "look into the broker's log")),
-        Err(_) => report.add(Finding::fail("metadata", "no answer came in time", "look into the broker's log")),
+        Ok(Err(error)) => report.add(Finding::fail("metadata", error.to_string(), "check the broker log")),
+        Err(_) => report.add(Finding::fail("metadata", "the request timed out", "check the broker log")),
     }
 }
 
@@ -111,6 +119,14 @@ async fn examine_cluster(
     let silences = members.as_ref().map(|members| members.silences.clone()).unwrap_or_default();
     let dangers = dangers(broker.map(|broker| &broker.connection), metadata, &silences).await;
     let all = metadata.topics.iter().map(|topic| topic.partitions.len()).sum();
+    if members.as_ref().is_some_and(|members| members.controller.is_none()) {
+        // Leaders and ISRs are the last known ones: known problems are real, but their absence means nothing.
+        if !dangers.is_empty() {
+            report.add_all(partitions(dangers, metadata.topics.len(), all))?;
+        }
+        let what = "partition health is unknown: leaders and ISRs are not updated without an active controller";
+        return report.add(Finding::warn("partitions", what, "restore the controller quorum first"));
+    }
     report.add_all(partitions(dangers, metadata.topics.len(), all))?;
     match broker.zip(members) {
         Some((broker, members)) => report.add_all(health::resilience(broker, &members, metadata).await),
@@ -139,17 +155,17 @@ async fn bootstrap_door(
 }
 
 fn good(reached: &Reached) -> Vec<Finding> {
-    let name = Finding::ok("name", format!("{} is {}", reached.host, list(&reached.addresses)));
+    let name = Finding::ok("name", format!("{} resolves to {}", reached.host, list(&reached.addresses)));
     let tcp = if reached.deaf.is_empty() {
-        Finding::ok("tcp", format!("{} takes connections", reached.peer))
+        Finding::ok("tcp", format!("{} accepts connections", reached.peer))
     } else {
-        let what = format!("{} takes connections, {} not", reached.peer, list(&reached.deaf));
-        let cure = format!("clients that try only the first address fail: name {} instead", reached.peer);
+        let what = format!("{} accepts connections, but {} does not", reached.peer, list(&reached.deaf));
+        let cure = format!("clients that try only the first address will fail; use {} instead", reached.peer);
         Finding::warn("tcp", what, cure)
     };
     let what = match reached.apis {
-        Some(apis) => format!("{} speaks Kafka without TLS, {apis} APIs; clients must not use TLS here", reached.peer),
-        None => format!("{} speaks TLS; clients must use it here", reached.peer),
+        Some(apis) => format!("{} is a plaintext Kafka listener ({apis} APIs); clients must not use TLS", reached.peer),
+        None => format!("{} is a TLS listener; clients must use TLS", reached.peer),
     };
     vec![name, tcp, Finding::ok("protocol", what)]
 }

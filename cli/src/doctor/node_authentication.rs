@@ -19,10 +19,11 @@ pub(super) async fn check(brokers: &[Visited]) -> Option<Finding> {
         return None;
     }
     let what = format!(
-        "there is no cluster secret on broker {}: a host that takes over a node's address can bypass SASL and ACLs through the \
-         controller port",
+        "no cluster secret is set on broker {}: a host that takes over a node's address can bypass SASL and ACLs \
+         through the controller port",
         exposed.join(", ")
     );
-    let remedy = "set ottla.cluster.secret (OTTLA_CLUSTER_SECRET) to the same value on every node, and restart them one at a time";
+    let remedy =
+        "set ottla.cluster.secret (OTTLA_CLUSTER_SECRET) to the same value on every node, then do a rolling restart";
     Some(Finding::fail("nodes", what, remedy))
 }

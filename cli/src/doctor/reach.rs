@@ -43,10 +43,10 @@ pub(super) async fn reach(address: &str, expects_tls: bool, limit: Duration) -> 
     let found = match timeout(limit, lookup_host((host.as_str(), port))).await {
         Ok(Ok(found)) => found.take(ADDRESSES_MAX).collect::<Vec<_>>(),
         Ok(Err(error)) => return Err(unknown(error.to_string())),
-        Err(_) => return Err(unknown(format!("no answer within {} ms", limit.as_millis()))),
+        Err(_) => return Err(unknown(format!("timed out after {} ms", limit.as_millis()))),
     };
     if found.is_empty() {
-        return Err(unknown("it has no address".into()));
+        return Err(unknown("the DNS lookup returned no addresses".into()));
     }
     let mut deaf = Vec::new();
     let mut last = (String::new(), io::ErrorKind::Other);
@@ -73,7 +73,7 @@ pub(super) async fn reach(address: &str, expects_tls: bool, limit: Duration) -> 
 pub(super) async fn connect(peer: SocketAddr, limit: Duration) -> io::Result<TcpStream> {
     match timeout(limit, TcpStream::connect(peer)).await {
         Ok(result) => result,
-        Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {} ms", limit.as_millis()))),
+        Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, format!("timed out after {} ms", limit.as_millis()))),
     }
 }
 
@@ -82,7 +82,10 @@ fn split(address: &str) -> Result<(String, u16), Trouble> {
     let trouble = |reason: String, cure: String| Err(Trouble::Address { reason, cure });
     if let Some((scheme, rest)) = address.split_once("://") {
         let rest = rest.trim_end_matches('/');
-        return trouble(format!("{address} begins with {scheme}://"), format!("give host and port alone: {rest}"));
+        return trouble(
+            format!("{address} must not include the scheme {scheme}://"),
+            format!("specify only the host and port: {rest}"),
+        );
     }
     let (host, port) = match address.rsplit_once(':') {
         // An IPv6 address without brackets and port has colons too.
@@ -93,11 +96,11 @@ fn split(address: &str) -> Result<(String, u16), Trouble> {
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let Some(port) = port else {
         let bracketed = if host.contains(':') { format!("[{host}]") } else { host.to_string() };
-        return trouble(format!("{address} has no port"), format!("Kafka's usual port is 9092: {bracketed}:9092"));
+        return trouble(format!("{address} has no port"), format!("add the port, for example {bracketed}:9092"));
     };
     match port.parse::<u16>() {
         Ok(number) if number > 0 && !host.is_empty() => Ok((host.into(), number)),
-        _ => trouble(format!("{address} is no host:port"), "write it as in localhost:9092".into()),
+        _ => trouble(format!("{address} is not a valid host:port address"), "use the form localhost:9092".into()),
     }
 }
 
@@ -114,7 +117,7 @@ impl Trouble {
     pub(super) fn what(&self) -> String {
         match self {
             Trouble::Address { reason, .. } => reason.clone(),
-            Trouble::Name { host, reason } => format!("{host} cannot be resolved here: {reason}"),
+            Trouble::Name { host, reason } => format!("cannot resolve {host}: {reason}"),
             Trouble::Tcp { addresses, reason, .. } => format!("{}: {reason}", list(addresses)),
             Trouble::Language { peer, language } => format!("{peer} {language}"),
         }
@@ -125,19 +128,20 @@ impl Trouble {
         match self {
             Trouble::Address { cure, .. } => cure.clone(),
             Trouble::Name { host, .. } if is_inner(host) => {
-                "such a name exists only inside a Kubernetes cluster or a Compose network: run this inside (kubectl \
-                 exec, docker compose exec), or give the address under which the broker can be reached from here"
+                "this kind of name resolves only inside a Kubernetes cluster or a Compose network; run the \
+                 command there (kubectl exec, docker compose exec), or use an address that is reachable from this \
+                 host"
                     .into()
             }
             Trouble::Name { .. } => "correct the name, or add it to DNS or /etc/hosts".into(),
             Trouble::Tcp { kind: io::ErrorKind::ConnectionRefused, .. } => {
-                "nothing listens there: start the broker, compare the port with its listeners, and in a container \
-                 publish the port (-p 9092:9092, kubectl port-forward)"
+                "nothing is listening on this port; start the broker, check its listeners setting, and publish \
+                 the port if it runs in a container (-p 9092:9092, kubectl port-forward)"
                     .into()
             }
             Trouble::Tcp { .. } => {
-                "something swallows the packets: look at firewall, NetworkPolicy and security group, and whether the \
-                 host is on"
+                "packets are being dropped; check that the host is up, and check firewalls, NetworkPolicies and \
+                 security groups"
                     .into()
             }
             Trouble::Language { language, .. } => language.cure().into(),
@@ -170,7 +174,7 @@ mod tests {
         for (address, words) in [
             ("k", "k:9092"),
             ("::1", "[::1]:9092"),
-            ("PLAINTEXT://k:9092", "alone: k:9092"),
+            ("PLAINTEXT://k:9092", "host and port: k:9092"),
             ("k:0", "localhost:9092"),
             ("k:x", "localhost:9092"),
             (":9092", "localhost:9092"),

@@ -16,7 +16,7 @@ fn word(level: Level) -> &'static str {
 }
 
 fn line(finding: &Finding) -> String {
-    let cure = finding.cure.as_ref().map(|cure| format!("; cure: {cure}")).unwrap_or_default();
+    let cure = finding.cure.as_ref().map(|cure| format!("; fix: {cure}")).unwrap_or_default();
     // Text from the network must not start a line of its own.
     let text = format!("{}{cure}", finding.what).replace(['\n', '\r', '\t'], " ");
     format!("{:<4}  {:<10}  {text}\n", word(finding.level), finding.check)
@@ -59,7 +59,7 @@ impl Report {
         }
         match self.findings.iter().filter(|finding| finding.level == Level::Fail).count() {
             0 => Ok(()),
-            failed => Err(Failure::Input(format!("{failed} of {} checks FAIL", self.findings.len()))),
+            failed => Err(Failure::Input(format!("{failed} of {} checks failed", self.findings.len()))),
         }
     }
 }

@@ -37,19 +37,19 @@ pub(super) async fn check(cluster: &Cluster, limit: Duration) -> Vec<Finding> {
     };
     let mut findings = match outcome {
         Ok(Ok(trip)) => {
-            let what = format!("created a topic, wrote and read a record in {} ms", trip.took.as_millis());
+            let what = format!("created a topic, then produced and consumed a record in {} ms", trip.took.as_millis());
             let clock = trip.clock_ahead_ms.map(clock);
             std::iter::once(Finding::ok(CHECK, what)).chain(clock).collect()
         }
         Ok(Err(error)) => vec![Finding::fail(CHECK, error.to_string(), cure(&error))],
         Err(_) => {
-            let cure = "the disk may be slow or replicas missing: look into the broker's log";
-            vec![Finding::fail(CHECK, format!("not done within {} ms", limit.as_millis()), cure)]
+            let cure = "the disk may be slow or replicas may be offline; check the broker log";
+            vec![Finding::fail(CHECK, format!("timed out after {} ms", limit.as_millis()), cure)]
         }
     };
-    if let Err(reason) = timeout(limit, remove(cluster, &topic)).await.unwrap_or(Err("no answer came".into())) {
-        let what = format!("the temporary topic {topic} could not be removed: {reason}");
-        findings.push(Finding::warn(CHECK, what, format!("`ottla topic delete {topic}`")));
+    if let Err(reason) = timeout(limit, remove(cluster, &topic)).await.unwrap_or(Err("the request timed out".into())) {
+        let what = format!("cannot delete the temporary topic {topic}: {reason}");
+        findings.push(Finding::warn(CHECK, what, format!("run `ottla topic delete {topic}`")));
     }
     findings
 }
@@ -71,7 +71,7 @@ async fn travel(cluster: &Cluster, topic: &str) -> Result<Trip, ClientError> {
         }
     };
     if read.value.as_ref() != Some(&value) {
-        let reason = "it is not what was written".to_string();
+        let reason = "the consumed value differs from the produced value".to_string();
         return Err(ClientError::Corrupt { what: format!("the record of {topic}"), reason });
     }
     let broker_ms = Some(written.log_append_time_ms).filter(|moment| *moment >= 0);
@@ -107,11 +107,11 @@ async fn remove(cluster: &Cluster, name: &str) -> Result<(), String> {
 
 fn clock(ahead_ms: i64) -> Finding {
     const CHECK: &str = "clock";
-    let cure = "set the clocks: run chrony or systemd-timesyncd; in WSL2 after sleep `sudo hwclock -s`";
+    let cure = "synchronize the clocks with chrony or systemd-timesyncd; in WSL2, run `sudo hwclock -s` after sleep";
     let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
-    let what = format!("the broker's clock is {} ms {side} the one here", ahead_ms.unsigned_abs());
+    let what = format!("the broker's clock is {} ms {side} the local clock", ahead_ms.unsigned_abs());
     match ahead_ms.unsigned_abs() {
-        0 => Finding::ok(CHECK, "the broker's clock and the one here agree"),
+        0 => Finding::ok(CHECK, "the broker's clock matches the local clock"),
         1..CLOCK_WARN_MS => Finding::ok(CHECK, what),
         CLOCK_WARN_MS..CLOCK_FAIL_MS => Finding::warn(CHECK, what, cure),
         _ => Finding::fail(CHECK, what, cure),
@@ -121,21 +121,20 @@ fn clock(ahead_ms: i64) -> Finding {
 fn cure(error: &ClientError) -> &'static str {
     match error.code() {
         Some(ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND) => {
-            "fewer brokers are in sync than min.insync.replicas asks for: start the missing ones, or lower it"
+            "the ISR is smaller than min.insync.replicas; start the stopped brokers, or lower the setting"
         }
         Some(ErrorCode::INVALID_REPLICATION_FACTOR) => {
-            "default.replication.factor is more than there are brokers: lower it, or start the missing ones"
+            "default.replication.factor exceeds the number of available brokers; start the stopped brokers, or \
+             lower the setting"
         }
         Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => {
-            "this user may not create topics: --read-only leaves this check out"
+            "this user is not authorized to create topics; use --read-only to skip this check"
         }
-        Some(ErrorCode::KAFKA_STORAGE_ERROR) => {
-            "the disk is full or broken: see the line about it, and the broker's log"
-        }
+        Some(ErrorCode::KAFKA_STORAGE_ERROR) => "the disk is full or has failed; see the disk check and the broker log",
         Some(ErrorCode::MESSAGE_TOO_LARGE) => {
-            "the broker refuses even a record of a few bytes: raise message.max.bytes"
+            "the broker rejected a record of only a few bytes; raise message.max.bytes"
         }
-        _ => "look into the broker's log",
+        _ => "check the broker log",
     }
 }
 

@@ -8,22 +8,26 @@ use crate::clock::read_moment;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupVerb {
-    /// List consumer groups
+    /// List consumer groups; exits with 1 if an unavailable coordinator leaves the list incomplete
+    #[command(visible_alias = "ls")]
     List(OutputArgs),
-    /// Show members, positions and lag of a group
+    /// Show the members, committed offsets and lag of a consumer group; exits with 1 if a partition is unavailable
     Describe(GroupDescribeArgs),
-    /// Show how many records a group had still to read in the last hour
+    /// Show the lag of a consumer group over the last hour
     History(GroupDescribeArgs),
-    /// Let a group that has no members go on elsewhere
+    /// Reset the offsets of an inactive consumer group
+    #[command(visible_alias = "reset-offsets")]
     Reset(GroupResetArgs),
-    /// Delete groups that have no members, with their positions
+    /// Delete inactive consumer groups and their committed offsets
+    #[command(visible_alias = "rm")]
     Delete(GroupDeleteArgs),
-    /// Forget where a group is in topics that it does not read any more
+    /// Delete a group's committed offsets for topics that it no longer consumes
     DeleteOffsets(GroupDeleteOffsetsArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct GroupDescribeArgs {
+    /// Consumer group ID
     pub(crate) group: String,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
@@ -31,14 +35,15 @@ pub(crate) struct GroupDescribeArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct GroupResetArgs {
+    /// Consumer group ID
     pub(crate) group: String,
-    /// earliest, latest, an offset, +100 or -100 records from where it is, or the first record since 2026-01-31T12:00 UTC
-    #[arg(long, value_name = "WHERE", required = true, allow_hyphen_values = true, value_parser = target)]
+    /// New offset: earliest, latest, an offset, a shift such as +100 or -100, or a UTC time such as 2026-01-31T12:00
+    #[arg(long, value_name = "TARGET", required = true, allow_hyphen_values = true, value_parser = target)]
     pub(crate) to: Target,
-    /// Only there; may be repeated [default: wherever the group has a position]
+    /// Reset only this topic or these partitions (repeatable) [default: all partitions with a committed offset]
     #[arg(long = "topic", value_name = "TOPIC[:0,1]")]
     pub(crate) topics: Vec<String>,
-    /// Show what would be read again and what would be skipped, and change nothing
+    /// Show the new offsets, and how many records would be replayed or skipped, without committing
     #[arg(long)]
     pub(crate) dry_run: bool,
     #[command(flatten)]
@@ -47,13 +52,16 @@ pub(crate) struct GroupResetArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct GroupDeleteArgs {
+    /// Consumer group IDs
     #[arg(required = true, value_name = "GROUP")]
     pub(crate) groups: Vec<String>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct GroupDeleteOffsetsArgs {
+    /// Consumer group ID
     pub(crate) group: String,
+    /// Topics, each optionally with a list of partitions
     #[arg(required = true, value_name = "TOPIC[:0,1]")]
     pub(crate) topics: Vec<String>,
 }
@@ -71,11 +79,17 @@ fn target(text: &str) -> Result<Target, String> {
     Ok(match text {
         "earliest" => Target::Start(StartOffset::Earliest),
         "latest" => Target::Start(StartOffset::Latest),
-        _ if text.starts_with(['+', '-']) => Target::By(number.map_err(|_| "how many records?")?),
+        _ if text.starts_with(['+', '-']) => {
+            Target::By(number.map_err(|_| "expected a number of records after the sign, such as -100")?)
+        }
         _ => match (number, read_moment(text)) {
             (Ok(offset), _) => Target::Start(StartOffset::At(offset)),
             (_, Some(moment_ms)) => Target::Start(StartOffset::Time(moment_ms.max(0))),
-            _ => return Err("earliest, latest, an offset, +100, -100, or a time as 2026-01-31T12:00".into()),
+            _ => {
+                return Err("expected earliest, latest, an offset, a shift such as +100 or -100, or a time such as \
+                 2026-01-31T12:00"
+                    .into());
+            }
         },
     })
 }

@@ -23,7 +23,7 @@ pub(super) async fn offsets(cluster: &Cluster, args: &GroupDeleteOffsetsArgs) ->
     let mut failure = Ok(());
     for (place, result) in groups::forget(cluster, &args.group, &places).await? {
         match result {
-            Ok(()) => say(&format!("group {} has no position in {place} any more\n", args.group))?,
+            Ok(()) => say(&format!("deleted the committed offset of group {} for {place}\n", args.group))?,
             Err(error) => keep(&mut failure, error),
         }
     }

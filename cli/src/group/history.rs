@@ -35,7 +35,7 @@ struct Moment {
 pub(super) async fn run(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
     let committed = fetch_committed(cluster, &args.group, None).await?;
     if committed.is_empty() {
-        return Err(Failure::Input(format!("group {} has committed nothing", args.group)));
+        return Err(Failure::Input(format!("group {} has no committed offsets", args.group)));
     }
     let places: Vec<TopicPartition> = committed.keys().cloned().collect();
     let now = committed.into_iter().map(|(place, committed)| (place, committed.offset)).collect();
@@ -70,7 +70,7 @@ async fn read(cluster: &Cluster, group: &str, since_ms: i64, past: &mut PastComm
     while !consumer.is_caught_up() {
         let Some(record) = consumer.next(PAUSE).await? else {
             if heard.elapsed() > WAIT {
-                let reason = format!("the log of commits, {LOG_OF_COMMITS}, does not come: try it again");
+                let reason = format!("timed out reading {LOG_OF_COMMITS}; retry the command");
                 return Err(Failure::Input(reason));
             }
             continue;

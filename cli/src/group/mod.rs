@@ -5,7 +5,7 @@ mod delete;
 mod history;
 mod reset;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::{
     ClientError, Cluster, CommittedOffset, StartOffset, TopicPartition, fetch_committed, list_offsets, written_at,
@@ -15,10 +15,10 @@ use serde::Serialize;
 
 use self::arguments::GroupDescribeArgs;
 pub(crate) use self::arguments::GroupVerb;
-use crate::admin::{groups, topics};
+use crate::admin::{available, groups};
 use crate::arguments::OutputArgs;
 use crate::clock::now_ms;
-use crate::failure::Outcome;
+use crate::failure::{Failure, Outcome};
 use crate::output::{or_nothing, print_as};
 use crate::table::Table;
 
@@ -52,7 +52,8 @@ async fn list(cluster: &Cluster, output: OutputArgs) -> Outcome {
         group_type: group.group_type,
         protocol_type: group.protocol_type,
     };
-    let groups: Vec<ListedGroup> = groups::list(cluster).await?.into_iter().map(listed).collect();
+    let available::Groups { found, gaps, caveat } = available::groups(cluster).await?;
+    let groups: Vec<ListedGroup> = found.into_iter().map(listed).collect();
     print_as(output, &groups, |groups| {
         let mut table = Table::new(&["GROUP", "STATE", "TYPE", "PROTOCOL"]);
         for group in groups {
@@ -64,7 +65,14 @@ async fn list(cluster: &Cluster, output: OutputArgs) -> Outcome {
             ]);
         }
         table.to_string()
-    })
+    })?;
+    if let Some(caveat) = caveat {
+        eprintln!("ottla: warning: groups may be missing: {caveat}");
+    }
+    match gaps.is_empty() {
+        true => Ok(()),
+        false => Err(Failure::incomplete(format!("groups may be missing: {}", gaps.join("; ")))),
+    }
 }
 
 #[derive(Serialize)]
@@ -83,6 +91,8 @@ struct Description {
     assignment_epoch: Option<i32>,
     members: Vec<Member>,
     positions: Vec<Position>,
+    /// False if the lag of a partition is unknown because the partition is unavailable.
+    complete: bool,
 }
 
 #[derive(Serialize)]
@@ -109,6 +119,7 @@ struct Position {
     /// For how long the next of them has waited, ms.
     behind_ms: Option<i64>,
     member_id: Option<String>,
+    available: bool,
 }
 
 async fn describe(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
@@ -125,7 +136,13 @@ async fn describe(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
     };
     let members: Vec<Member> = members.into_iter().map(member).collect();
     let positions = positions(cluster, &args.group, &members).await?;
+    let unavailable: BTreeSet<TopicPartition> = positions
+        .iter()
+        .filter(|position| !position.available)
+        .map(|position| TopicPartition::new(position.topic.as_str(), position.partition))
+        .collect();
     let description = Description {
+        complete: unavailable.is_empty(),
         group: id,
         state,
         group_type: if epochs.is_some() { "consumer" } else { "classic" },
@@ -137,7 +154,11 @@ async fn describe(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
         members,
         positions,
     };
-    print_as(args.output, &description, show)
+    print_as(args.output, &description, show)?;
+    match description.complete {
+        true => Ok(()),
+        false => Err(Failure::incomplete(format!("the lag is unknown: {}", available::unavailable(&unavailable)))),
+    }
 }
 
 /// Everything the group has committed or is reading.
@@ -152,7 +173,8 @@ async fn positions(cluster: &Cluster, group: &str, members: &[Member]) -> Result
         }
     }
     let places: Vec<TopicPartition> = owners.keys().cloned().collect();
-    let ends = topics::ends(cluster, &places).await?;
+    let available::Offsets { found: ends, unavailable } =
+        available::offsets(cluster, &places, StartOffset::Latest).await?;
     let lag = |place: &TopicPartition| Some((ends.get(place)? - committed.get(place)?.offset).max(0));
     let late = owners.keys().filter(|place| lag(place).is_some_and(|lag| lag > 0)).take(DATED_MAX);
     let written_ms = written_at(cluster, &next_records(cluster, late, &committed).await?).await?;
@@ -171,6 +193,7 @@ async fn positions(cluster: &Cluster, group: &str, members: &[Member]) -> Result
                 _ => written_ms.get(place).map(|written_ms| (now_ms - written_ms).max(0)),
             },
             member_id: owner.map(str::to_owned),
+            available: !unavailable.contains(place),
         }
     };
     Ok(owners.iter().map(position).collect())
@@ -206,7 +229,7 @@ fn show(group: &Description) -> String {
     let (coordinator, members) = (&group.coordinator, group.members.len());
     text.push_str(&format!("  coordinator {coordinator}  members {members}  type {}\n", group.group_type));
     let mut table =
-        Table::new(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "BEHIND", "MEMBER", "CLIENT", "HOST"]);
+        Table::new(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "TIME-LAG", "MEMBER", "CLIENT", "HOST"]);
     let who = |id: Option<&str>| {
         let found = group.members.iter().find(|member| Some(member.member_id.as_str()) == id);
         found
@@ -215,12 +238,13 @@ fn show(group: &Description) -> String {
     };
     for position in &group.positions {
         let [member, client, host] = who(position.member_id.as_deref());
+        let known = |value| if position.available { or_nothing(value) } else { "unknown".to_owned() };
         table.row([
             position.topic.clone(),
             position.partition.to_string(),
             or_nothing(position.committed),
-            or_nothing(position.end),
-            or_nothing(position.lag),
+            known(position.end),
+            known(position.lag),
             or_nothing(position.behind_ms.map(duration)),
             member,
             client,

@@ -44,7 +44,9 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
     };
     let moves = plan(cluster, *to, &places, &committed).await?;
     if moves.is_empty() {
-        return Err(Failure::Input(format!("group {group} has no position there: there is nothing to move")));
+        return Err(Failure::Input(format!(
+            "group {group} has no committed offsets to reset; select topics with --topic, and use an absolute --to"
+        )));
     }
     if !dry_run {
         let offsets =
@@ -53,8 +55,8 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
     }
     print_as(*output, &moves, |moves| show(moves))?;
     if *dry_run {
-        let first = if members > 0 { ", and its members have to be stopped before it can be" } else { "" };
-        eprintln!("nothing was changed{first}");
+        let first = if members > 0 { "; stop the group's consumers before you reset its offsets" } else { "" };
+        eprintln!("dry run: nothing was changed{first}");
     }
     Ok(())
 }
@@ -91,7 +93,7 @@ async fn plan(
 }
 
 fn show(moves: &[Move]) -> String {
-    let mut table = Table::new(&["TOPIC", "PARTITION", "FROM", "TO", "AGAIN", "SKIPPED"]);
+    let mut table = Table::new(&["TOPIC", "PARTITION", "FROM", "TO", "REPLAYED", "SKIPPED"]);
     for Move { topic, partition, from, to, again, skipped } in moves {
         let (again, skipped) = (or_nothing(*again), or_nothing(*skipped));
         table.row([topic.clone(), partition.to_string(), or_nothing(*from), to.to_string(), again, skipped]);

@@ -12,14 +12,15 @@ use crate::failure::Failure;
 /// Where the Schema Registry is.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct RegistryArgs {
-    /// The Schema Registry, or none [default: $OTTLA_REGISTRY_URL, $SCHEMA_REGISTRY_URL, or port 8081 beside the broker]
+    /// Schema Registry URL, or none to disable decoding [default: $OTTLA_REGISTRY_URL, $SCHEMA_REGISTRY_URL, or
+    /// discovered from the broker]
     #[arg(long, value_name = "URL")]
     pub(crate) registry: Option<String>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct SchemaArgs {
-    /// The Schema Registry [default: $OTTLA_REGISTRY_URL, $SCHEMA_REGISTRY_URL, or port 8081 beside the broker]
+    /// Schema Registry URL [default: $OTTLA_REGISTRY_URL, $SCHEMA_REGISTRY_URL, or discovered from the broker]
     #[arg(long, value_name = "URL", global = true)]
     pub(crate) registry: Option<String>,
     #[command(subcommand)]
@@ -29,30 +30,35 @@ pub(crate) struct SchemaArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum SchemaVerb {
     /// List subjects
+    #[command(visible_alias = "ls")]
     List(SchemaListArgs),
-    /// Show a schema
+    /// Show a schema by subject and version, or by ID
+    #[command(visible_aliases = ["get", "describe"])]
     Show(SchemaShowArgs),
-    /// Make a schema the newest version of a subject
+    /// Register a schema as the next version of a subject
+    #[command(visible_alias = "create")]
     Register(SchemaRegisterArgs),
-    /// Ask whether a schema may become the next version of a subject, and what stands against it; exit with 1 if not
+    /// Check whether a schema is compatible with a subject; exits with 1 and lists the conflicts if it is not
     Check(SchemaCheckArgs),
-    /// Show what has changed between two versions, or from the latest to a file
+    /// Show the differences between two versions, or between the latest version and a file
     Diff(SchemaDiffArgs),
     /// Delete a subject, or one version of it
+    #[command(visible_alias = "rm")]
     Delete(SchemaDeleteArgs),
-    /// Show or set the level of compatibility: none, backward, forward, full, or one of those with -transitive
+    /// Show or set the compatibility level: none, backward, forward or full; the last three also take -transitive
+    #[command(visible_alias = "compatibility")]
     Config(SchemaSettingArgs),
-    /// Show or set what may be done: readwrite, readonly, import
+    /// Show or set the mode: readwrite, readonly or import
     Mode(SchemaSettingArgs),
-    /// Write all subjects, with ids, levels and what is deleted, to a directory, or to standard output
+    /// Export all subjects, including IDs, compatibility levels and soft-deleted versions
     Export(SchemaTransferArgs),
-    /// Take in what was exported, with the same ids; what is there already stays
+    /// Import an export, preserving schema IDs and keeping existing schemas
     Import(SchemaTransferArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct SchemaListArgs {
-    /// Show deleted versions too
+    /// Include soft-deleted versions
     #[arg(long)]
     pub(crate) deleted: bool,
     #[command(flatten)]
@@ -61,15 +67,16 @@ pub(crate) struct SchemaListArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct SchemaShowArgs {
+    /// Subject name
     #[arg(required_unless_present = "id")]
     pub(crate) subject: Option<String>,
-    /// [default: the latest]
+    /// Version number [default: latest]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) version: Option<u32>,
-    /// The schema that has this id
+    /// Look up the schema by ID
     #[arg(long, value_name = "N", conflicts_with = "subject")]
     pub(crate) id: Option<u32>,
-    /// Print the text alone, as the registry has it
+    /// Print only the schema, exactly as it is stored
     #[arg(long)]
     pub(crate) raw: bool,
     #[command(flatten)]
@@ -78,16 +85,18 @@ pub(crate) struct SchemaShowArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct SchemaRegisterArgs {
+    /// Subject name
     pub(crate) subject: String,
     #[command(flatten)]
     pub(crate) file: SchemaFileArgs,
-    /// Store the one form that all schemas have which mean the same
+    /// Normalize the schema, so that equivalent schemas get the same ID
     #[arg(long)]
     pub(crate) normalize: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct SchemaCheckArgs {
+    /// Subject name
     pub(crate) subject: String,
     #[command(flatten)]
     pub(crate) file: SchemaFileArgs,
@@ -97,33 +106,36 @@ pub(crate) struct SchemaCheckArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct SchemaDiffArgs {
+    /// Subject name
     pub(crate) subject: String,
+    /// A version number or a schema file
     #[arg(value_name = "VERSION|FILE")]
     pub(crate) first: String,
-    /// [default: the latest]
+    /// Version number [default: latest]
     #[arg(value_name = "VERSION", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) second: Option<u32>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct SchemaDeleteArgs {
+    /// Subject name
     pub(crate) subject: String,
-    /// [default: all]
+    /// Version to delete [default: all versions]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) version: Option<u32>,
-    /// Take it away for good; without this, records that have its id can still be read
+    /// Delete permanently; after a soft delete (the default), existing records can still be decoded
     #[arg(long)]
     pub(crate) permanent: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct SchemaSettingArgs {
-    /// [default: all that have none of their own]
+    /// Subject name [default: the global setting]
     pub(crate) subject: Option<String>,
-    /// Change it to this
+    /// Set a new value
     #[arg(long, value_name = "VALUE", conflicts_with = "unset")]
     pub(crate) set: Option<String>,
-    /// Take it back
+    /// Remove the value, which restores the default
     #[arg(long)]
     pub(crate) unset: bool,
     #[command(flatten)]
@@ -132,6 +144,7 @@ pub(crate) struct SchemaSettingArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct SchemaTransferArgs {
+    /// A directory, or - for standard output (export) or standard input (import)
     #[arg(value_name = "DIR|-")]
     pub(crate) place: String,
 }
@@ -139,11 +152,12 @@ pub(crate) struct SchemaTransferArgs {
 /// A schema in a file.
 #[derive(Debug, Args)]
 pub(crate) struct SchemaFileArgs {
+    /// Schema file
     pub(crate) file: PathBuf,
-    /// What it is [default: by the file's ending: avsc, json or proto]
+    /// Schema type [default: inferred from the file extension .avsc, .json or .proto]
     #[arg(long = "type", value_name = "TYPE")]
     pub(crate) schema_type: Option<SchemaType>,
-    /// A schema that this one refers to, by the name that it uses; may be repeated
+    /// Add a schema reference; NAME is the name that the schema uses for it (repeatable)
     #[arg(long = "reference", value_name = "NAME=SUBJECT:VERSION", value_parser = reference)]
     pub(crate) references: Vec<Reference>,
 }
@@ -164,7 +178,10 @@ impl SchemaFileArgs {
             Some(SchemaType::Protobuf) => Ok(Kind::Protobuf),
             None => kind_of(&self.file).ok_or_else(|| {
                 let file = self.file.display();
-                Failure::Input(format!("{file}: its ending does not say what it is: add --type avro, json or protobuf"))
+                Failure::Input(format!(
+                    "{file}: cannot infer the schema type from the file extension; add --type avro, json or \
+                     protobuf"
+                ))
             }),
         }
     }
@@ -191,7 +208,7 @@ fn reference(text: &str) -> Result<Reference, String> {
             version,
         })
     });
-    parts.ok_or_else(|| "write it as NAME=SUBJECT:VERSION, with a number or latest".into())
+    parts.ok_or_else(|| "expected NAME=SUBJECT:VERSION, where VERSION is a number or latest".into())
 }
 
 #[cfg(test)]

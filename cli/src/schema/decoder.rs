@@ -4,13 +4,15 @@ use std::collections::HashMap;
 use std::io;
 
 use bytes::Bytes;
-use client::FetchedRecord;
+use client::{FetchedRecord, Target};
 use schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, framed};
 use schemas::{Budget, Schema};
 use serde::Deserialize;
 
+use super::discovery::discover;
 use super::registry::Registry;
 use super::versions::Version;
+use crate::faces::Properties;
 use crate::failure::Failure;
 
 /// After so many ids in a row that the registry does not know, the records are something else that begins with a zero.
@@ -25,8 +27,9 @@ pub(crate) enum Part {
 
 /// Knows the schemas that records have named. It waits for the registry when a record names another, so there is one request
 /// for each schema.
-#[derive(Debug)]
 pub(crate) struct Decoder {
+    /// Where to look for the registry when the first record needs it.
+    discovery: Option<(Target, Properties)>,
     /// None when there is none, or it was given up.
     registry: Option<Registry>,
     /// None where the registry does not know the id.
@@ -42,7 +45,15 @@ struct Place {
 
 impl Decoder {
     pub(crate) fn new(registry: Option<Registry>) -> Decoder {
-        Decoder { registry, schemas: HashMap::new(), strangers: 0, has_complained: false }
+        Decoder { discovery: None, registry, schemas: HashMap::new(), strangers: 0, has_complained: false }
+    }
+
+    /// Uses the registry of the cluster at `target`, unless one was configured.
+    pub(crate) fn discovering(mut self, target: &Target, properties: &Properties) -> Decoder {
+        if self.registry.take_if(|registry| !registry.is_named).is_some() {
+            self.discovery = Some((target.clone(), properties.clone()));
+        }
+        self
     }
 
     /// The record with key and value as JSON where they name a schema; nothing if neither does.
@@ -52,7 +63,7 @@ impl Decoder {
     pub(crate) fn decoded(&mut self, record: &FetchedRecord) -> io::Result<Option<FetchedRecord>> {
         let mut decoded = None;
         for part in [Part::Key, Part::Value] {
-            let Some((_, json)) = self.part(record, part)? else { continue };
+            let Some((_, json)) = self.decode(record, part, true)? else { continue };
             let decoded = decoded.get_or_insert_with(|| record.clone());
             let place = if part == Part::Key { &mut decoded.key } else { &mut decoded.value };
             *place = Some(Bytes::from(json));
@@ -65,6 +76,16 @@ impl Decoder {
     /// # Errors
     /// When a registry that somebody has named does not answer.
     pub(crate) fn part(&mut self, record: &FetchedRecord, part: Part) -> io::Result<Option<(SchemaId, String)>> {
+        self.decode(record, part, false)
+    }
+
+    /// `is_logical` renders Avro logical types, which Confluent's console consumer does not.
+    fn decode(
+        &mut self,
+        record: &FetchedRecord,
+        part: Part,
+        is_logical: bool,
+    ) -> io::Result<Option<(SchemaId, String)>> {
         let Some(payload) = part.of(record) else { return Ok(None) };
         let header =
             record.headers.iter().find(|(name, _)| name == part.header()).and_then(|(_, value)| value.as_deref());
@@ -74,11 +95,12 @@ impl Decoder {
             return Ok(None);
         }
         let Some(Some(schema)) = self.schemas.get(&id) else { return Ok(None) };
-        match framed.decode_within(schema, &Budget::for_tool(framed.payload_bytes())) {
+        let budget = Budget::for_tool(framed.payload_bytes());
+        match if is_logical { framed.decode_logical(schema, &budget) } else { framed.decode_within(schema, &budget) } {
             Ok(json) => Ok(Some((id, json))),
             Err(why) => {
                 let (topic, partition, offset) = (&record.topic, record.partition, record.offset);
-                self.complain(&format!("{topic}-{partition} offset {offset} does not fit its schema, {id}: {why}"));
+                self.complain(&format!("cannot decode {topic}-{partition} offset {offset} with schema {id}: {why}"));
                 Ok(None)
             }
         }
@@ -86,6 +108,14 @@ impl Decoder {
 
     /// Asks for a schema. Answers whether the registry knows anything of it.
     fn learn(&mut self, id: SchemaId) -> io::Result<bool> {
+        if let Some((target, properties)) = self.discovery.take() {
+            match discover(&properties, &target) {
+                Ok(registry) => self.registry = Some(registry),
+                Err(failure) => {
+                    self.complain(&format!("warning: records are printed without decoding: {}", failure.with_cure()));
+                }
+            }
+        }
         let Some(registry) = &self.registry else { return Ok(false) };
         match fetch(registry, id) {
             Ok(schema) => {
@@ -115,7 +145,7 @@ impl Decoder {
                 Ok(false)
             }
             Err(failure) => {
-                self.complain(&format!("the schema {id} is of no use: {failure}"));
+                self.complain(&format!("cannot load schema {id}: {failure}"));
                 self.schemas.insert(id, None);
                 Ok(false)
             }
@@ -224,7 +254,7 @@ mod tests {
         assert_eq!((asked.iter().count(), decoder.has_complained), (1, false));
         let (named, _) = registry(&[(404, "<html>")], true);
         let refused = Decoder::new(Some(named)).decoded(&record(NAMES_ONE)).unwrap_err().to_string();
-        assert!(refused.contains("no Schema Registry answers") && refused.contains("--registry"), "{refused}");
+        assert!(refused.contains("cannot reach the Schema Registry") && refused.contains("--registry"), "{refused}");
     }
 
     #[test]

@@ -31,7 +31,8 @@ impl Encoder {
         let path = Path::new(wanted);
         if kind_of(path).is_some() || path.is_file() {
             let text = small_file::read_text(path)?;
-            let unknown = || format!("{}: a file of a schema ends in .avsc, .json or .proto", path.display());
+            let unknown =
+                || format!("{}: a schema file must have the extension .avsc, .json or .proto", path.display());
             let kind = kind_of(path).ok_or_else(|| Failure::Input(unknown()))?;
             return Encoder::of_text(registry, &format!("{topic}-value"), kind, &text, Vec::new());
         }
@@ -75,7 +76,7 @@ impl Encoder {
     /// # Errors
     /// A sentence with what does not fit, and where.
     pub(crate) fn encode(&self, json: &[u8]) -> Result<Bytes, String> {
-        let json = std::str::from_utf8(json).map_err(|_| "this is no UTF-8, so no JSON".to_owned())?;
+        let json = std::str::from_utf8(json).map_err(|_| "invalid JSON: the input is not UTF-8".to_owned())?;
         encode_within(self.id, &self.schema, json, &Budget::for_tool(json.len()))
             .map(Bytes::from)
             .map_err(|why| why.to_string())

@@ -5,6 +5,7 @@ mod check;
 mod decoder;
 mod delete;
 mod difference;
+mod discovery;
 mod encoder;
 mod readable;
 mod references;
@@ -24,6 +25,7 @@ use serde_json::{Value, json};
 
 pub(crate) use arguments::{RegistryArgs, SchemaArgs};
 pub(crate) use decoder::{Decoder, Part};
+pub(crate) use discovery::locate;
 pub(crate) use encoder::Encoder;
 pub(crate) use refusal::Refusal;
 pub(crate) use registry::Registry;
@@ -41,10 +43,10 @@ use crate::table::Table;
 
 /// Does what was asked for. It waits for the registry.
 pub(crate) fn run(args: &SchemaArgs, properties: &Properties, target: &Target) -> Outcome {
-    let registry = Registry::find(args.registry.as_deref(), properties, &target.bootstrap)?;
+    let registry = locate(args.registry.as_deref(), properties, target)?;
     let registry = registry
         .map(Registry::needed)
-        .ok_or_else(|| Failure::Input("the registry is said to be none: name it with --registry".into()))?;
+        .ok_or_else(|| Failure::Input("the Schema Registry is set to none; set --registry URL".into()))?;
     match &args.verb {
         SchemaVerb::List(args) => list(&registry, args),
         SchemaVerb::Show(args) => show(&registry, args),
@@ -139,7 +141,10 @@ fn described(version: &Version) -> String {
     }
     text.push('\n');
     for reference in &version.references {
-        text.push_str(&format!("{} is {} version {}\n", reference.name, reference.subject, reference.version));
+        text.push_str(&format!(
+            "reference {}: subject {} version {}\n",
+            reference.name, reference.subject, reference.version
+        ));
     }
     text + &readable(&version.schema).replace("\r\n", "\n")
 }

@@ -19,7 +19,7 @@ const URL: &str = "schema.registry.url";
 /// Where else it is looked for.
 const URL_VARIABLES: [&str; 2] = ["OTTLA_REGISTRY_URL", "SCHEMA_REGISTRY_URL"];
 /// Where a broker serves it.
-const PORT: u16 = 8081;
+pub(super) const PORT: u16 = 8081;
 /// Says that there is none.
 const NONE: &str = "none";
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
@@ -64,7 +64,12 @@ impl Registry {
         }
         let is_named = named.is_some();
         let (key, urls) = named.unwrap_or_else(|| ("--bootstrap-server".to_owned(), beside(bootstrap)));
-        let places = urls.split(',').map(|url| HttpPlace::parse(&key, url)).collect::<Result<Vec<_>, _>>();
+        Ok(Some(Registry { is_named, ..Registry::at(&key, &urls, properties)? }))
+    }
+
+    /// The registry at comma-separated `urls`. `key` names their origin in errors.
+    pub(super) fn at(key: &str, urls: &str, properties: &Properties) -> Result<Registry, Failure> {
+        let places = urls.split(',').map(|url| HttpPlace::parse(key, url)).collect::<Result<Vec<_>, _>>();
         let mut places = places.map_err(Failure::Input)?;
         let get = |key: &str| {
             let own = properties.get(&format!("schema.registry.{key}"));
@@ -76,7 +81,7 @@ impl Registry {
         let tls = if has_tls { Some(TlsSettings::of_client(&get).and_then(|tls| ClientTls::load(&tls))) } else { None };
         let tls = tls.transpose().map_err(Failure::Input)?;
         let authorization = user_info(&get).map_err(Failure::Input)?.map(|user| basic_authorization(user.reveal()));
-        Ok(Some(Registry { places, tls, authorization, is_named }))
+        Ok(Registry { places, tls, authorization, is_named: false })
     }
 
     /// Asks for something.
@@ -187,9 +192,8 @@ fn user_info(get: Get<'_>) -> Result<Option<Secret>, String> {
     };
     match (option("username"), option("password")) {
         (Some(name), Some(password)) => Ok(Some(Secret::new(format!("{}:{}", name.reveal(), password.reveal())))),
-        _ => {
-            Err("basic.auth.credentials.source=SASL_INHERIT needs a name and a password in sasl.jaas.config".to_owned())
-        }
+        _ => Err("basic.auth.credentials.source=SASL_INHERIT requires a username and password in sasl.jaas.config"
+            .to_owned()),
     }
 }
 

@@ -59,7 +59,7 @@ impl Version {
     /// The registry's; when the text is no schema.
     pub(crate) fn understood(&self, registry: &Registry) -> Result<Schema, Failure> {
         let kind = Kind::named(self.kind_name())
-            .ok_or_else(|| Failure::Input(format!("{} is no type of schema that is known here", self.kind_name())))?;
+            .ok_or_else(|| Failure::Input(format!("unsupported schema type {}", self.kind_name())))?;
         let imports = imports(registry, &self.subject, &self.references)?;
         Schema::parse(kind, &self.schema, &imports, Strictness::Known).map_err(|why| Failure::Input(why.to_string()))
     }

@@ -21,10 +21,10 @@ const BYTES_MAX: u64 = 8 << 20;
 
 #[derive(Debug, Args)]
 pub(crate) struct TopicApplyArgs {
-    /// A YAML or JSON file, a directory of them, or - for standard input; may be repeated
+    /// A YAML or JSON file, a directory of such files, or - for standard input (repeatable)
     #[arg(short, long = "file", value_name = "FILE|DIR|-", required = true)]
     pub(crate) files: Vec<PathBuf>,
-    /// Print what would change, and change nothing
+    /// Print the changes without applying them
     #[arg(long)]
     pub(crate) dry_run: bool,
     #[command(flatten)]
@@ -67,9 +67,9 @@ pub(crate) async fn run(cluster: &Cluster, args: &TopicApplyArgs) -> Outcome {
     }
     let failed = applied.iter().filter(|done| done.result == Verdict::Failed).count();
     match (failed, applied.len()) {
-        (0, 0) => Err(Failure::Input("no topic is declared there".into())),
+        (0, 0) => Err(Failure::Input("the input declares no topics".into())),
         (0, _) => Ok(()),
-        (failed, all) => Err(Failure::Input(format!("{failed} of {all} topics failed; what can be done was done"))),
+        (failed, all) => Err(Failure::Input(format!("{failed} of {all} topics failed; the others were processed"))),
     }
 }
 

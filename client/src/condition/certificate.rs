@@ -14,10 +14,12 @@ const DAY: i64 = 86_400;
 pub fn certificate(whose: &str, facts: &CertificateFacts, now_seconds: i64) -> Finding {
     let what = format!("{whose}; {}", describe_certificate(facts, now_seconds));
     match facts.not_after - now_seconds {
-        ..0 => Finding::fail(CHECK, what, "give the broker another certificate: no client connects any more"),
-        0..SOON => {
-            Finding::warn(CHECK, what, "give the broker another certificate before that: no client connects afterwards")
-        }
+        ..0 => Finding::fail(CHECK, what, "renew the broker's certificate; clients cannot connect until you do"),
+        0..SOON => Finding::warn(
+            CHECK,
+            what,
+            "renew the broker's certificate before it expires, or clients will fail to connect",
+        ),
         _ => Finding::ok(CHECK, what),
     }
 }
@@ -25,10 +27,10 @@ pub fn certificate(whose: &str, facts: &CertificateFacts, now_seconds: i64) -> F
 /// A certificate in words.
 #[must_use]
 pub fn describe_certificate(facts: &CertificateFacts, now_seconds: i64) -> String {
-    let names = if facts.names.is_empty() { "no name at all".into() } else { facts.names.join(", ") };
+    let names = if facts.names.is_empty() { "no host names".into() } else { facts.names.join(", ") };
     let time = match facts.not_after - now_seconds {
-        left @ ..0 => format!("ended {} days ago", -left / DAY),
-        left => format!("ends in {} days", left / DAY),
+        left @ ..0 => format!("expired {} days ago", -left / DAY),
+        left => format!("expires in {} days", left / DAY),
     };
-    format!("its certificate is for {names}, was signed by {} and {time}", facts.issuer)
+    format!("its certificate is for {names}, was issued by {} and {time}", facts.issuer)
 }

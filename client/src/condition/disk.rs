@@ -17,16 +17,17 @@ const ROOM_FAIL_BYTES: u64 = 2 << 30;
 pub fn log_dir(broker_id: i32, directory: &DescribeLogDirsResult) -> Finding {
     let what = format!("broker {broker_id}: {}", directory.log_dir);
     if directory.error_code != ErrorCode::NONE {
-        let cure = "the directory takes no more writes: its log says why; mend the disk and restart the broker";
+        let cure = "the log directory accepts no writes; check the broker log for the cause, repair the disk, and \
+             restart the broker";
         return Finding::fail(CHECK, format!("{what} is offline ({})", directory.error_code), cure);
     }
     let (Ok(usable), Ok(total)) = (u64::try_from(directory.usable_bytes), u64::try_from(directory.total_bytes)) else {
-        return Finding::ok(CHECK, format!("{what} works; how much room it has, this broker does not tell"));
+        return Finding::ok(CHECK, format!("{what} is online; the broker does not report free space"));
     };
     let percent = directory.usable_bytes.saturating_mul(100) / directory.total_bytes.max(1);
-    let what = format!("{what} has {} free of {}, {percent} %", size(usable), size(total));
-    let cure = "enlarge the volume, or keep less: retention.ms and retention.bytes of the largest topics, \
-                ottla.log.retention.total.bytes for all together";
+    let what = format!("{what} has {} free of {} ({percent}%)", size(usable), size(total));
+    let cure = "enlarge the volume, or lower retention: retention.ms and retention.bytes on the largest topics, or \
+         ottla.log.retention.total.bytes for the whole broker";
     match percent {
         ..ROOM_FAIL_PERCENT if usable < ROOM_FAIL_BYTES => Finding::fail(CHECK, what, cure),
         ..ROOM_WARN_PERCENT => Finding::warn(CHECK, what, cure),

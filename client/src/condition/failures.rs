@@ -12,9 +12,9 @@ use super::quorum::{Voter, VoterState};
 const CHECK: &str = "failure";
 /// Internal topics, and what they hold.
 const INTERNAL: [(&str, &str); 3] = [
-    ("__consumer_offsets", "the offsets of consumer groups"),
-    ("__transaction_state", "the state of transactions"),
-    ("_schemas", "the schemas and their ids"),
+    ("__consumer_offsets", "consumer group offsets"),
+    ("__transaction_state", "transaction state"),
+    ("_schemas", "schemas"),
 ];
 
 /// A cluster, as far as a client can see it.
@@ -56,16 +56,21 @@ impl Impact {
 
     fn consequence(self, partitions: &str) -> String {
         match self {
-            Impact::OnlyReplica => format!("it has the only replica of {partitions}: offline, and lost with its disk"),
+            Impact::OnlyReplica => format!(
+                "it has the only replica of {partitions}, which would go offline and be lost if its disk is lost"
+            ),
             Impact::OnlyInSync => {
                 format!(
-                    "it has the only in-sync replica of {partitions}: offline, and the newest records are lost with its disk"
+                    "it has the only in-sync replica of {partitions}, which would go offline and lose the newest \
+                     records if its disk is lost"
                 )
             }
             Impact::MaybeOnlyComplete => format!("it may have the only complete replica of {partitions}"),
-            Impact::BelowMinIsr => format!("writes with acks=all stop, below min.insync.replicas, for {partitions}"),
+            Impact::BelowMinIsr => {
+                format!("the ISR would fall below min.insync.replicas and acks=all writes would fail for {partitions}")
+            }
             Impact::UnknownMinIsr => {
-                format!("min.insync.replicas could not be read, so writes may stop for {partitions}")
+                format!("min.insync.replicas could not be read, so writes may fail for {partitions}")
             }
         }
     }
@@ -75,9 +80,9 @@ impl Impact {
             Impact::OnlyReplica => "add replicas with kafka-reassign-partitions",
             Impact::OnlyInSync | Impact::MaybeOnlyComplete => "keep its disk until the other replicas are in sync",
             Impact::BelowMinIsr => {
-                "keep more replicas in sync than min.insync.replicas: start brokers, or add replicas"
+                "start the stopped brokers or add replicas, so that the ISR is larger than min.insync.replicas"
             }
-            Impact::UnknownMinIsr => "run the doctor as a user who may describe the configuration of topics",
+            Impact::UnknownMinIsr => "run `ottla doctor` as a user with the DescribeConfigs permission on topics",
         }
     }
 }
@@ -102,7 +107,7 @@ impl Affected {
 
     fn describe(&self) -> String {
         let others = (!self.others.is_empty()).then(|| some(&self.others));
-        let names: Vec<String> = self.internal.iter().cloned().chain(others).collect();
+        let names: Vec<String> = others.into_iter().chain(self.internal.iter().cloned()).collect();
         format!("{} partition{} ({})", self.count, if self.count == 1 { "" } else { "s" }, names.join(", "))
     }
 }
@@ -128,7 +133,7 @@ impl Topology<'_> {
             remedies.push(impact.remedy());
             if impact == Impact::OnlyReplica && !affected.internal.is_empty() {
                 remedies.push(
-                    "internal topics get replicas automatically, up to offsets.topic.replication.factor and \
+                    "internal topics gain replicas automatically, up to offsets.topic.replication.factor and \
                      transaction.state.log.replication.factor",
                 );
             }
@@ -141,9 +146,9 @@ impl Topology<'_> {
         let is_down = self.brokers.iter().any(|broker| broker.broker_id == node_id && broker.is_fenced)
             || self.voters.iter().any(|one| one.node_id == node_id && matches!(one.state, VoterState::Down { .. }));
         let event =
-            if is_down { format!("if node {node_id} never returns") } else { format!("if node {node_id} dies") };
+            if is_down { format!("if node {node_id} never returns") } else { format!("if node {node_id} fails") };
         match consequences.is_empty() {
-            true => Finding::ok(CHECK, format!("{event}, nothing is lost and nothing stops")),
+            true => Finding::ok(CHECK, format!("{event}, no data is lost and all partitions stay available")),
             false => Finding::warn(CHECK, format!("{event}: {}", consequences.join("; ")), remedies.join("; ")),
         }
     }
@@ -164,15 +169,15 @@ impl Topology<'_> {
 
     /// The consequence for the quorum, and its remedy.
     fn quorum_impact(&self, node_id: i32) -> Option<(&'static str, &'static str)> {
-        const STOPS: &str = "the metadata quorum loses its majority, so the whole cluster stops taking writes";
+        const STOPS: &str = "the metadata quorum would lose its majority, and the whole cluster would reject writes";
         let others = self.voters.iter().filter(|voter| voter.node_id != node_id);
         let remaining = others.filter(|voter| voter.state == VoterState::CaughtUp).count();
         match self.voters.len() {
-            0 => Some(("the effect on the metadata quorum is unknown", "see the finding on the quorum")),
+            0 => Some(("the effect on the metadata quorum is unknown", "see the quorum check")),
             _ if self.voters.iter().all(|voter| voter.node_id != node_id) => None,
             count if remaining > count / 2 => None,
             1 | 2 => Some((STOPS, "run three controllers")),
-            _ => Some((STOPS, "bring back the voters that are down or lagging")),
+            _ => Some((STOPS, "restore the voters that are down or lagging")),
         }
     }
 }
@@ -218,9 +223,9 @@ mod tests {
     fn each_node_is_judged_by_the_partitions_that_depend_on_it() {
         use Level::{Ok, Warn};
         for (topic, expected, words) in [
-            (("t", ALL, ALL), [Ok, Ok, Ok], "if node 1 dies, nothing is lost"),
+            (("t", ALL, ALL), [Ok, Ok, Ok], "if node 1 fails, no data is lost"),
             (("t", &[1], &[1]), [Warn, Ok, Ok], "the only replica of 1 partition (t-0)"),
-            (("_schemas", &[1], &[1]), [Warn, Ok, Ok], "the schemas and their ids in _schemas"),
+            (("_schemas", &[1], &[1]), [Warn, Ok, Ok], "schemas in _schemas"),
             (("t", ALL, &[1]), [Warn, Ok, Ok], "the only in-sync replica"),
             (("t", ALL, &[1, 2]), [Warn, Warn, Ok], "below min.insync.replicas"),
             (("t", &[1, 3], &[1, 3]), [Warn, Ok, Warn], "below min.insync.replicas"),

@@ -11,9 +11,9 @@ const CHECK: &str = "cluster";
 
 /// What it means that nobody can change the cluster, and the cure.
 pub const NO_CONTROLLER: (&str, &str) = (
-    "there is no controller, so no topic can be made or changed, and nobody takes over from a broker that is lost",
-    "start the missing nodes: a majority is needed; if all run, one may be elected just now, or the network between them is \
-     broken",
+    "the controller quorum has no leader, so topics cannot be created or changed and partitions cannot fail over",
+    "start the stopped nodes, because the quorum requires a majority; if all nodes are running, wait for the \
+     election to finish, or check the network between them",
 );
 
 /// For how long the leader of the metadata quorum has not heard its members, milliseconds, as far as it says so.
@@ -39,16 +39,16 @@ pub fn members(
         Some(id) => {
             let kind =
                 if brokers.iter().any(|broker| broker.broker_id == id) { "broker" } else { "controller-only node" };
-            let serve = if serving.len() == 1 { "broker serves" } else { "brokers serve" };
+            let serve = if serving.len() == 1 { "broker is active" } else { "brokers are active" };
             Finding::ok(CHECK, format!("{kind} {id} is the controller; {} {serve}", serving.len()))
         }
     }];
     for broker in fenced {
         let id = broker.broker_id;
-        let silence = silences.get(&id).map(|ms| format!(", not heard for {}", duration(*ms)));
-        let what = format!("broker {id} does not serve: it is fenced{}", silence.unwrap_or_default());
+        let silence = silences.get(&id).map(|ms| format!(", last seen {} ago", duration(*ms)));
+        let what = format!("broker {id} is fenced{}", silence.unwrap_or_default());
         let cure = format!(
-            "start it again, or look into its log; if it is gone for good, move its replicas and \
+            "restart the broker, or check its log; to remove it permanently, reassign its replicas and run \
              `kafka-cluster unregister --id {id}`"
         );
         findings.push(Finding::warn(CHECK, what, cure));
@@ -90,8 +90,8 @@ mod tests {
         assert_eq!(silences, BTreeMap::from([(1, 0), (2, 100), (3, 90_000)]));
         let broker = |broker_id| DescribeClusterBroker { broker_id, is_fenced: broker_id == 3, ..Default::default() };
         let found = members(&[1, 2, 3].map(broker), Some(1), &silences);
-        assert_eq!(found[0].what, "broker 1 is the controller; 2 brokers serve");
-        assert_eq!(found[1].what, "broker 3 does not serve: it is fenced, not heard for 1 min");
+        assert_eq!(found[0].what, "broker 1 is the controller; 2 brokers are active");
+        assert_eq!(found[1].what, "broker 3 is fenced, last seen 1 min ago");
         assert_eq!(members(&[1].map(broker), None, &silences)[0].level, Level::Fail);
     }
 

@@ -15,8 +15,8 @@ const MIN_ISR: &str = "min.insync.replicas";
 const CHECK: &str = "partitions";
 
 /// What else keeps replicas behind where all brokers say that they are at localhost.
-const LOST: &str = "; if the brokers are on different machines, or in containers, none finds another at localhost: advertise each \
-                    by a name of its own on the listener between brokers (docs/clusters.md)";
+const LOST: &str = "; all brokers advertise localhost, so they cannot replicate across machines or containers: advertise each \
+     broker's own host name on the inter-broker listener (docs/clusters.md)";
 
 /// What is wrong with partitions, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -49,7 +49,10 @@ pub fn dangers(
 ) -> Vec<Danger> {
     let serving: BTreeSet<i32> = metadata.brokers.iter().map(|broker| broker.node_id).collect();
     let mut found: BTreeMap<Trouble, (Vec<String>, BTreeSet<i32>)> = BTreeMap::new();
-    for topic in &metadata.topics {
+    // Only the first few partitions are named, and those of user topics matter most to the reader.
+    let mut topics: Vec<_> = metadata.topics.iter().collect();
+    topics.sort_by_key(|topic| topic.is_internal || is_internal(topic.name.as_deref().unwrap_or_default()));
+    for topic in topics {
         let name = topic.name.as_deref().unwrap_or_default();
         let min_isr = min_isrs.get(name).copied().unwrap_or(1);
         if topic.error_code.is_error() {
@@ -91,7 +94,7 @@ pub fn dangers(
 #[must_use]
 pub fn partitions(dangers: Vec<Danger>, topics: usize, partitions: usize) -> Vec<Finding> {
     if dangers.is_empty() {
-        let what = format!("{partitions} partitions of {topics} topics, each with its leader and in sync");
+        let what = format!("all {partitions} partitions of {topics} topics have a leader and a full ISR");
         return vec![Finding::ok(CHECK, what)];
     }
     let finding = |danger: Danger| match danger.trouble {
@@ -107,14 +110,18 @@ pub fn is_own_machine(host: &str) -> bool {
     host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
+fn is_internal(topic: &str) -> bool {
+    topic.starts_with("__") || topic == "_schemas"
+}
+
 fn symptom(trouble: Trouble, count: usize) -> String {
-    let partitions = if count == 1 { "1 partition".to_owned() } else { format!("{count} partitions") };
+    let partitions = if count == 1 { "1 partition is".to_owned() } else { format!("{count} partitions are") };
     match trouble {
-        Trouble::NoLeader => format!("{partitions} without a leader, so nobody can read or write there"),
+        Trouble::NoLeader => format!("{partitions} offline (no leader), so reads and writes fail"),
         Trouble::BelowMinIsr => {
-            format!("{partitions} with fewer replicas in sync than {MIN_ISR}, so producers with acks=all are refused")
+            format!("{partitions} below {MIN_ISR}, so writes with acks=all are rejected")
         }
-        Trouble::UnderReplicated => format!("{partitions} with fewer replicas in sync than they should"),
+        Trouble::UnderReplicated => format!("{partitions} under-replicated"),
     }
 }
 
@@ -126,32 +133,30 @@ pub(super) fn some(names: &[String]) -> String {
 fn cause(away: &[i32], late: &[i32], silences: &BTreeMap<i32, i64>) -> String {
     let mut cause = String::new();
     if !away.is_empty() {
-        let since = |id: &i32| silences.get(id).map(|ms| format!(", not heard for {}", duration(*ms)));
+        let since = |id: &i32| silences.get(id).map(|ms| format!(", last seen {} ago", duration(*ms)));
         let since: Vec<String> = away.iter().filter_map(since).collect();
         // Of several the one that was heard last would say little of the others.
         let since = if away.len() == 1 { since.concat() } else { String::new() };
-        cause.push_str(&format!("; {} away{since}", brokers(away, "is", "are")));
+        cause.push_str(&format!("; {} down{since}", brokers(away, "is", "are")));
     }
     if !late.is_empty() {
-        cause.push_str(&format!("; {} there, and behind", brokers(late, "is", "are")));
+        cause.push_str(&format!("; {} running but out of sync", brokers(late, "is", "are")));
     }
     cause
 }
 
 fn cure(trouble: Trouble, away: &[i32], late: &[i32]) -> String {
-    let start = format!("start {} again", brokers(away, "", "").trim_end());
+    let start = format!("restart {}", brokers(away, "", "").trim_end());
     match (away, late) {
-        ([], []) => "look into the log of the controller".to_owned(),
+        ([], []) => "check the controller's log".to_owned(),
         _ if trouble == Trouble::NoLeader => format!(
-            "{start}; where the disk is lost, `kafka-leader-election --election-type unclean` lets another lead, without the \
-             records that only the lost one had"
+            "{start}; if the disk is lost, run `kafka-leader-election --election-type unclean` to elect an \
+             out-of-sync replica, which loses the records that it lacks"
         ),
-        ([], _) => {
-            "wait until the logs have caught up; if that takes long, look at the log and the disk of the broker \
-                    that is behind, and at the network"
-                .to_owned()
-        }
-        _ => format!("{start}; where the disk is lost, with the same node.id on an empty one"),
+        ([], _) => "wait for the replicas to catch up; if they stay behind, check the lagging broker's log, disk and \
+             network"
+            .to_owned(),
+        _ => format!("{start}; if the disk is lost, start with the same node.id and an empty data directory"),
     }
 }
 
@@ -195,12 +200,11 @@ mod tests {
         let found = found(&[(1, &[1, 2]), (2, &[1, 2]), (1, &[1]), (-1, &[3])], 2);
         let troubles: Vec<Trouble> = found.iter().map(|danger| danger.trouble).collect();
         assert_eq!(troubles, [Trouble::NoLeader, Trouble::BelowMinIsr, Trouble::UnderReplicated]);
-        assert_eq!(
-            found[2].what,
-            "2 partitions with fewer replicas in sync than they should: t-0, t-1; broker 3 is away, not heard for 1 min"
+        assert_eq!(found[2].what, "2 partitions are under-replicated: t-0, t-1; broker 3 is down, last seen 1 min ago");
+        assert!(found[2].cure.starts_with("restart broker 3;"), "{}", found[2].cure);
+        assert!(
+            found[1].what.ends_with("; broker 3 is down, last seen 1 min ago; broker 2 is running but out of sync")
         );
-        assert!(found[2].cure.starts_with("start broker 3 again;"), "{}", found[2].cure);
-        assert!(found[1].what.ends_with("; broker 3 is away, not heard for 1 min; broker 2 is there, and behind"));
         // Who alone could lead is who is in sync and does not serve.
         assert_eq!(found[0].missing, BTreeSet::from([3]), "{}", found[0].what);
     }
@@ -209,7 +213,7 @@ mod tests {
     fn a_replica_that_is_behind_is_waited_for() {
         let found = found(&[(1, &[1, 3])], 5);
         assert_eq!(found[0].trouble, Trouble::BelowMinIsr, "no more can be in sync than there are");
-        assert!(found[0].cure.starts_with("wait until"), "{}", found[0].cure);
+        assert!(found[0].cure.starts_with("wait for the replicas"), "{}", found[0].cure);
     }
 
     #[test]

@@ -42,7 +42,7 @@ impl VoterState {
             VoterState::CaughtUp => None,
             VoterState::Lagging { entries } => Some(format!("{entries} entries behind the metadata log")),
             VoterState::Down { silent_ms: None } => Some("down".to_owned()),
-            VoterState::Down { silent_ms: Some(ms) } => Some(format!("down, not heard for {}", duration(ms))),
+            VoterState::Down { silent_ms: Some(ms) } => Some(format!("down, last seen {} ago", duration(ms))),
         }
     }
 }
@@ -52,9 +52,10 @@ impl Voter {
     #[must_use]
     pub fn finding(&self) -> Option<Finding> {
         let remedy = match self.state {
-            VoterState::Down { .. } => "start it again, and restart no other voter until it is back",
+            VoterState::Down { .. } => "restart it, and do not restart another voter until it has caught up",
             _ => {
-                "wait for it, and restart no other voter meanwhile; if it stays behind, check its disk and the network"
+                "do not restart another voter until it has caught up; if it stays behind, check its disk and the \
+                 network"
             }
         };
         Some(Finding::warn(CHECK, format!("voter {} is {}", self.node_id, self.state.problem()?), remedy))
@@ -105,15 +106,16 @@ pub fn quorum(voters: &[Voter], listed: &[String]) -> Vec<Finding> {
     }
     let too_few = match voters.len() {
         1 => Some(format!("node {ids} is the only voter, so the quorum tolerates no failure")),
-        2 => {
-            Some(format!("there are two voters, {ids}, and a majority needs both, so the quorum tolerates no failure"))
-        }
+        2 => Some(format!(
+            "the quorum has only two voters ({ids}) and a majority requires both, so it tolerates no failure"
+        )),
         _ => None,
     };
     findings.extend(too_few.map(|what| Finding::warn(CHECK, what, "run three controllers (docs/clusters.md)")));
     if findings.is_empty() {
         let spare = voters.len().saturating_sub(1) / 2;
-        findings.push(Finding::ok(CHECK, format!("voters {ids} are caught up; {spare} of them may fail")));
+        findings
+            .push(Finding::ok(CHECK, format!("voters {ids} are caught up; the quorum tolerates the loss of {spare}")));
     }
     findings
 }
@@ -152,7 +154,7 @@ mod tests {
         assert_eq!(found(&[1, 2, 3], "a").level, Level::Ok, "a broker may list only some controllers");
         for (ids, listed, words) in [
             (&[1][..], "1@a", "the only voter"),
-            (&[1, 2], "a,b", "needs both"),
+            (&[1, 2], "a,b", "requires both"),
             (&[1, 2, 3], "1@a,2@b,4@d", "node 4 is listed"),
             (&[1], "a,b,c", "not a voter yet"),
         ] {

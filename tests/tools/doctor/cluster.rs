@@ -36,7 +36,11 @@ fn every_broker_of_the_metadata_is_visited() {
     let (code, printed, complaint) = doctor(&address, &["--read-only"]);
     assert_eq!((code, complaint.as_str()), (Some(0), ""), "{printed}");
     for broker in 1..=2 {
-        assert_eq!(lines(&printed, &format!("ok    advertised  broker {broker} is reached at")).len(), 1, "{printed}");
+        assert_eq!(
+            lines(&printed, &format!("ok    advertised  broker {broker} is reachable at")).len(),
+            1,
+            "{printed}"
+        );
         assert_eq!(lines(&printed, &format!("ok    disk        broker {broker}: /data has")).len(), 1, "{printed}");
     }
 
@@ -47,13 +51,13 @@ fn every_broker_of_the_metadata_is_visited() {
     assert_eq!(lines(&printed, "ok    advertised").len(), 2, "those that are well are told of too: {printed}");
     for (broker, words) in [
         (3, "Connection refused"),
-        (4, "speaks TLS, and the client is not set to"),
+        (4, "requires TLS, but the client is not configured for it"),
         (5, "only inside a Kubernetes cluster"),
-        (6, "which is no address to connect to"),
+        (6, "which is a wildcard address"),
     ] {
-        let start = format!("FAIL  advertised  broker {broker} sends clients to");
+        let start = format!("FAIL  advertised  broker {broker} advertises");
         let found = lines(&printed, &start);
-        assert!(found.len() == 1 && found[0].contains(words) && found[0].contains("; cure: "), "{broker}: {printed}");
+        assert!(found.len() == 1 && found[0].contains(words) && found[0].contains("; fix: "), "{broker}: {printed}");
     }
     let tls = lines(&printed, "FAIL  advertised  broker 4");
     assert!(tls[0].contains("authType: none") && tls[0].contains("KAFKA_ADVERTISED_LISTENERS"), "{}", tls[0]);
@@ -73,7 +77,7 @@ fn two_brokers_at_one_address_are_one_too_few() {
     Kafka { brokers, ..disk(50, ErrorCode::NONE) }.serve_on(listener);
     let (code, printed, _) = doctor(&own, &["--timeout-ms", LIMIT_MS]);
     let found = lines(&printed, "FAIL  advertised  broker 2");
-    assert!(code == Some(1) && found[0].contains("where another broker is too"), "{printed}");
+    assert!(code == Some(1) && found[0].contains("another broker advertises the same address"), "{printed}");
 }
 
 #[test]
@@ -81,7 +85,7 @@ fn a_cluster_without_brokers_is_no_cluster() {
     let address = Kafka::default().serve();
     let (code, printed, _) = doctor(&address, &["--timeout-ms", LIMIT_MS]);
     let found = lines(&printed, "FAIL  advertised");
-    assert!(code == Some(1) && found[0].contains("the cluster names no broker"), "{printed}");
+    assert!(code == Some(1) && found[0].contains("lists no brokers"), "{printed}");
 }
 
 #[test]
@@ -98,15 +102,15 @@ fn disks_are_told_of_broker_by_broker() {
     let (code, printed, _) = doctor(&address, &["--read-only"]);
     assert_eq!(code, Some(1), "{printed}");
     for (line, words) in [
-        ("ok    disk        broker 1: ", "50.0 GiB free of 100.0 GiB, 50 %"),
+        ("ok    disk        broker 1: ", "50.0 GiB free of 100.0 GiB (50%)"),
         ("warn  disk        broker 2: ", "retention.bytes"),
-        ("FAIL  disk        broker 3: ", "1.0 GiB free of 100.0 GiB, 1 %"),
+        ("FAIL  disk        broker 3: ", "1.0 GiB free of 100.0 GiB (1%)"),
         ("FAIL  disk        broker 4: ", "offline (KAFKA_STORAGE_ERROR)"),
         ("warn  disk        broker 5: ", "CLUSTER_AUTHORIZATION_FAILED"),
     ] {
         let found = lines(&printed, line);
         assert!(found.len() == 1 && found[0].contains(words), "{line}: {printed}");
-        assert!(line.starts_with("ok") || found[0].contains("; cure: "), "{}", found[0]);
+        assert!(line.starts_with("ok") || found[0].contains("; fix: "), "{}", found[0]);
     }
 }
 
@@ -116,10 +120,7 @@ fn partitions_out_of_sync_warn_and_those_without_a_leader_fail() {
     let behind = Kafka { topics: vec![topic("orders", &[(1, 3), (1, 2)])], ..Kafka::default() };
     let (code, printed, _) = doctor(&serve(&behind, one(), &[]), &["--read-only"]);
     let found = lines(&printed, "warn  partitions");
-    assert!(
-        code == Some(0) && found.len() == 1 && found[0].contains("in sync than they should: orders-1"),
-        "{printed}"
-    );
+    assert!(code == Some(0) && found.len() == 1 && found[0].contains("under-replicated: orders-1"), "{printed}");
 
     let headless = Kafka { topics: vec![topic("orders", &[(1, 3), (-1, 1)])], ..Kafka::default() };
     let (code, printed, _) = doctor(&serve(&headless, one(), &[]), &["--read-only"]);

@@ -9,6 +9,10 @@ use protocol::ErrorCode;
 use protocol::api::{Message, Request};
 use protocol::frame;
 use protocol::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
+use protocol::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
+use protocol::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult,
+};
 use protocol::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult};
 use protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use protocol::messages::metadata::{
@@ -50,6 +54,13 @@ pub(crate) fn advertising(host: &str, port: u16) -> String {
     Kafka { brokers: vec![(7, format!("{host}:{port}"))], ..Kafka::default() }.serve()
 }
 
+/// A broker that reports this value of `ottla.registry.listener`.
+pub(crate) fn with_registry_listener(value: &str) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let brokers = vec![(1, listener.local_addr().unwrap().to_string())];
+    Kafka { brokers, registry_listener: Some(value.to_owned()), ..Kafka::default() }.serve_on(listener)
+}
+
 /// What a broker says.
 #[derive(Clone, Default)]
 pub(crate) struct Kafka {
@@ -61,6 +72,8 @@ pub(crate) struct Kafka {
     pub(crate) log_dirs_error: ErrorCode,
     /// Closes when it is asked for more than its versions, as a listener with SASL does.
     pub(crate) is_silent: bool,
+    /// With it, the broker also serves DescribeCluster and DescribeConfigs.
+    pub(crate) registry_listener: Option<String>,
 }
 
 impl Kafka {
@@ -90,9 +103,25 @@ impl Kafka {
         }
         match key {
             // A newer one than ours is answered in version 0 (KIP-511), which is what we always answer.
-            ApiVersionsRequest::KEY => say::<ApiVersionsRequest>(0, id, &versions()),
+            ApiVersionsRequest::KEY => {
+                let mut response = versions();
+                let more = [(DescribeClusterRequest::KEY, 0), (DescribeConfigsRequest::KEY, 1)];
+                let more = more.map(|(api_key, only)| ApiVersion { api_key, min_version: only, max_version: only });
+                response.api_keys.extend(more.into_iter().filter(|_| self.registry_listener.is_some()));
+                say::<ApiVersionsRequest>(0, id, &response)
+            }
             _ if self.is_silent => None,
             MetadataRequest::KEY => say::<MetadataRequest>(version, id, &self.metadata()),
+            DescribeClusterRequest::KEY => {
+                let response = DescribeClusterResponse { cluster_id: "fake".into(), ..Default::default() };
+                say::<DescribeClusterRequest>(version, id, &response)
+            }
+            DescribeConfigsRequest::KEY => {
+                let (name, value) = ("ottla.registry.listener".into(), self.registry_listener.clone());
+                let configs = vec![DescribeConfigsResourceResult { name, value, ..Default::default() }];
+                let results = vec![DescribeConfigsResult { configs, ..Default::default() }];
+                say::<DescribeConfigsRequest>(version, id, &DescribeConfigsResponse { results, ..Default::default() })
+            }
             DescribeLogDirsRequest::KEY => {
                 let (results, error_code) = (self.log_dirs.clone(), self.log_dirs_error);
                 let answer = DescribeLogDirsResponse { results, error_code, ..Default::default() };

@@ -1,7 +1,7 @@
 //! `ottla doctor` against a broker that is well, and against what people had instead of one.
 
 mod cluster;
-mod fake;
+pub(crate) mod fake;
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddrV4, TcpStream};
@@ -36,10 +36,10 @@ fn failure(address: &str, check: &str) -> String {
     let (code, printed, complaint) = doctor(address, &["--timeout-ms", LIMIT_MS]);
     assert!(begun.elapsed() < DEADLINE, "{:?}", begun.elapsed());
     assert_eq!(code, Some(1), "{printed}");
-    assert!(complaint.contains("FAIL"), "{complaint}");
+    assert!(complaint.contains("checks failed"), "{complaint}");
     let is_it = |line: &&str| line.starts_with(&format!("FAIL  {check}"));
     let line = printed.lines().find(is_it).unwrap_or_else(|| panic!("no {check}: {printed}"));
-    assert!(line.contains("; cure: "), "{line}");
+    assert!(line.contains("; fix: "), "{line}");
     line.into()
 }
 
@@ -86,19 +86,19 @@ fn a_group_that_nobody_reads_for_is_warned_of() {
     assert_eq!(code, Some(0), "a warning is no failure: {printed}");
     let warning = printed.lines().find(|line| line.starts_with("warn  groups")).unwrap_or_else(|| panic!("{printed}"));
     assert!(
-        warning.contains("slow (Empty) is 2 records behind") && warning.contains("start its consumers"),
+        warning.contains("slow (Empty) has a lag of 2 records") && warning.contains("start its consumers"),
         "{warning}"
     );
     let (_, printed, _) = doctor(&broker.address, &["--lag", "3"]);
-    assert!(printed.contains("ok    groups      1, at most 2 records behind"), "{printed}");
+    assert!(printed.contains("ok    groups      1 checked, maximum lag 2 records"), "{printed}");
 }
 
 #[test]
 fn what_is_no_kafka_is_named_with_the_cure() {
     let closing = fake(drop);
-    assert!(failure(&closing, "protocol").contains("closes them without a word"));
+    assert!(failure(&closing, "protocol").contains("closed it without a response"));
     let silent = fake(|mut stream| drop(stream.read_to_end(&mut Vec::new())));
-    assert!(failure(&silent, "protocol").contains("says nothing"));
+    assert!(failure(&silent, "protocol").contains("did not respond"));
     // An alert at once, as OpenSSL's servers send it; and a server that closes on plaintext, as Java's do.
     let alerting = tls();
     let java = fake(|mut stream| {
@@ -110,7 +110,7 @@ fn what_is_no_kafka_is_named_with_the_cure() {
     });
     for tls in [alerting, java] {
         let line = failure(&tls, "protocol");
-        assert!(line.contains("speaks TLS") && line.contains("authType: none"), "{line}");
+        assert!(line.contains("requires TLS") && line.contains("authType: none"), "{line}");
     }
     let web = fake(|mut stream| {
         let _ = stream.read(&mut [0; 512]);
@@ -129,7 +129,7 @@ fn what_is_no_kafka_is_named_with_the_cure() {
         }
     });
     for web in [web, patient] {
-        assert!(failure(&web, "protocol").contains("speaks HTTP"));
+        assert!(failure(&web, "protocol").contains("is an HTTP server"));
     }
     let shell = fake(|mut stream| {
         let _ = stream.write_all(b"SSH-2.0-OpenSSH_9.2\r\nFAIL  fake\r\n");
@@ -140,11 +140,11 @@ fn what_is_no_kafka_is_named_with_the_cure() {
 
 #[test]
 fn addresses_that_lead_nowhere_are_named_with_the_cure() {
-    assert!(failure(&nobody(), "tcp").contains("nothing listens there"));
+    assert!(failure(&nobody(), "tcp").contains("nothing is listening"));
     assert!(failure("no-such-host.invalid:9092", "name").contains("DNS"));
     assert!(failure("kafka-0.kafka-headless.default.svc:9092", "name").contains("Kubernetes"));
     assert!(failure("localhost", "name").contains("localhost:9092"));
-    assert!(failure("SSL://localhost:9093", "name").contains("alone: localhost:9093"));
+    assert!(failure("SSL://localhost:9093", "name").contains("host and port: localhost:9093"));
     let broker = Broker::start(&["broker"]);
     let both = format!("{},{}", nobody(), broker.address);
     let (code, printed, _) = doctor(&both, &["--timeout-ms", LIMIT_MS]);
@@ -157,10 +157,10 @@ fn advertised_addresses_that_cannot_be_used_are_named_with_the_cure() {
     for (host, port, words) in [
         ("127.0.0.1", dead, "KAFKA_ADVERTISED_LISTENERS"),
         ("kafka-0.kafka-headless.ns.svc", 9092, "only inside a Kubernetes cluster"),
-        ("0.0.0.0", 9092, "no address to connect to"),
+        ("0.0.0.0", 9092, "wildcard address"),
     ] {
         let line = failure(&advertising(host, port), "advertised");
-        assert!(line.contains(&format!("broker 7 sends clients to {host}:{port}")) && line.contains(words), "{line}");
+        assert!(line.contains(&format!("broker 7 advertises {host}:{port}")) && line.contains(words), "{line}");
     }
     let (port, _full) = unanswered();
     let begun = Instant::now();
@@ -170,7 +170,7 @@ fn advertised_addresses_that_cannot_be_used_are_named_with_the_cure() {
     let broker = Broker::start(&["broker"]);
     let port = broker.address.rsplit_once(':').unwrap().1.parse().unwrap();
     let line = failure(&advertising("127.0.0.1", port), "advertised");
-    assert!(line.contains("a broker of another cluster"), "{line}");
+    assert!(line.contains("belongs to another cluster"), "{line}");
     let line = failure(&Kafka { is_silent: true, ..Kafka::default() }.serve(), "metadata");
     assert!(line.contains("SASL"), "{line}");
 }

@@ -1,0 +1,94 @@
+//! Detects a lost controller quorum, so that a command reports it instead of timing out.
+
+use std::time::Duration;
+
+use client::{ClientError, Cluster, Target};
+use protocol::ErrorCode;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::CLIENT_ID;
+use crate::admin::quorum;
+use crate::failure::{Failure, Outcome};
+
+/// Longer than a controller election, so that a failover is not mistaken for a lost quorum.
+const LOST_AFTER: Duration = Duration::from_secs(5);
+/// How long a controller that lost its majority may take to resign.
+pub(crate) const RESIGN_TIME: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Whether the broker reports that it knows no active controller. False if it does not say.
+async fn lacks_controller(cluster: &Cluster) -> bool {
+    let describe = async { quorum::describe_at(&*cluster.any().await?).await };
+    match timeout(REQUEST_TIMEOUT, describe).await {
+        Ok(Ok(described)) => described.state.leader_id < 0,
+        Ok(Err(error)) => error.code() == Some(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+        Err(_) => false,
+    }
+}
+
+/// Whether leaders and ISRs are only the last known ones, because no controller updates them.
+pub(crate) async fn is_metadata_stale(cluster: &Cluster) -> bool {
+    !cluster.is_one_broker() && lacks_controller(cluster).await
+}
+
+/// Prints a warning if the metadata is stale, and returns whether it is.
+pub(crate) async fn warn_if_stale(cluster: &Cluster) -> bool {
+    let is_stale = is_metadata_stale(cluster).await;
+    if is_stale {
+        eprintln!(
+            "ottla: warning: the cluster has no active controller, so leaders and ISRs may be out of date; run \
+             `ottla doctor`"
+        );
+    }
+    is_stale
+}
+
+/// Runs a command that needs the controller, and fails early if there is none.
+pub(crate) async fn guard(target: &Target, command: impl Future<Output = Outcome>) -> Outcome {
+    let outcome = tokio::select! {
+        outcome = command => outcome,
+        () = until_lost(target) => return Err(Failure::no_quorum()),
+    };
+    match outcome {
+        // Stale metadata can name a dead broker as the controller.
+        Err(Failure::Client(error)) if suggests_outage(&error) && is_lost_soon(target).await => {
+            Err(Failure::no_quorum())
+        }
+        outcome => outcome,
+    }
+}
+
+fn suggests_outage(error: &ClientError) -> bool {
+    matches!(error, ClientError::Advertised { .. } | ClientError::NoAnswer { .. })
+        || matches!(error.code(), Some(ErrorCode::NOT_CONTROLLER | ErrorCode::REQUEST_TIMED_OUT))
+}
+
+/// Completes when the cluster has been without a controller for [`LOST_AFTER`].
+async fn until_lost(target: &Target) {
+    // Most commands are done by then, and cause no extra request.
+    sleep(2 * POLL_INTERVAL).await;
+    // A separate connection: on the command's own, the response would wait behind the blocked request.
+    let Ok(cluster) = target.connect(CLIENT_ID).await else { return std::future::pending().await };
+    let mut last_seen = Instant::now();
+    while last_seen.elapsed() < LOST_AFTER {
+        sleep(POLL_INTERVAL).await;
+        if !lacks_controller(&cluster).await {
+            last_seen = Instant::now();
+        }
+    }
+}
+
+async fn is_lost_soon(target: &Target) -> bool {
+    let poll = async {
+        let Ok(cluster) = target.connect(CLIENT_ID).await else { return false };
+        while !lacks_controller(&cluster).await {
+            if cluster.is_one_broker() {
+                return false;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        true
+    };
+    timeout(RESIGN_TIME, poll).await.unwrap_or(false)
+}

@@ -1,0 +1,128 @@
+//! Finds the Schema Registry of the cluster that a command talks to.
+//!
+//! Schema ids mean something only within one registry, so another cluster's registry would decode records with the wrong
+//! schema. The broker's configuration gives the port, and the registry's Kafka cluster id confirms the match: a port
+//! mapping or a second broker on the host can put a different registry at that address.
+
+use std::net::IpAddr;
+
+use client::{ClientError, Target};
+use serde_json::Value;
+
+use super::registry::{PORT, Registry};
+use crate::CLIENT_ID;
+use crate::admin::nodes;
+use crate::faces::Properties;
+use crate::failure::Failure;
+use crate::target::DEFAULT_BOOTSTRAP;
+
+const LISTENER_KEY: &str = "ottla.registry.listener";
+const REMEDY: &str = "set --registry URL or $OTTLA_REGISTRY_URL";
+
+/// What the cluster says about its registry.
+struct Hint {
+    cluster_id: String,
+    /// The host at which the broker was reached.
+    host: String,
+    /// `None` if it is not set, or this user may not read it.
+    listener: Option<String>,
+}
+
+/// The configured registry, or else the cluster's own. `None` if it is configured as `none`.
+///
+/// # Errors
+/// When the configuration is invalid, or no registry of this cluster is found.
+pub(crate) fn locate(
+    option: Option<&str>,
+    properties: &Properties,
+    target: &Target,
+) -> Result<Option<Registry>, Failure> {
+    match Registry::find(option, properties, &target.bootstrap)? {
+        Some(guess) if !guess.is_named => match discover(properties, target) {
+            // No cluster was chosen and none can be asked, so there is none to confuse with another.
+            Err(Failure::Client(_)) if target.bootstrap == DEFAULT_BOOTSTRAP => Ok(Some(guess)),
+            discovered => discovered.map(Some),
+        },
+        configured => Ok(configured),
+    }
+}
+
+/// The registry that belongs to the cluster at `target`.
+pub(super) fn discover(properties: &Properties, target: &Target) -> Result<Registry, Failure> {
+    let Hint { cluster_id, host, listener } = ask_blocking(target)?;
+    let Some(url) = url(&host, listener.as_deref()) else {
+        return Err(Failure::Input(format!("the broker serves no Schema Registry ({LISTENER_KEY}=none); {REMEDY}")));
+    };
+    let registry = Registry::at(LISTENER_KEY, &url, properties)?;
+    let identity = match registry.get::<Value>("/v1/metadata/id") {
+        Err(refusal) if refusal.code == 404 => Value::Null,
+        identity => identity?,
+    };
+    match identity["scope"]["clusters"]["kafka-cluster"].as_str() {
+        Some(id) if id == cluster_id => Ok(registry),
+        Some(id) => Err(Failure::Input(format!(
+            "the Schema Registry at {url} belongs to cluster {id}, but the broker belongs to {cluster_id}; {REMEDY}"
+        ))),
+        None => Err(Failure::Input(format!("cannot confirm that {url} is this cluster's Schema Registry; {REMEDY}"))),
+    }
+}
+
+/// The registry client blocks, and may be called from inside a runtime, so the broker is asked on another thread.
+fn ask_blocking(target: &Target) -> Result<Hint, Failure> {
+    let ask = || -> Result<Hint, Failure> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let hint = runtime.block_on(ask(target));
+        runtime.shutdown_background();
+        Ok(hint?)
+    };
+    std::thread::scope(|scope| scope.spawn(ask).join()).unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+async fn ask(target: &Target) -> Result<Hint, ClientError> {
+    let cluster = target.connect(CLIENT_ID).await?;
+    let cluster_id = nodes::describe(&cluster).await?.cluster_id;
+    let first = target.bootstrap.split(',').next().unwrap_or_default().trim();
+    let (address, listener) = match nodes::reachable(&cluster, first).await {
+        Some((id, connection)) => {
+            let listener = crate::condition::broker_settings(&connection, id, &[LISTENER_KEY]).await.pop();
+            (connection.address().to_owned(), listener)
+        }
+        None => (first.to_owned(), None),
+    };
+    let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host).to_owned();
+    Ok(Hint { cluster_id, host, listener })
+}
+
+/// The URL for a value of `ottla.registry.listener`. `None` if the listener is turned off.
+fn url(broker_host: &str, listener: Option<&str>) -> Option<String> {
+    let Some(listener) = listener.map(str::trim) else { return Some(format!("http://{broker_host}:{PORT}")) };
+    if listener.is_empty() || listener.eq_ignore_ascii_case("none") {
+        return None;
+    }
+    let (scheme, address) = listener.split_once("://").unwrap_or(("http", listener));
+    let address = address.trim_end_matches('/');
+    let (host, port) = address.rsplit_once(':').unwrap_or(("", address));
+    let is_wildcard = host.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+    let host = if host.is_empty() || is_wildcard { broker_host } else { host };
+    Some(format!("{}://{host}:{port}", scheme.to_ascii_lowercase()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wildcard_listener_is_reached_at_the_broker_host() {
+        for (listener, expected) in [
+            (None, Some("http://k:8081")),
+            (Some("18081"), Some("http://k:18081")),
+            (Some("https://:443/"), Some("https://k:443")),
+            (Some("0.0.0.0:1"), Some("http://k:1")),
+            (Some("[::]:1"), Some("http://k:1")),
+            (Some("other:1"), Some("http://other:1")),
+            (Some("none"), None),
+        ] {
+            assert_eq!(url("k", listener).as_deref(), expected);
+        }
+    }
+}

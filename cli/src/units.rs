@@ -1,0 +1,73 @@
+//! Durations, sizes and times in arguments, with the units that topic files accept.
+
+use crate::clock::{now_ms, read_moment};
+
+/// A configuration value as the broker takes it: `7d` becomes milliseconds and `1GiB` bytes. Anything else is passed on
+/// unchanged, for the broker to validate.
+fn config_value(name: &str, text: &str) -> Result<String, String> {
+    let is_byte_rate = name.ends_with(".throttled.rate") || name.ends_with(".bytes.per.second");
+    match name.rsplit('.').next() {
+        Some("ms" | "bytes") => declared::canonical(name, text),
+        _ if is_byte_rate || name.ends_with(".memory.limit") => size_bytes(text),
+        _ => Ok(text.to_owned()),
+    }
+}
+
+/// `1MiB` as a number of bytes. Text without a size unit is returned as it is.
+pub(crate) fn size_bytes(text: &str) -> Result<String, String> {
+    declared::canonical("size.bytes", text)
+}
+
+/// Parses `KEY=VALUE` and converts the unit of the value.
+pub(crate) fn config_entry(text: &str) -> Result<String, String> {
+    let entry = crate::arguments::key_value(text)?;
+    let (name, value) = entry.split_once('=').unwrap_or((&entry, ""));
+    Ok(format!("{name}={}", config_value(name.trim(), value)?))
+}
+
+/// Parses milliseconds, or a duration such as `30s`.
+pub(crate) fn duration_ms(text: &str) -> Result<u64, String> {
+    let parsed = declared::canonical("duration.ms", text)?.parse();
+    parsed.map_err(|_| "expected milliseconds, or a duration such as 30s or 1h30m".to_owned())
+}
+
+/// Parses milliseconds since the epoch, an ISO 8601 time, or a duration before now.
+pub(crate) fn timestamp_ms(text: &str) -> Result<i64, String> {
+    let ago = || {
+        let has_unit = text.ends_with(|last: char| last.is_ascii_alphabetic());
+        let ago_ms = i64::try_from(duration_ms(text).ok().filter(|_| has_unit)?).ok()?;
+        Some((now_ms() - ago_ms).max(0))
+    };
+    let parsed = text.parse().ok().or_else(|| read_moment(text)).or_else(ago).filter(|time_ms| *time_ms >= 0);
+    parsed.ok_or_else(|| {
+        "expected milliseconds since the epoch, a time such as 2026-01-31T12:00Z, or a duration such as 2h".to_owned()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn units_are_converted_only_where_the_setting_has_one() {
+        for (given, sent) in [
+            ("retention.ms=7d", "retention.ms=604800000"),
+            ("retention.ms=-1", "retention.ms=-1"),
+            ("retention.ms=soon", "retention.ms=soon"),
+            ("segment.bytes=1GiB", "segment.bytes=1073741824"),
+            ("leader.replication.throttled.rate=1MiB", "leader.replication.throttled.rate=1048576"),
+            ("ssl.key.password=7d", "ssl.key.password=7d"),
+        ] {
+            assert_eq!(config_entry(given).as_deref(), Ok(sent));
+        }
+        assert!(config_entry("segment.bytes=1GB").is_err());
+    }
+
+    #[test]
+    fn a_time_is_absolute_or_relative() {
+        assert_eq!(timestamp_ms("1500"), Ok(1500));
+        assert_eq!(timestamp_ms("1970-01-01T00:01Z"), Ok(60_000));
+        assert!((now_ms() - 7_200_000 - timestamp_ms("2h").unwrap()).abs() < 60_000);
+        assert!(timestamp_ms("-1").is_err() && timestamp_ms("yesterday").is_err());
+    }
+}

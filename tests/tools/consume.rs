@@ -1,0 +1,151 @@
+//! Bounded reads, units in arguments, and discovery of the Schema Registry.
+
+use std::io::{BufRead, BufReader};
+use std::net::TcpListener;
+use std::process::{Child, Stdio};
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::cli::finish;
+use crate::process::{Broker, ottla};
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+#[test]
+fn a_bounded_read_prints_its_range_and_exits() {
+    let broker = Broker::start(&[]);
+    let run = |line: &str| broker.run(&words(line)).replace('\n', "");
+    run("topic create t -p 3");
+    assert_eq!(run("consume t -e"), "");
+    broker.run_with(&words("produce t -p 1"), "a\nb\n");
+    broker.run_with(&words("produce t -p 0"), "c\nd\ne\n");
+    let first: Value = serde_json::from_str(&run("consume t -p 0 -e -n 1 -o json")).unwrap();
+    assert_eq!((&first["value"], &first["offset"]), (&json!("c"), &json!(0)));
+    let time_ms = &first["timestamp_ms"];
+
+    for (flags, expected) in [
+        ("--exit-at-end", "cdeab"),
+        ("--from-beginning -e -n 3", "abc"),
+        ("-e --offset 2", "e"),
+        ("-e --offset 100", ""),
+        ("-e --offset -1", "eb"),
+        ("-p 0 --offset 1 --until-offset 2", "d"),
+        (&format!("-e --since-ms {time_ms}"), "cde"),
+        (&format!("--until {time_ms}"), "ab"),
+        ("-e --since 1h -p 1", "ab"),
+        ("--newest 4", "edcb"),
+        ("--newest 2 --until-offset 1", "ca"),
+        ("-e -n 1 --filter value==\"d\"", "d"),
+        ("-e -p 1 --isolation-level read_committed", "ab"),
+    ] {
+        assert_eq!(run(&format!("consume t {flags}")), expected, "{flags}");
+    }
+    assert_eq!(run("consume t -e -o json"), run("consume t -e --json"));
+    assert_eq!(run("consume t -e -o csv"), run("consume t -e --csv"));
+    assert_eq!(run("consume t -e -g g").len(), 5);
+    assert_eq!(run("consume t -e -g g"), "", "the group committed its offsets");
+}
+
+#[test]
+fn arguments_take_durations_and_sizes() {
+    let broker = Broker::start(&[]);
+    broker.run(&words("topic create t -c retention.ms=7d -c segment.ms=1h"));
+    broker.run(&words("config set --topic t segment.bytes=1GiB"));
+    broker.run(&words("topic alter t -p 2 -c retention.bytes=2MiB --delete-config segment.ms"));
+    let topic = &broker.json(&words("topic describe t -o json"))[0];
+    let expected = json!({"retention.ms": "604800000", "segment.bytes": "1073741824", "retention.bytes": "2097152"});
+    assert_eq!((&topic["configs"], topic["partitions"].as_array().unwrap().len()), (&expected, 2));
+    broker.run(&words("quota set --user a producer-byte-rate=1MiB"));
+    assert!(broker.run(&words("quota ls")).contains("producer-byte-rate=1048576"));
+    broker.run(&words("consume t --timeout 100ms"));
+}
+
+/// A port that was free a moment ago.
+fn free_address() -> String {
+    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
+}
+
+/// A broker with its own value of `ottla.registry.listener`, which `Broker` overrides.
+struct Configured {
+    process: Child,
+    address: String,
+    _directory: TempDir,
+}
+
+impl Configured {
+    fn start(registry_listener: &str) -> Configured {
+        let directory = tempfile::tempdir().unwrap();
+        let mut command = ottla();
+        command.args(["--set", "listeners=PLAINTEXT://127.0.0.1:0", "--set", "ottla.http.listener=none"]);
+        command.args(["--set", &format!("ottla.registry.listener={registry_listener}")]);
+        command.args(["--set", &format!("log.dirs={}", directory.path().display())]);
+        let mut process = command.stderr(Stdio::piped()).spawn().unwrap();
+        let mut log = BufReader::new(process.stderr.take().unwrap()).lines().map_while(Result::ok);
+        let address = log.find_map(|line| Some(line.split_once("listeners=[")?.1.split_once(']')?.0.to_owned()));
+        std::thread::spawn(move || log.count());
+        Configured { process, address: address.unwrap(), _directory: directory }
+    }
+}
+
+impl Drop for Configured {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+/// Runs a command that is given the broker's address and nothing about the registry.
+fn discovering(broker: &Configured, line: &str, input: &str) -> (Option<i32>, String, String) {
+    let mut command = ottla();
+    command.env_remove("OTTLA_REGISTRY_URL").args(words(line)).args(["-b", &broker.address]);
+    let output = finish(command, input);
+    let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+    (output.status.code(), text(&output.stdout), text(&output.stderr))
+}
+
+#[test]
+fn each_broker_is_read_with_its_own_registry() {
+    let files = tempfile::tempdir().unwrap();
+    // Both schemas get id 1.
+    let brokers = ["price", "age"].map(|field| {
+        let broker = Configured::start(&free_address());
+        let file = files.path().join(format!("{field}.avsc"));
+        let schema = json!({"type": "record", "name": "R", "fields": [{"name": field, "type": "int"}]});
+        std::fs::write(&file, schema.to_string()).unwrap();
+        let record = format!("{{\"{field}\":5}}\n");
+        let produced = discovering(&broker, &format!("produce t --schema {}", file.display()), &record);
+        assert_eq!(produced.0, Some(0), "{produced:?}");
+        (broker, record)
+    });
+    for (broker, record) in &brokers {
+        assert_eq!(discovering(broker, "consume t -e", ""), (Some(0), record.clone(), String::new()));
+        assert!(discovering(broker, "schema list", "").1.contains("t-value"));
+    }
+}
+
+#[test]
+fn the_registry_of_another_cluster_is_not_used() {
+    let other = Broker::start(&[]);
+    let files = tempfile::tempdir().unwrap();
+    let file = files.path().join("age.avsc");
+    std::fs::write(&file, r#"{"type": "record", "name": "R", "fields": [{"name": "age", "type": "int"}]}"#).unwrap();
+    other.run(&["schema", "register", "t-value", file.to_str().unwrap()]);
+
+    // As behind a port mapping, the registry's port leads to another cluster on the host that the client sees.
+    let port = other.registry.rsplit_once(':').unwrap().1;
+    let broker = Configured::start("none");
+    let mapped = crate::doctor::fake::with_registry_listener(&format!("0.0.0.0:{port}"));
+    let mut command = ottla();
+    command.env_remove("OTTLA_REGISTRY_URL").args(["schema", "list", "-b", &mapped]);
+    let output = finish(command, "");
+    let error = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.code() == Some(1) && error.contains("belongs to cluster"), "{error}");
+
+    assert_eq!(discovering(&broker, "produce t", "\0\0\0\0\x01\x02\n").0, Some(0));
+    let (code, printed, warning) = discovering(&broker, "consume t -e", "");
+    assert_eq!((code, printed.as_str()), (Some(0), "\0\0\0\0\x01\x02\n"));
+    assert!(warning.contains("without decoding") && warning.contains("--registry"), "{warning}");
+}
