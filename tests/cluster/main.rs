@@ -6,7 +6,9 @@
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../system/broker_process.rs"]
 mod broker_process;
+mod cli_partial;
 mod console;
+mod console_partial;
 mod coordinators;
 mod cut_off;
 mod disk_faults;
@@ -24,6 +26,7 @@ mod http_client;
 mod hung_disk;
 mod idle;
 mod load;
+mod log_events;
 mod nearby;
 mod no_quorum;
 mod node_authentication;
