@@ -85,3 +85,103 @@ fn a_topic_is_changed_and_purged() {
     assert_eq!(left.body.lines().count(), 2, "{}", left.body);
     assert_eq!(purge("")["partitions"][1], json!({ "partition": 1, "first_offset": 3 }));
 }
+
+/// The records that a query returns.
+fn records(broker: &BrokerProcess, query: &str) -> Vec<Value> {
+    let response = api(broker, "GET", &format!("topics/t/messages?format=jsonl&{query}"), "");
+    assert_eq!(response.status, 200, "{}", response.body);
+    response.body.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+#[test]
+fn logical_types_can_be_read_filtered_and_sent_again() {
+    let broker = BrokerProcess::start(&[]);
+    let post = |path, body: Value| told(&broker, "POST", path, &body.to_string());
+    post("topics", json!({ "name": "t", "partitions": 1 }));
+    assert_eq!(told(&broker, "GET", "topics/t/schemas", ""), json!({ "key": null, "value": null }));
+    let schema = json!({ "type": "record", "name": "Order", "fields": [
+        { "name": "amount", "type": { "type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2 } },
+        { "name": "day", "type": { "type": "int", "logicalType": "date" } },
+    ] });
+    let id = post("schemas/subjects/t-value/versions", json!({ "schema": schema.to_string() }))["id"].clone();
+    let latest = json!({ "subject": "t-value", "id": id, "version": 1, "type": "AVRO" });
+    assert_eq!(told(&broker, "GET", "topics/t/schemas", ""), json!({ "key": null, "value": latest }));
+
+    let readable = r#"{"amount":19.90,"day":"1970-01-02"}"#;
+    for value in [r#"{"amount":"\u0007Æ","day":1}"#, r#"{"amount":5,"day":0}"#, readable] {
+        post("topics/t/messages", json!({ "value": value, "value_schema": id }));
+    }
+    let found = records(&broker, "from=oldest&filter=$.amount%3E10");
+    let expected = json!({ "bytes": 9, "cut": false, "json": readable, "schema": "AVRO", "schema_id": id });
+    assert_eq!(found.iter().map(|record| &record["value"]).collect::<Vec<_>>(), [&expected, &expected]);
+}
+
+#[test]
+fn a_record_that_cannot_be_decoded_has_the_reason() {
+    let broker = BrokerProcess::start(&[]);
+    let post = |path, body: Value| told(&broker, "POST", path, &body.to_string());
+    post("topics", json!({ "name": "t", "partitions": 1 }));
+    assert_eq!(post("schemas/subjects/t-value/versions", json!({ "schema": "\"string\"" }))["id"], 1);
+    let cases = [
+        ("00000000010861", Some("expected 4 more bytes, found 1")),
+        ("00000000630261", Some("schema 99 was not found")),
+        ("000000000000002a", None),
+    ];
+    for (offset, (hex, reason)) in cases.into_iter().enumerate() {
+        let headers = json!([{ "name": "h", "value": "ff", "encoding": "hex" }]);
+        post("topics/t/messages", json!({ "value": hex, "value_encoding": "hex", "headers": headers }));
+        let record = &records(&broker, &format!("partition=0&offset={offset}"))[0];
+        assert_eq!((&record["value"]["hex"], &record["headers"][0]["value"]["hex"]), (&json!(hex), &json!("ff")));
+        let error = record["value"]["decode_error"].as_str();
+        assert!(reason.map_or(error.is_none(), |reason| error.unwrap().contains(reason)), "{record}");
+    }
+    for hex in ["f", "zz", "+1"] {
+        assert_eq!(
+            post("topics/t/messages", json!({ "value": hex, "value_encoding": "hex" }))["error"],
+            "INVALID_REQUEST"
+        );
+    }
+}
+
+#[test]
+fn one_record_is_fetched_whole_by_its_offset() {
+    let broker = BrokerProcess::start(&[]);
+    told(&broker, "POST", "topics", r#"{"name": "t", "partitions": 1}"#);
+    let large = "x".repeat(100_000);
+    for value in ["deleted", &large, "last"] {
+        told(&broker, "POST", "topics/t/messages", &json!({ "value": value }).to_string());
+    }
+    told(&broker, "DELETE", "topics/t/messages?partition=0&before=1", "");
+    let found = records(&broker, "partition=0&offset=1");
+    assert_eq!((found.len(), &found[0]["value"]["text"]), (1, &json!(large)));
+    for offset in [-1, 0, 3, i64::MAX] {
+        assert!(records(&broker, &format!("partition=0&offset={offset}")).is_empty(), "{offset}");
+    }
+    assert_eq!(api(&broker, "GET", "topics/t/messages?offset=1", "").status, 400);
+}
+
+#[test]
+fn broker_settings_hide_secrets() {
+    let broker = BrokerProcess::start(&["num.partitions=7", "ssl.key.password=hunter2"]);
+    let id = &told(&broker, "GET", "me", "")["node_id"];
+    let response = api(&broker, "GET", &format!("brokers/{id}/settings"), "");
+    assert!(!response.body.contains("hunter2"));
+    let body: Value = serde_json::from_str(&response.body).unwrap();
+    let setting = |name: &str| {
+        let found = body["settings"].as_array().unwrap().iter().find(|one| one["name"] == name).unwrap();
+        json!([found["value"], found["source"], found["sensitive"]])
+    };
+    assert_eq!(setting("num.partitions"), json!(["7", "static", false]));
+    assert_eq!(setting("ssl.key.password"), json!([null, "static", true]));
+    assert_eq!(api(&broker, "GET", "brokers/99/settings", "").status, 404);
+}
+
+#[test]
+fn a_user_without_cluster_permissions_is_identified_but_cannot_read_broker_settings() {
+    let broker =
+        BrokerProcess::start(&["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"]);
+    let me = told(&broker, "GET", "me", "");
+    assert_eq!((&me["principal"], &me["can"]["describe_cluster"]), (&json!("User:ANONYMOUS"), &json!(false)), "{me}");
+    assert_eq!(api(&broker, "GET", &format!("brokers/{}/settings", me["node_id"]), "").status, 403);
+    assert_eq!(told(&broker, "GET", "groups", "")["complete"], true);
+}

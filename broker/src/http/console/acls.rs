@@ -57,7 +57,7 @@ fn named<T: Copy>(what: &str, text: &str, all: &[T], name: fn(T) -> &'static str
     let plain = |text: &str| text.replace(['_', '-'], "").to_lowercase();
     all.iter().copied().find(|one| plain(name(*one)) == plain(text)).ok_or_else(|| {
         let names: Vec<&str> = all.iter().map(|one| name(*one)).collect();
-        Problem::invalid(format!("{what}: there is no {text}; there are {}", names.join(", ")))
+        Problem::invalid(format!("unknown {what} {text}; use one of {}", names.join(", ")))
     })
 }
 
@@ -68,7 +68,7 @@ impl Rule {
         let name = match rule.name.filter(|name| !name.is_empty()) {
             Some(name) => name,
             None if resource == ResourceType::Cluster => CLUSTER_NAME.to_owned(),
-            None => return Err(Problem::invalid("name: of which one is missing; * means all")),
+            None => return Err(Problem::invalid("the resource name is required; use * to match all resources")),
         };
         Ok(AclCreation {
             resource_type: resource.id(),
@@ -161,7 +161,7 @@ pub(super) async fn remove(asker: &Asker, body: &[u8]) -> Result<Value, Problem>
     };
     checked(result.error_code, result.error_message)?;
     match result.matching_acls.len() {
-        0 => Err(Problem::new(404, "RESOURCE_NOT_FOUND", "there is no such rule any more")),
+        0 => Err(Problem::new(404, "RESOURCE_NOT_FOUND", "the ACL does not exist")),
         count => Ok(json!({ "removed": count })),
     }
 }
@@ -171,12 +171,14 @@ pub(super) fn check(asker: &Asker, query: &Query) -> Result<Value, Problem> {
     // As for the list of rules.
     asker.demand(Operation::Describe, Resource::CLUSTER)?;
     let needed =
-        |name: &str| query.text(name).ok_or_else(|| Problem::invalid(format!("the parameter {name} is missing")));
+        |name: &str| query.text(name).ok_or_else(|| Problem::invalid(format!("the parameter {name} is required")));
     let user = needed("user")?;
     let (operation, kind) = (operation(needed("operation")?)?, resource_type(needed("resource")?)?);
     let name = if kind == ResourceType::Cluster { CLUSTER_NAME } else { needed("name")? };
     let host = match query.text("host") {
-        Some(text) => text.parse().map_err(|_| Problem::invalid(format!("host: {text} is no address")))?,
+        Some(text) => text
+            .parse()
+            .map_err(|_| Problem::invalid(format!("invalid value for host: {text} is not an IP address")))?,
         // From anywhere: rules for single addresses do not count.
         None => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
     };

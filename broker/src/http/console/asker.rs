@@ -16,6 +16,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{Problem, checked};
 use crate::broker::Broker;
+use crate::config::Roles;
 use crate::context::ConnectionInfo;
 use crate::dispatch;
 use crate::health::Health;
@@ -28,6 +29,9 @@ const FETCH_BYTES: i32 = 1 << 20;
 /// The first record there is, and the one that comes next, in ListOffsets.
 pub(super) const EARLIEST: i64 = -2;
 pub(super) const LATEST: i64 = -1;
+
+/// The offset for a timestamp that is later than every record of a partition.
+pub(super) const AFTER_END: i64 = i64::MAX;
 
 /// Whether what transactions have not committed is left out.
 pub(super) const READ_UNCOMMITTED: i8 = 0;
@@ -55,6 +59,14 @@ impl Asker {
         &self.health
     }
 
+    /// Whether this node has lost contact with the active controller, so that its view of brokers and leaders may be outdated.
+    pub(super) fn is_stale(&self) -> bool {
+        match self.broker.config().roles() {
+            Roles::Controller => self.health.ready().is_err(),
+            _ => !self.broker.partitions().is_in_service(),
+        }
+    }
+
     /// Whether the visitor may know of it. Nothing is logged if not.
     pub(super) fn may_see(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.client.may_see(self.broker.access(), operation, resource)
@@ -67,7 +79,7 @@ impl Asker {
         }
         let (principal, operation, kind) = (&self.client.principal, operation.name(), resource.kind.name());
         let why = format!(
-            "{principal} lacks the right {operation} on the {}; the broker's log has the command that gives it",
+            "{principal} does not have the {operation} permission on the {}; the broker log shows the command that grants it",
             kind.to_lowercase()
         );
         let code = match resource.kind {
@@ -88,7 +100,7 @@ impl Asker {
         let topic = self.image().topic(name).map(Arc::clone);
         let topic = topic.filter(|_| self.may_see(Operation::Describe, Resource::topic(name)));
         topic.ok_or_else(|| {
-            Problem::of(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Some(format!("there is no topic {name}")))
+            Problem::of(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Some(format!("topic {name} does not exist")))
         })
     }
 
@@ -117,17 +129,24 @@ impl Asker {
         } else {
             Box::pin(self.hand_on(broker_id, written)).await?
         };
-        let none =
-            || Problem::new(502, "UNSUPPORTED_VERSION", format!("broker {broker_id} does not answer {}", R::NAME));
+        let none = || {
+            Problem::new(
+                502,
+                "UNSUPPORTED_VERSION",
+                format!("broker {broker_id} did not respond to the {} request", R::NAME),
+            )
+        };
         answer.and_then(dispatch::read::<R>).ok_or_else(none)
     }
 
     async fn hand_on(&self, broker_id: i32, request: Bytes) -> Result<Option<Bytes>, Problem> {
-        let lost = |why: String| Problem::new(503, "BROKER_NOT_AVAILABLE", format!("broker {broker_id}: {why}"));
+        let lost = |why: String| {
+            Problem::new(503, "BROKER_NOT_AVAILABLE", format!("broker {broker_id} is unreachable: {why}"))
+        };
         let asked = self.broker.cluster().hand_on(broker_id, self.client.caller(), request);
         let asked = timeout(PATIENCE, crate::panics::uncontained(asked)).await;
         let answer =
-            asked.map_err(|_| lost("it does not answer".to_owned()))?.map_err(|error| lost(error.to_string()))?;
+            asked.map_err(|_| lost("the request timed out".to_owned()))?.map_err(|error| lost(error.to_string()))?;
         match answer.error_code {
             ErrorCode::NONE => Ok(answer.response_data),
             code => Err(Problem::of(code, None)),
@@ -139,8 +158,8 @@ impl Asker {
         self.image().brokers().filter(|broker| !broker.fenced).map(|broker| broker.broker_id).collect()
     }
 
-    /// An offset of each partition of a topic, by a timestamp or one of the above; nothing of those that have no leader, or
-    /// no such record.
+    /// An offset of each partition of a topic, by a timestamp or one of the above; [`AFTER_END`] if it has no such record.
+    /// Unavailable partitions are absent, and callers must not treat them as empty.
     pub(super) async fn offsets(&self, topic: &Topic, timestamp: i64) -> Result<Offsets, Problem> {
         self.offsets_as(topic, timestamp, READ_UNCOMMITTED).await
     }
@@ -183,16 +202,23 @@ impl Asker {
         let mut found: BTreeMap<Arc<str>, Offsets> = BTreeMap::new();
         for (leader, topics) in asked {
             let request = ListOffsetsRequest { replica_id: -1, isolation_level, topics, ..Default::default() };
-            for topic in self.ask_broker(leader, &request).await?.topics {
+            let response = match self.ask_broker(leader, &request).await {
+                Ok(response) => response,
+                Err(problem) if problem.status >= 500 => continue,
+                Err(problem) => return Err(problem),
+            };
+            for topic in response.topics {
                 let offsets = found.entry(topic.name.into()).or_default();
                 for partition in topic.partitions {
                     match partition.error_code {
                         ErrorCode::NONE if partition.offset >= 0 => {
                             offsets.insert(partition.partition_index, partition.offset);
                         }
-                        // It has gone, or to another broker, since the image was made.
-                        ErrorCode::NONE | ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
+                        ErrorCode::NONE if timestamp >= 0 => {
+                            offsets.insert(partition.partition_index, AFTER_END);
                         }
+                        // The partition has moved, gone offline or been deleted since the image was taken.
+                        code if code == ErrorCode::NONE || code.is_retriable() => {}
                         code => return Err(Problem::of(code, None)),
                     }
                 }
@@ -231,6 +257,19 @@ impl Asker {
             code => checked(code, None).map(|()| data),
         }
     }
+}
+
+/// The error for an operation that cannot do without these partitions.
+pub(super) fn unavailable(topic: &str, partitions: &[i32]) -> Problem {
+    const NAMED_MAX: usize = 20;
+    let named: Vec<String> = partitions.iter().take(NAMED_MAX).map(i32::to_string).collect();
+    let subject = match partitions.len() {
+        1 => format!("partition {} of topic {topic} is", named.concat()),
+        ..=NAMED_MAX => format!("partitions {} of topic {topic} are", named.join(", ")),
+        count => format!("partitions {} and {} more of topic {topic} are", named.join(", "), count - NAMED_MAX),
+    };
+    let message = format!("{subject} unavailable (no reachable leader); check the cluster's health, then retry");
+    Problem::of(ErrorCode::LEADER_NOT_AVAILABLE, Some(message))
 }
 
 /// The partitions that each broker leads.

@@ -27,12 +27,16 @@ pub(super) async fn describe(asker: &Asker) -> Result<Value, Problem> {
         json!({
             "id": node.broker_id,
             "rack": node.rack,
-            "in_service": !node.fenced,
+            "in_service": !node.fenced && disks.contains_key(&node.broker_id),
+            "fenced": node.fenced,
+            "reachable": disks.contains_key(&node.broker_id),
             "silent_ms": members.silences.get(&node.broker_id).filter(|_| node.fenced),
             "listeners": node.listeners.iter().map(listener).collect::<Vec<_>>(),
             "disk": disks.get(&node.broker_id).and_then(volume),
         })
     };
+    let unreachable = image.brokers().filter(|node| !node.fenced && !disks.contains_key(&node.broker_id));
+    let unreachable: Vec<i32> = unreachable.map(|node| node.broker_id).collect();
     let ready = asker.health().ready();
     let partitions = broker.partitions();
     let logs_bytes: u64 = partitions.all().iter().map(|partition| partition.log().size_bytes()).sum();
@@ -43,6 +47,8 @@ pub(super) async fn describe(asker: &Asker) -> Result<Value, Problem> {
         "controller_id": members.controller,
         "ready": ready.is_ok(),
         "reason": ready.err(),
+        "stale": members.is_stale,
+        "unreachable_brokers": unreachable,
         "findings": findings(asker, &members, &disks),
         "nodes": image.brokers().map(|one| node(one)).collect::<Vec<_>>(),
         "topics": image.topic_count(),

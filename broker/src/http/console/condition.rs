@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::condition::{self, Danger, Finding};
+use client::condition::{self, Danger, Finding, Level};
 use protocol::messages::describe_cluster::DescribeClusterBroker;
 use protocol::messages::describe_quorum::{PartitionData, RequestedPartitionData, RequestedTopicData};
 use protocol::messages::metadata::{
@@ -11,7 +11,7 @@ use protocol::messages::metadata::{
 };
 use protocol::messages::{DescribeLogDirsResponse, DescribeQuorumRequest};
 use state::acl::{Operation, Resource};
-use state::cluster::{BrokerRegistration, Image, NO_LEADER, PartitionState, Topic};
+use state::cluster::{BrokerRegistration, Image, NO_LEADER, PartitionState, SCHEMAS_TOPIC, Topic, is_internal};
 use tokio::time::timeout;
 
 use super::asker::Asker;
@@ -21,16 +21,18 @@ use crate::clock;
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Kafka's name of the log that the quorum keeps.
 const METADATA_TOPIC: &str = "__cluster_metadata";
-const WAIT: &str = "wait a moment; if it stays so, look into its log";
-const MEND: &str = "look at the network between them, and into its log";
-const MAKE_ROOM: &str = "delete topics or records, lower retention.ms, retention.bytes or ottla.log.retention.total.bytes, or make \
-                         the volume larger";
+const WAIT: &str = "wait a moment; if this persists, check the broker's log";
+const MEND: &str = "check that the broker is running, and check the network between the two";
+const MAKE_ROOM: &str = "delete topics or records, lower retention.ms, retention.bytes or ottla.log.retention.total.bytes, or \
+                         enlarge the volume";
 
 /// Whoever serves and who does not, as the controller sees it.
 pub(super) struct Members {
     pub(super) controller: Option<i32>,
     /// For how long it has not heard them, milliseconds.
     pub(super) silences: BTreeMap<i32, i64>,
+    /// Whether there is no controller to confirm the metadata that this node has.
+    pub(super) is_stale: bool,
     quorum: Option<PartitionData>,
 }
 
@@ -44,7 +46,8 @@ impl Members {
         // Who has lost the others cannot say who leads them.
         let quorum = quorum.filter(|quorum: &PartitionData| !quorum.error_code.is_error() && quorum.leader_id >= 0);
         let silences = quorum.as_ref().map(condition::silences).unwrap_or_default();
-        Members { controller: quorum.as_ref().map(|quorum| quorum.leader_id), silences, quorum }
+        let is_stale = quorum.is_none() || asker.is_stale();
+        Members { controller: quorum.as_ref().map(|quorum| quorum.leader_id), silences, is_stale, quorum }
     }
 }
 
@@ -57,7 +60,7 @@ pub(super) fn findings(
     let (image, node_id) = (asker.image(), asker.broker().node_id());
     let mut findings = Vec::new();
     if let Err(reason) = asker.health().ready() {
-        findings.push(Finding::fail("ready", format!("broker {node_id} does not serve clients: {reason}"), WAIT));
+        findings.push(Finding::fail("ready", format!("broker {node_id} is not ready for clients: {reason}"), WAIT));
     }
     let broker = |broker: &BrokerRegistration| DescribeClusterBroker {
         broker_id: broker.broker_id,
@@ -72,9 +75,21 @@ pub(super) fn findings(
     let may_know = |name: &str| asker.may_see(Operation::Describe, Resource::topic(name));
     let dangers = dangers(&image, &members.silences, may_know);
     findings.extend(condition::partitions(dangers, image.topic_count(), image.partition_count()));
-    for silent in asker.brokers().iter().filter(|id| !disks.contains_key(*id)) {
-        let what = format!("broker {silent} serves, as the controller sees it, and does not answer this one");
-        findings.push(Finding::warn("cluster", what, MEND));
+    let unreachable: Vec<i32> = asker.brokers().into_iter().filter(|id| !disks.contains_key(id)).collect();
+    if members.is_stale || !unreachable.is_empty() {
+        // These come from the metadata, which does not reflect the failure yet.
+        findings.retain(|finding| finding.level != Level::Ok);
+    }
+    if members.is_stale {
+        let what = format!(
+            "the metadata on broker {node_id} is stale because it has no contact with an active controller; brokers, \
+             leaders and ISRs are shown as last known"
+        );
+        let remedy = "start a majority of the controller nodes, and check the network between the nodes";
+        findings.push(Finding::fail("metadata", what, remedy));
+    }
+    for id in unreachable {
+        findings.push(Finding::warn("cluster", format!("broker {id} is unreachable from broker {node_id}"), MEND));
     }
     let of_disk = |(id, answer): (&i32, &DescribeLogDirsResponse)| -> Vec<Finding> {
         answer.results.iter().map(|dir| condition::log_dir(*id, dir)).collect()
@@ -89,15 +104,16 @@ fn of_this_broker(asker: &Asker) -> Vec<Finding> {
     let (broker, mut findings) = (asker.broker(), Vec::new());
     let (node_id, partitions) = (broker.node_id(), broker.partitions());
     if let (reserve, true) = partitions.disk_reserve() {
-        let what =
-            format!("broker {node_id} refuses producers, because less than {} are free", condition::size(reserve));
+        let what = format!(
+            "broker {node_id} is rejecting writes because its disk has less than {} free",
+            condition::size(reserve)
+        );
         findings.push(Finding::fail("disk", what, MAKE_ROOM));
     }
     let damaged = partitions.offline_count();
     if damaged > 0 {
-        let what =
-            format!("broker {node_id} could not open the logs of {damaged} partitions, because they are damaged");
-        findings.push(Finding::fail("partitions", what, "look into its log, which names them and says what is wrong"));
+        let what = format!("broker {node_id} could not open {damaged} partition logs because they are corrupt");
+        findings.push(Finding::fail("partitions", what, "check the broker's log for the partitions and the cause"));
     }
     for certificates in broker.logins().certificates() {
         let (tls, whose) = (certificates.tls(), format!("listener {}", certificates.listener()));
@@ -109,7 +125,9 @@ fn of_this_broker(asker: &Asker) -> Vec<Finding> {
 
 /// What is wrong with partitions. Topics that the visitor must not know of have numbers for names.
 fn dangers(image: &Image, silences: &BTreeMap<i32, i64>, may_know: impl Fn(&str) -> bool) -> Vec<Danger> {
-    let ill = image.topics().map(|topic| &**topic).filter(|topic| is_ill(image, topic));
+    let mut ill: Vec<&Topic> = image.topics().map(|topic| &**topic).filter(|topic| is_ill(image, topic)).collect();
+    // A finding names only the first few partitions, and the user's topics matter most.
+    ill.sort_by_key(|topic| is_internal(&topic.name) || &*topic.name == SCHEMAS_TOPIC);
     let shown = |(number, topic): (usize, _)| {
         let topic: &Topic = topic;
         (if may_know(&topic.name) { topic.name.to_string() } else { format!("(hidden {number})") }, topic)

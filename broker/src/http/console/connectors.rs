@@ -44,7 +44,8 @@ pub(super) async fn list(asker: &Asker) -> Result<Value, Problem> {
 
 /// What Connect says of each connector: its state, and that of its tasks.
 fn connectors(answer: Value) -> Result<Vec<Value>, Problem> {
-    let strange = || unreachable("it does not answer as Kafka Connect does since 2.3".to_owned());
+    let strange =
+        || unreachable("unexpected response; check that the URL points to Kafka Connect 2.3 or later".to_owned());
     let Value::Object(all) = answer else { return Err(strange()) };
     let status = |one: &Value| one.get("status").filter(|status| status.is_object()).cloned().ok_or_else(strange);
     all.values().map(status).collect()
@@ -60,14 +61,16 @@ pub(super) async fn change(asker: &Asker, cluster: &str, name: &str, what: &[&st
             return Err(Problem::new(
                 404,
                 "NOT_FOUND",
-                "a connector takes restart, pause, resume and tasks/ID/restart",
+                "unknown connector action; use restart, pause, resume or tasks/ID/restart",
             ));
         }
     };
     asker.demand(Operation::Alter, Resource::CLUSTER)?;
     let clusters = asker.broker().config().connect_clusters();
     let place = cluster.parse().ok().filter(|place| *place < clusters.places.len());
-    let place = place.ok_or_else(|| Problem::new(404, "NOT_FOUND", "ottla.connect.urls has no such cluster"))?;
+    let place = place.ok_or_else(|| {
+        Problem::new(404, "NOT_FOUND", "ottla.connect.urls has no Kafka Connect cluster at this index")
+    })?;
     send(clusters, place, method, format!("/connectors/{}/{end}", percent_encoded(name))).await?;
     Ok(json!({ "name": name }))
 }
@@ -91,13 +94,16 @@ async fn send(
         ask_within(place, tls.as_ref().map(ClientTls::config), request, LIMITS)
     });
     // A name may take the system longer to look up than an answer may take.
-    let asked = timeout(2 * LIMITS.timeout, asking).await.map_err(|_| unreachable("it takes too long".to_owned()))?;
-    let answer = asked.unwrap_or_else(|| Err("the broker is stopping".to_owned())).map_err(unreachable)?;
+    let asked = timeout(2 * LIMITS.timeout, asking)
+        .await
+        .map_err(|_| unreachable("the request to Kafka Connect timed out".to_owned()))?;
+    let answer = asked.unwrap_or_else(|| Err("the broker is shutting down".to_owned())).map_err(unreachable)?;
     let said: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
     match answer.status {
         200..=299 => Ok(said),
         status => {
-            let why = said["message"].as_str().map_or_else(|| format!("Connect answers {status}"), str::to_owned);
+            let why =
+                said["message"].as_str().map_or_else(|| format!("Kafka Connect returned HTTP {status}"), str::to_owned);
             // Others, such as a wrong password, are no fault of whoever looks.
             Err(Problem::new(if [404, 409].contains(&status) { status } else { 502 }, "CONNECT_REFUSES", why))
         }

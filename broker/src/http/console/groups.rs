@@ -1,67 +1,28 @@
 //! `/api/groups`: who reads, how far, and how much is left.
 
 mod history;
+mod lag;
 mod members;
 mod moves;
+mod overview;
 mod positions;
 mod slowest;
 
-use std::collections::BTreeMap;
-
 use protocol::ErrorCode;
-use protocol::messages::list_groups::ListedGroup;
 use protocol::messages::offset_delete::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
-use protocol::messages::{DeleteGroupsRequest, ListGroupsRequest, OffsetDeleteRequest};
+use protocol::messages::{DeleteGroupsRequest, OffsetDeleteRequest};
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 
+use super::Problem;
 use super::asker::Asker;
-use super::listing::Listing;
 use super::values::Query;
-use super::{Problem, checked};
+use lag::Lag;
 
 pub(super) use history::tell as history;
 pub(super) use moves::run as move_offsets;
+pub(super) use overview::{list, of_topic};
 pub(super) use slowest::tell as slowest;
-
-/// `GET /api/groups`, with `lag=true` also how much each has still to read.
-pub(super) async fn list(asker: &Asker, query: &Query) -> Result<Listing, Problem> {
-    let with_lag = query.flag("lag")?;
-    let (mut groups, mut ends) = (Vec::new(), positions::Ends::default());
-    for broker_id in asker.brokers() {
-        let found = listed(asker, broker_id).await?;
-        let names: Vec<&str> = found.iter().map(|group| group.group_id.as_str()).collect();
-        let lags = if with_lag { ends.lags(asker, broker_id, &names).await? } else { BTreeMap::new() };
-        for group in found {
-            let lag = lags.get(&group.group_id).map(|topics| topics.values().sum::<i64>());
-            groups.push((group, broker_id, lag));
-        }
-    }
-    // Two brokers list a group while its coordinator moves.
-    groups.sort_by(|a, b| a.0.group_id.cmp(&b.0.group_id));
-    groups.dedup_by(|a, b| a.0.group_id == b.0.group_id);
-    let row = |(group, broker_id, lag): (ListedGroup, i32, Option<i64>)| {
-        let mut row = json!({
-            "id": group.group_id,
-            "state": group.group_state,
-            "protocol": group.group_type.to_lowercase(),
-            "type": group.protocol_type,
-            "coordinator": broker_id,
-        });
-        if with_lag {
-            row["lag"] = json!(lag);
-        }
-        row
-    };
-    Ok(Listing::new(&json!({}), "groups", groups.into_iter().map(row)))
-}
-
-/// The groups that a broker keeps.
-async fn listed(asker: &Asker, broker_id: i32) -> Result<Vec<ListedGroup>, Problem> {
-    let answer = asker.ask_broker(broker_id, &ListGroupsRequest::default()).await?;
-    checked(answer.error_code, None)?;
-    Ok(answer.groups)
-}
 
 /// `GET /api/groups/ID`, with `behind=true` also for how long the next records have waited.
 pub(super) async fn describe(asker: &Asker, id: &str, query: &Query) -> Result<Value, Problem> {
@@ -80,11 +41,14 @@ pub(super) async fn describe(asker: &Asker, id: &str, query: &Query) -> Result<V
         "assignor": group.assignor,
         "coordinator": coordinator,
         "members": group.members,
-        "lag": positions.iter().filter_map(|position| position.lag).sum::<i64>(),
         "partitions": positions,
     });
+    let committed = positions.iter().filter(|position| position.committed.is_some());
+    let lag = committed.map(|position| Lag::from(position.lag)).sum::<Lag>().exact_if(!asker.is_stale());
+    lag.write_to(&mut told);
     if with_times {
-        told["behind_ms"] = json!(positions.iter().filter_map(|position| position.behind_ms).max());
+        let oldest_ms = positions.iter().filter_map(|position| position.behind_ms).max();
+        told["behind_ms"] = json!(oldest_ms.filter(|_| lag.is_exact));
     }
     Ok(told)
 }
@@ -103,7 +67,7 @@ pub(super) async fn delete(asker: &Asker, id: &str) -> Result<Value, Problem> {
 pub(super) async fn delete_offsets(asker: &Asker, id: &str, query: &Query) -> Result<Value, Problem> {
     query.only(&["topic", "partition"])?;
     query.none_empty()?;
-    let name = query.text("topic").ok_or_else(|| Problem::invalid("topic: which one is missing"))?;
+    let name = query.text("topic").ok_or_else(|| Problem::invalid("the parameter topic is required"))?;
     let partitions = match query.number("partition")? {
         Some(partition) => vec![partition],
         None => (0..asker.topic(name)?.partition_count()).collect(),
@@ -134,11 +98,11 @@ fn refused(id: &str, code: ErrorCode) -> Problem {
         code => code,
     };
     let message = match code {
-        ErrorCode::NON_EMPTY_GROUP => Some(format!("{id} has members: stop them first, and then try again")),
+        ErrorCode::NON_EMPTY_GROUP => Some(format!("group {id} has active members; stop its consumers, then retry")),
         ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC => {
-            Some(format!("members of {id} read this topic: stop them first, and then try again"))
+            Some(format!("group {id} is subscribed to this topic; stop its consumers, then retry"))
         }
-        ErrorCode::GROUP_ID_NOT_FOUND => Some(format!("there is no group {id}")),
+        ErrorCode::GROUP_ID_NOT_FOUND => Some(format!("group {id} does not exist")),
         _ => None,
     };
     Problem::of(code, message)

@@ -18,8 +18,19 @@ use super::search::{Direction, Search};
 use super::values::Query;
 use crate::http::response::Response;
 
-const PARAMETERS: &[&str] =
-    &["from", "since_ms", "partition", "contains", "filter", "isolation", "limit", "max_bytes", "as", "format"];
+const PARAMETERS: &[&str] = &[
+    "from",
+    "since_ms",
+    "partition",
+    "offset",
+    "contains",
+    "filter",
+    "isolation",
+    "limit",
+    "max_bytes",
+    "as",
+    "format",
+];
 const LINES: &str = "application/x-ndjson";
 const CSV: &str = "text/csv; charset=utf-8";
 /// Lines that wait for a slow reader.
@@ -39,6 +50,8 @@ enum From {
     Newest,
     Oldest,
     Offset(i64),
+    /// Exactly the record at this offset, if it still exists.
+    Record(i64),
     /// The first record of that time, in milliseconds.
     Time(i64),
     /// What is written from now on.
@@ -47,13 +60,21 @@ enum From {
 
 impl From {
     fn read(query: &Query) -> Result<From, Problem> {
+        if let Some(offset) = query.number("offset")? {
+            if query.text("partition").is_none() || query.text("from").or(query.text("since_ms")).is_some() {
+                return Err(Problem::invalid(
+                    "offset requires partition, and cannot be combined with from or since_ms",
+                ));
+            }
+            return Ok(From::Record(offset));
+        }
         let from = match query.text("from") {
             None | Some("newest") => From::Newest,
             Some("oldest") => From::Oldest,
             Some("now") => From::Now,
-            Some(offset) => {
-                From::Offset(offset.parse().map_err(|_| Problem::invalid("from: newest, oldest, now, or an offset"))?)
-            }
+            Some(offset) => From::Offset(
+                offset.parse().map_err(|_| Problem::invalid("from must be newest, oldest, now or an offset"))?,
+            ),
         };
         Ok(query.number("since_ms")?.map_or(from, From::Time))
     }
@@ -74,13 +95,15 @@ pub(super) async fn read(asker: Asker, name: &str, query: &Query) -> Result<Resp
     let isolation_level = match query.text("isolation") {
         None | Some("read_committed") => READ_COMMITTED,
         Some("read_uncommitted") => READ_UNCOMMITTED,
-        Some(_) => return Err(Problem::invalid("isolation: read_committed or read_uncommitted")),
+        Some(_) => return Err(Problem::invalid("isolation must be read_committed or read_uncommitted")),
     };
     let (from, form) = (From::read(query)?, form(query)?);
     if form == Form::Csv && isolation_level == READ_UNCOMMITTED {
-        return Err(Problem::invalid("format: csv has no place for what is not committed; jsonl has"));
+        return Err(Problem::invalid(
+            "format=csv cannot mark uncommitted records; use format=jsonl with isolation=read_uncommitted",
+        ));
     }
-    let spans = spans(&asker, &topic, from, query.number("partition")?, isolation_level).await?;
+    let (spans, skipped) = spans(&asker, &topic, from, query.number("partition")?, isolation_level).await?;
     let is_page = form == Form::Page;
     // What is told as it is found may be as much as there is.
     let is_sorted = from.direction() == Direction::Back;
@@ -99,38 +122,48 @@ pub(super) async fn read(asker: Asker, name: &str, query: &Query) -> Result<Resp
             usize::MAX
         }),
     };
-    Ok(begin(Search { asker, topic, direction: from.direction(), limit, wanted, isolation_level }, spans))
+    let search = Search { asker, topic, direction: from.direction(), limit, wanted, isolation_level, skipped };
+    search.check_export(&search.skipped)?;
+    Ok(begin(search, spans))
 }
 
-/// The offsets to look at, by partition.
+/// The offsets to look at, by partition, and the requested partitions that are unavailable.
 async fn spans(
     asker: &Asker,
     topic: &Topic,
     from: From,
     partition: Option<i32>,
     isolation_level: i8,
-) -> Result<BTreeMap<i32, Range<i64>>, Problem> {
+) -> Result<(BTreeMap<i32, Range<i64>>, Vec<i32>), Problem> {
+    if let Some(index) = partition.filter(|index| topic.partition(*index).is_none()) {
+        let message = format!("topic {} has no partition {index}", topic.name);
+        return Err(Problem::of(protocol::ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Some(message)));
+    }
     let first = asker.offsets_as(topic, EARLIEST, isolation_level).await?;
     let next = asker.offsets_as(topic, LATEST, isolation_level).await?;
-    let mut begin = match from {
-        From::Newest | From::Oldest => first,
-        From::Offset(offset) => first.iter().map(|(partition, first)| (*partition, offset.max(*first))).collect(),
-        From::Now => next.clone(),
-        // Of a partition without such a record there is nothing to read.
-        From::Time(ms) => {
-            let mut found = asker.offsets_as(topic, ms, isolation_level).await?;
-            for (partition, next) in &next {
-                found.entry(*partition).or_insert(*next);
-            }
-            found
-        }
+    let at_time = match from {
+        From::Time(ms) => asker.offsets_as(topic, ms.max(0), isolation_level).await?,
+        _ => BTreeMap::new(),
     };
-    begin.retain(|index, _| partition.is_none_or(|wanted| wanted == *index));
-    if partition.is_some() && begin.is_empty() {
-        return Err(Problem::of(protocol::ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None));
+    let span = |index: i32| {
+        let (first, next) = (*first.get(&index)?, *next.get(&index)?);
+        let (begin, end) = match from {
+            From::Newest | From::Oldest => (first, next),
+            From::Offset(offset) => (offset.max(first), next),
+            From::Record(offset) => (offset.max(first), next.min(offset.saturating_add(1))),
+            From::Now => (next, next),
+            From::Time(_) => (next.min(*at_time.get(&index)?), next),
+        };
+        Some(begin..end.max(begin))
+    };
+    let (mut spans, mut unavailable) = (BTreeMap::new(), Vec::new());
+    for index in (0..topic.partition_count()).filter(|index| partition.is_none_or(|wanted| wanted == *index)) {
+        match span(index) {
+            Some(span) => drop(spans.insert(index, span)),
+            None => unavailable.push(index),
+        }
     }
-    let span = |(index, begin): (i32, i64)| Some((index, begin..(*next.get(&index)?).max(begin)));
-    Ok(begin.into_iter().filter_map(span).collect())
+    Ok((spans, unavailable))
 }
 
 fn form(query: &Query) -> Result<Form, Problem> {
@@ -138,7 +171,7 @@ fn form(query: &Query) -> Result<Form, Problem> {
         None => Ok(Form::Page),
         Some("jsonl") => Ok(Form::JsonLines),
         Some("csv") => Ok(Form::Csv),
-        Some(_) => Err(Problem::invalid("format: jsonl or csv")),
+        Some(_) => Err(Problem::invalid("format must be jsonl or csv")),
     }
 }
 
@@ -147,7 +180,7 @@ fn view(query: &Query) -> Result<View, Problem> {
         None => Ok(View::Readable),
         Some("text") => Ok(View::Text),
         Some("hex") => Ok(View::Hex),
-        Some(_) => Err(Problem::invalid("as: text or hex")),
+        Some(_) => Err(Problem::invalid("the parameter 'as' must be text or hex")),
     }
 }
 
@@ -176,7 +209,7 @@ fn begin(search: Search, spans: BTreeMap<i32, Range<i64>>) -> Response {
             Ok(seen) => json!({ "end": seen }),
             Err(problem) if form != Form::Page => {
                 // A file has no place for it: it breaks off, so that whoever loads it does not take it for the whole.
-                warn!(topic = name, reason = problem.message, "a download broke off");
+                warn!(topic = name, reason = problem.message, "record export aborted");
                 return;
             }
             Err(problem) => json!({ "problem": { "error": problem.error, "message": problem.message } }),

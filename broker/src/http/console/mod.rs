@@ -10,6 +10,7 @@ mod condition;
 mod connectors;
 mod groups;
 mod listing;
+mod me;
 mod messages;
 mod payload;
 mod produce;
@@ -20,6 +21,7 @@ mod search;
 mod settings;
 mod snippets;
 mod topic;
+mod topic_schemas;
 mod topics;
 mod users;
 mod values;
@@ -70,7 +72,7 @@ impl Problem {
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED
             | ErrorCode::TOPIC_AUTHORIZATION_FAILED
             | ErrorCode::GROUP_AUTHORIZATION_FAILED => {
-                format!("{} The broker's log has the command that would allow it.", code.sentence())
+                format!("{} The broker log shows the command that grants the permission.", code.sentence())
             }
             code => code.sentence().to_owned(),
         };
@@ -133,7 +135,7 @@ pub(super) async fn answer(health: &Arc<Health>, request: &Request) -> Response 
     // How it starts is seen in the cluster's description.
     let broker = if request.path() == "/api/cluster" { health.broker() } else { health.serving() };
     let Some(broker) = broker else {
-        let why = health.ready().err().unwrap_or_else(|| "the broker starts or stops".to_owned());
+        let why = health.ready().err().unwrap_or_else(|| "the broker is starting or shutting down".to_owned());
         return Problem::new(503, "BROKER_NOT_AVAILABLE", why).into();
     };
     let path = request.path().strip_prefix(API).unwrap_or_default();
@@ -155,6 +157,8 @@ async fn route(health: &Arc<Health>, broker: &Arc<Broker>, request: &Request, pa
     let method = if request.method() == "HEAD" { "GET" } else { request.method() };
     match (method, &path[..]) {
         ("GET", ["cluster"]) => Ok(told(cluster::describe(&asker).await?)),
+        ("GET", ["me"]) => Ok(told(me::describe(&asker))),
+        ("GET", ["brokers", id, "settings"]) => Ok(told(settings::of_broker(&asker, id).await?)),
         ("GET", ["topics"]) => respond(&asker, topics::list(&asker)).await,
         ("POST", ["topics"]) => Ok(told(topics::create(&asker, &request.body).await?)),
         ("GET", ["topics", name]) => respond(&asker, topic::describe(&asker, name)).await,
@@ -166,6 +170,8 @@ async fn route(health: &Arc<Health>, broker: &Arc<Broker>, request: &Request, pa
             Ok(told(Box::pin(produce::write(&asker, name, &request.body)).await?))
         }
         ("DELETE", ["topics", name, "messages"]) => Ok(told(topic::purge(&asker, name, &query).await?)),
+        ("GET", ["topics", name, "groups"]) => respond(&asker, groups::of_topic(&asker, name)).await,
+        ("GET", ["topics", name, "schemas"]) => Ok(told(Box::pin(topic_schemas::latest(&asker, name)).await?)),
         ("GET", ["lag"]) => respond(&asker, groups::slowest(&asker)).await,
         ("GET", ["groups"]) => respond(&asker, groups::list(&asker, &query)).await,
         ("GET", ["groups", id]) => respond(&asker, groups::describe(&asker, id, &query)).await,
@@ -179,8 +185,8 @@ async fn route(health: &Arc<Health>, broker: &Arc<Broker>, request: &Request, pa
         (_, ["users" | "acls" | "quotas" | "connectors" | "snippets", ..]) => {
             Ok(told(Box::pin(access(&asker, method, &path, request, &query)).await?))
         }
-        (_, ["cluster" | "topics" | "lag" | "groups", ..]) => Err(wrong_method()),
-        _ => Err(Problem::new(404, "NOT_FOUND", "there is no such route; docs/console.md has them all")),
+        (_, ["cluster" | "topics" | "lag" | "groups", ..] | ["me"] | ["brokers", _, "settings"]) => Err(wrong_method()),
+        _ => Err(Problem::new(404, "NOT_FOUND", "no such route; see docs/console.md for the list of routes")),
     }
 }
 
@@ -207,13 +213,13 @@ async fn access(
 }
 
 fn wrong_method() -> Problem {
-    Problem::new(405, "METHOD_NOT_ALLOWED", "this route does not take this method")
+    Problem::new(405, "METHOD_NOT_ALLOWED", "this route does not support this HTTP method")
 }
 
 /// The Schema Registry, here because browsers ask one host and port only.
 async fn schemas(broker: &Arc<Broker>, request: &Request, path: &str) -> Response {
     let Ok(body) = std::str::from_utf8(&request.body) else {
-        return Problem::invalid("the body is not UTF-8").into();
+        return Problem::invalid("the request body is not valid UTF-8").into();
     };
     let asked = Asked {
         method: request.method().to_owned(),

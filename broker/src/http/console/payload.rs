@@ -8,11 +8,15 @@ use bytes::Bytes;
 use protocol::records::Record;
 use readable::csv::Cell;
 use readable::{Coordinator, Part, hex, text};
-use schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, framed};
+use schemas::Budget;
+use schemas::framing::{Framed, KEY_HEADER, SchemaId, VALUE_HEADER, framed};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use crate::access::{Access, Caller};
 use crate::schema_registry::Schemas;
+
+/// A decoding error can quote the schema or the payload, and is repeated for every record.
+const ERROR_MAX_BYTES: usize = 400;
 
 /// How bytes are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,12 +59,18 @@ impl<'a> ReadableSchemas<'a> {
 pub(super) struct Payload<'a> {
     bytes: &'a [u8],
     decoded: Option<Decoded>,
+    /// The schema that the wire format prefix names.
+    schema_id: Option<u32>,
+    /// Why a payload that names a schema was not decoded.
+    decode_error: Option<String>,
 }
 
 struct Decoded {
     /// What kind of schema that was, or what kind of record.
     kind: &'static str,
     json: String,
+    /// Which Protobuf message it is; empty for the first.
+    message_indexes: Vec<usize>,
 }
 
 impl<'d> Decoder<'d> {
@@ -76,15 +86,50 @@ impl<'d> Decoder<'d> {
         }
         let header =
             |name: &str| record.headers.iter().find(|one| one.key == name.as_bytes()).and_then(|one| one.value);
-        let read = |bytes, name| Payload { bytes, decoded: self.by_schema(bytes, header(name)) };
+        let read = |bytes, name| self.by_schema(bytes, header(name));
         (record.key.map(|key| read(key, KEY_HEADER)), record.value.map(|value| read(value, VALUE_HEADER)))
     }
 
     /// `header` may name the schema. Bytes that only look as if they named one are shown as they are.
-    fn by_schema(&self, bytes: &[u8], header: Option<&[u8]>) -> Option<Decoded> {
-        let framed = framed(bytes, header).filter(|_| bytes.len() <= self.max_bytes)?;
-        let schema = self.schemas.as_ref()?.get(framed.id)?;
-        Some(Decoded { kind: schema.kind().name(), json: framed.decode(&schema).ok()? })
+    fn by_schema<'a>(&self, bytes: &'a [u8], header: Option<&[u8]>) -> Payload<'a> {
+        let mut payload = Payload::plain(bytes);
+        let Some(framed) = framed(bytes, header) else { return payload };
+        match self.decode(&framed) {
+            Ok(decoded) => payload.decoded = Some(decoded),
+            // Small binary integers start with five zeros, which is not worth an error.
+            Err(_) if framed.id == SchemaId::Number(0) => return payload,
+            Err(error) => payload.decode_error = Some(error[..error.floor_char_boundary(ERROR_MAX_BYTES)].to_owned()),
+        }
+        if let SchemaId::Number(id) = framed.id {
+            payload.schema_id = Some(id);
+        }
+        payload
+    }
+
+    fn decode(&self, framed: &Framed<'_>) -> Result<Decoded, String> {
+        let (id, size_bytes) = (framed.id, framed.payload_bytes());
+        let Some(schemas) = &self.schemas else {
+            return Err(format!(
+                "schema {id} was not found: the Schema Registry is empty, or this broker has no replica of _schemas"
+            ));
+        };
+        // One message for both cases, so that it does not reveal which schemas exist.
+        let Some(schema) = schemas.get(id) else {
+            return Err(format!(
+                "schema {id} was not found in the Schema Registry, or you are not authorized to read it"
+            ));
+        };
+        if size_bytes > self.max_bytes {
+            return Err(format!(
+                "the payload is larger than the {} bytes that the console decodes; use `ottla consume`, or increase \
+                 ottla.memory.limit",
+                self.max_bytes
+            ));
+        }
+        let failed = |error| format!("cannot decode with schema {id}: {error}");
+        let json = framed.decode_logical(&schema, &Budget::for_input(size_bytes)).map_err(failed)?;
+        let (message_indexes, _) = framed.message(&schema).map_err(failed)?;
+        Ok(Decoded { kind: schema.kind().name(), json, message_indexes })
     }
 }
 
@@ -96,14 +141,15 @@ fn coordinators<'a>(of: Coordinator, record: &Record<'a>) -> (Option<Payload<'a>
         Some(read) => (read.name, Some(read.key), read.value.map(|(_, json)| json)),
         None => ("", None, None),
     };
-    let payload = |bytes, json: Option<String>| Payload { bytes, decoded: json.map(|json| Decoded { kind, json }) };
+    let decoded = |json| Decoded { kind, json, message_indexes: Vec::new() };
+    let payload = |bytes, json: Option<String>| Payload { decoded: json.map(decoded), ..Payload::plain(bytes) };
     (record.key.map(|bytes| payload(bytes, key)), record.value.map(|bytes| payload(bytes, value)))
 }
 
 impl<'a> Payload<'a> {
     /// Bytes with no schema, as those of headers.
     pub(super) fn plain(bytes: &'a [u8]) -> Payload<'a> {
-        Payload { bytes, decoded: None }
+        Payload { bytes, decoded: None, schema_id: None, decode_error: None }
     }
 
     /// For whoever looks for something in it.
@@ -128,7 +174,7 @@ impl<'a> Payload<'a> {
         let prefix = |text: &str| text.floor_char_boundary(max_bytes);
         let mut schema = None;
         let (format, whole, length) = match (view, &self.decoded, text) {
-            (View::Readable, Some(Decoded { kind, json }), _) => {
+            (View::Readable, Some(Decoded { kind, json, .. }), _) => {
                 schema = Some(*kind);
                 ("json", json.as_bytes(), prefix(json))
             }
@@ -137,7 +183,15 @@ impl<'a> Payload<'a> {
             // Two digits a byte.
             (View::Readable | View::Hex, ..) => (HEX, self.bytes, self.bytes.len().min(max_bytes / 2)),
         };
-        Shown { size_bytes: self.bytes.len(), format, content: &whole[..length], is_cut: length < whole.len(), schema }
+        let details = (view == View::Readable).then_some(self);
+        Shown {
+            size_bytes: self.bytes.len(),
+            format,
+            content: &whole[..length],
+            is_cut: length < whole.len(),
+            schema,
+            details,
+        }
     }
 
     /// The whole of it for a spreadsheet.
@@ -156,6 +210,8 @@ pub(super) struct Shown<'a> {
     content: &'a [u8],
     is_cut: bool,
     schema: Option<&'static str>,
+    /// The payload, in the view that decodes it.
+    details: Option<&'a Payload<'a>>,
 }
 
 impl Serialize for Shown<'_> {
@@ -167,6 +223,17 @@ impl Serialize for Shown<'_> {
         object.serialize_entry(self.format, &content)?;
         if let Some(schema) = self.schema {
             object.serialize_entry("schema", schema)?;
+        }
+        if let Some(payload) = self.details {
+            if let Some(id) = payload.schema_id {
+                object.serialize_entry("schema_id", &id)?;
+            }
+            if let Some(decoded) = payload.decoded.as_ref().filter(|decoded| !decoded.message_indexes.is_empty()) {
+                object.serialize_entry("message_indexes", &decoded.message_indexes)?;
+            }
+            if let Some(error) = &payload.decode_error {
+                object.serialize_entry("decode_error", error)?;
+            }
         }
         object.end()
     }
@@ -218,8 +285,8 @@ mod tests {
         assert_eq!(told(b"abcd", View::Hex), json!({ "bytes": 4, "cut": true, "hex": "6162" }));
         assert_eq!(told(&[0xff, 1, 2], View::Readable), json!({ "bytes": 3, "cut": true, "hex": "ff01" }));
         assert_eq!(told(&[0xff, b'a'], View::Text), json!({ "bytes": 2, "cut": false, "text": "\u{fffd}a" }));
-        let decoded = Some(Decoded { kind: "AVRO", json: "{\"a\":1}".to_owned() });
-        let decoded = Payload { bytes: &[0, 1], decoded };
+        let decoded = Some(Decoded { kind: "AVRO", json: "{\"a\":1}".to_owned(), message_indexes: Vec::new() });
+        let decoded = Payload { decoded, ..Payload::plain(&[0, 1]) };
         assert_eq!(
             decoded.told(View::Readable, 4),
             json!({ "bytes": 2, "cut": true, "json": "{\"a\"", "schema": "AVRO" })

@@ -11,7 +11,7 @@ use storage::spill::DecompressError;
 use tokio::sync::Semaphore;
 
 use super::Problem;
-use super::asker::{EARLIEST, READ_COMMITTED, READ_UNCOMMITTED};
+use super::asker::{EARLIEST, READ_COMMITTED, READ_UNCOMMITTED, unavailable};
 use super::payload::{Decoder, ReadableSchemas};
 use super::record::{Found, Transaction};
 use super::search::{Round, Search};
@@ -78,10 +78,14 @@ impl Search {
         let topic = self.topic_now()?;
         let mut data = self.asker.records(&topic, partition, offset, READ_COMMITTED).await?;
         let mut begin = 0;
+        let end = if self.isolation_level == READ_COMMITTED { data.last_stable_offset } else { data.high_watermark };
         if data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE {
             // Retention, or somebody, has taken it meanwhile.
             let first = self.asker.offsets(&topic, EARLIEST).await?;
-            begin = first.get(&partition).copied().unwrap_or(i64::MAX);
+            begin = first.get(&partition).copied().ok_or_else(|| unavailable(&topic.name, &[partition]))?;
+        } else if offset >= end {
+            // The offset was readable when the search started, so this is a new leader that has not caught up yet.
+            return Err(unavailable(&topic.name, &[partition]));
         }
         let is_pending = data.last_stable_offset <= offset && offset < data.high_watermark;
         if is_pending && self.isolation_level == READ_UNCOMMITTED {
@@ -150,7 +154,7 @@ impl Sieve<'_> {
                     if wanted.filter.is_some() && found.filter_bytes() > FILTER_PARTS * self.memory.decompress_bytes() {
                         let message = format!(
                             "the record at offset {} of {topic}-{partition} is too large for a filter; use contains, start \
-                             after it, or raise ottla.memory.limit",
+                             after it, or increase ottla.memory.limit",
                             record.offset
                         );
                         return Err(Problem::new(413, "MESSAGE_TOO_LARGE", message));

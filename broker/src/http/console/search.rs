@@ -1,6 +1,6 @@
 //! Looking through the records of a topic, a few at a time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use super::Problem;
-use super::asker::{Asker, LATEST};
+use super::asker::{Asker, LATEST, unavailable};
 use super::messages::SORTED_MAX_BYTES;
 use super::record::{Form, Wanted, line};
 use crate::health::Phase;
@@ -51,6 +51,8 @@ pub(super) struct Search {
     pub(super) wanted: Wanted,
     /// As in Kafka's requests: whether what is not committed is left out, or told of as what it is.
     pub(super) isolation_level: i8,
+    /// The requested partitions that were unavailable when the search started.
+    pub(super) skipped: Vec<i32>,
 }
 
 /// By time, offset and partition.
@@ -141,12 +143,17 @@ struct Progress<'a> {
     /// Records that may still be told.
     left: usize,
     told: Instant,
+    /// Partitions whose records may be missing from the result.
+    unavailable: Vec<i32>,
 }
 
 impl Progress<'_> {
     async fn send(&self, line: Bytes) -> Result<(), Problem> {
         // This one is for nobody.
-        self.lines.send(line).await.map_err(|_| Problem::new(499, "CLIENT_CLOSED_REQUEST", "nobody reads any more"))
+        self.lines
+            .send(line)
+            .await
+            .map_err(|_| Problem::new(499, "CLIENT_CLOSED_REQUEST", "the client closed the connection"))
     }
 
     /// Sends what was found, and makes room for more.
@@ -161,10 +168,17 @@ impl Progress<'_> {
         Ok(())
     }
 
+    fn with_unavailable(&self, mut status: Value) -> Value {
+        if !self.unavailable.is_empty() {
+            status["unavailable_partitions"] = json!(self.unavailable);
+        }
+        status
+    }
+
     /// Says how far it is, and how many offsets are still to be looked at. This also tells whether anybody still reads.
     async fn tell(&mut self, ahead: i64) -> Result<(), Problem> {
         self.told = Instant::now();
-        let told = json!({ "scanned": self.scanned, "ahead": ahead });
+        let told = self.with_unavailable(json!({ "scanned": self.scanned, "ahead": ahead }));
         if self.is_page { self.send(line(&told)).await } else { Ok(()) }
     }
 }
@@ -179,7 +193,8 @@ impl Search {
     ) -> Result<Value, Problem> {
         let begun = Instant::now();
         let is_page = self.wanted.form == Form::Page;
-        let mut progress = Progress { lines, is_page, scanned: 0, left: self.limit, told: begun };
+        let unavailable = self.skipped.clone();
+        let mut progress = Progress { lines, is_page, scanned: 0, left: self.limit, told: begun, unavailable };
         // Of several partitions times say what comes first; in one, offsets do.
         let is_one = spans.len() == 1;
         let mut width = WINDOW.min(i64::try_from(self.limit).unwrap_or(WINDOW));
@@ -195,20 +210,54 @@ impl Search {
             width = if is_rare { width.saturating_mul(4).min(WINDOW_MAX) } else { width };
             let is_done = spans.values().all(Range::is_empty);
             if progress.left == 0 || is_done && self.direction != Direction::Follow {
-                return Ok(json!({ "scanned": progress.scanned, "complete": is_done && !is_cut }));
+                return self.summary(&progress, is_done && !is_cut);
             }
             progress.tell(ahead(&spans)).await?;
             if is_done {
                 sleep(PAUSE).await;
                 if begun.elapsed() > FOLLOWED_MAX || self.asker.health().phase() != Phase::Running {
-                    return Ok(json!({ "scanned": progress.scanned, "complete": false }));
+                    return self.summary(&progress, false);
                 }
                 let ends = self.asker.offsets_as(&*self.topic_now()?, LATEST, self.isolation_level).await?;
+                // A skipped partition is followed once it returns, but stays listed: its first new records may be missed.
+                for (partition, end) in self.skipped.iter().filter_map(|index| Some((*index, *ends.get(index)?))) {
+                    spans.entry(partition).or_insert(end..end);
+                }
                 for (partition, span) in &mut spans {
                     span.end = ends.get(partition).copied().unwrap_or(span.end).max(span.start);
                 }
+                let lost = spans.keys().filter(|partition| !ends.contains_key(partition));
+                progress.unavailable = BTreeSet::from_iter(lost.chain(&self.skipped).copied()).into_iter().collect();
             }
         }
+    }
+
+    /// The last line of a page. `is_exhausted` says that every match in the available partitions was sent.
+    fn summary(&self, progress: &Progress<'_>, is_exhausted: bool) -> Result<Value, Problem> {
+        self.check_export(&progress.unavailable)?;
+        let is_stale = self.asker.is_stale();
+        let is_complete = is_exhausted && progress.unavailable.is_empty() && !is_stale;
+        let mut summary = progress.with_unavailable(json!({ "scanned": progress.scanned, "complete": is_complete }));
+        if is_stale {
+            summary["stale"] = json!(true);
+        }
+        Ok(summary)
+    }
+
+    /// Fails an export that may lack records, because a file has no way to say that it is partial.
+    pub(super) fn check_export(&self, unavailable_partitions: &[i32]) -> Result<(), Problem> {
+        if self.wanted.form == Form::Page {
+            return Ok(());
+        }
+        if !unavailable_partitions.is_empty() {
+            return Err(unavailable(&self.topic.name, unavailable_partitions));
+        }
+        if self.asker.is_stale() {
+            let message = "this broker has no contact with an active controller, so the export could miss records; check \
+                           the cluster's health, then retry";
+            return Err(Problem::new(503, "BROKER_NOT_AVAILABLE", message));
+        }
+        Ok(())
     }
 
     /// A part of each partition. Answers whether something was found that is not told.
@@ -235,7 +284,7 @@ impl Search {
             while offset < end {
                 let read = self.look(partition, offset..end, is_one, &mut round).await?;
                 if self.direction == Direction::Back && round.bytes > SORTED_MAX_BYTES {
-                    let why = "the newest records are too large to be sorted: lower limit, or use from=oldest";
+                    let why = "the newest records are too large to sort in memory; lower limit, or use from=oldest";
                     return Err(Problem::new(413, "RECORD_LIST_TOO_LARGE", why));
                 }
                 progress.scanned += read.scanned;

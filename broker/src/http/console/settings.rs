@@ -1,4 +1,4 @@
-//! A topic's settings: what each is, what it would be without this topic's own value, and what it means.
+//! The settings of a broker, and a topic's: what each is, what it would be without this topic's own value, and what it means.
 
 use std::collections::BTreeMap;
 
@@ -7,9 +7,10 @@ use protocol::messages::describe_configs::{DescribeConfigsResource, DescribeConf
 use protocol::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 use protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 use serde_json::{Value, json};
+use state::acl::{Operation, Resource};
 
-use super::Problem;
 use super::asker::Asker;
+use super::{Problem, checked};
 use crate::config;
 
 /// The type of a topic's settings.
@@ -17,6 +18,10 @@ const TOPIC: i8 = 2;
 /// What was set for the topic itself, among the sources of a value.
 const OF_TOPIC: i8 = 1;
 const OF_KAFKA: i8 = 5;
+/// The resource type of a broker, and the sources of its dynamic settings.
+const BROKER: i8 = 4;
+const DYNAMIC_BROKER: i8 = 2;
+const DYNAMIC_CLUSTER: i8 = 3;
 /// What IncrementalAlterConfigs does with a setting.
 const SET: i8 = 0;
 const DELETE: i8 = 1;
@@ -48,6 +53,42 @@ fn told(config: DescribeConfigsResourceResult, usual: &BTreeMap<String, Option<S
         "source": source,
         "means": config.documentation,
     })
+}
+
+/// `GET /api/brokers/ID/settings`. DescribeConfigs never returns the value of a sensitive setting.
+pub(super) async fn of_broker(asker: &Asker, id: &str) -> Result<Value, Problem> {
+    asker.demand(Operation::DescribeConfigs, Resource::CLUSTER)?;
+    let exists = |id: &i32| *id == asker.broker().node_id() || asker.image().broker(*id).is_some();
+    let Some(broker_id) = id.parse().ok().filter(exists) else {
+        return Err(Problem::new(404, "NOT_FOUND", format!("broker {id} does not exist")));
+    };
+    let resource = DescribeConfigsResource {
+        resource_type: BROKER,
+        resource_name: broker_id.to_string(),
+        configuration_keys: None,
+    };
+    let request =
+        DescribeConfigsRequest { resources: vec![resource], include_synonyms: false, include_documentation: true };
+    let result = asker.ask_broker(broker_id, &request).await?.results.into_iter().next();
+    let result = result.ok_or_else(|| Problem::of(ErrorCode::UNKNOWN_SERVER_ERROR, None))?;
+    checked(result.error_code, result.error_message)?;
+    let row = |config: DescribeConfigsResourceResult| {
+        let source = match config.config_source {
+            DYNAMIC_BROKER => "broker",
+            DYNAMIC_CLUSTER => "cluster",
+            OF_KAFKA => "default",
+            _ => "static",
+        };
+        json!({
+            "name": config.name,
+            "value": config.value,
+            "sensitive": config.is_sensitive,
+            "read_only": config.read_only,
+            "source": source,
+            "means": config.documentation,
+        })
+    };
+    Ok(json!({ "id": broker_id, "settings": result.configs.into_iter().map(row).collect::<Vec<_>>() }))
 }
 
 /// `PATCH /api/topics/NAME/settings`: sets some, and takes back those that are null; all or none.

@@ -28,7 +28,7 @@ pub(super) fn list(asker: &Asker, host: Option<&str>, query: &Query) -> Result<V
         Some(name) => config.listeners.iter().find(|listener| listener.name.eq_ignore_ascii_case(name)),
         None => config.listeners.iter().min_by_key(|listener| distance(listener)),
     };
-    let Some(listener) = wanted else { return Err(Problem::new(404, "NOT_FOUND", "there is no such listener")) };
+    let Some(listener) = wanted else { return Err(Problem::new(404, "NOT_FOUND", "the listener does not exist")) };
     let topic = query.text("topic").unwrap_or(TOPIC);
     if !topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
         return Err(Problem::of(ErrorCode::INVALID_TOPIC_EXCEPTION, None));

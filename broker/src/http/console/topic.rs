@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use state::cluster::is_internal;
 
-use super::asker::{Asker, EARLIEST, LATEST, by_leader};
+use super::asker::{Asker, EARLIEST, LATEST, by_leader, unavailable};
 use super::topics::{TIMEOUT_MS, sizes};
 use super::values::Query;
 use super::{Problem, settings};
@@ -28,6 +28,7 @@ pub(super) async fn describe(asker: &Asker, name: &str) -> Result<Value, Problem
         json!({
             "partition": index,
             "leader": image.is_active(state.leader).then_some(state.leader),
+            "available": next.contains_key(&index),
             "replicas": state.replicas,
             "isr": state.isr,
             "first_offset": first.get(&index),
@@ -36,9 +37,13 @@ pub(super) async fn describe(asker: &Asker, name: &str) -> Result<Value, Problem
         })
     };
     let partitions: Vec<Value> = (0..).zip(&topic.partitions).map(partition).collect();
-    Ok(
-        json!({ "name": &*topic.name, "internal": is_internal(name), "partitions": partitions, "settings": settings::list(asker, name).await? }),
-    )
+    Ok(json!({
+        "name": &*topic.name,
+        "internal": is_internal(name),
+        "stale": asker.is_stale(),
+        "partitions": partitions,
+        "settings": settings::list(asker, name).await?,
+    }))
 }
 
 #[derive(Deserialize)]
@@ -66,7 +71,7 @@ pub(super) async fn purge(asker: &Asker, name: &str, query: &Query) -> Result<Va
     let topic = asker.topic(name)?;
     let (partition, before) = (query.number::<i32>("partition")?, query.number::<i64>("before")?);
     if before.is_some_and(|before| before < 0) || before.is_some() && partition.is_none() {
-        return Err(Problem::invalid("before: an offset of the partition that is named with it"));
+        return Err(Problem::invalid("before must be a non-negative offset, and requires partition"));
     }
     if partition.is_some_and(|partition| topic.partition(partition).is_none()) {
         return Err(Problem::of(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None));
@@ -89,9 +94,10 @@ pub(super) async fn purge(asker: &Asker, name: &str, query: &Query) -> Result<Va
             first.insert(index, result.low_watermark);
         }
     }
-    let has_all = first.len() == partition.map_or(topic.partitions.len(), |_| 1);
-    if !has_all {
-        return Err(Problem::of(ErrorCode::LEADER_NOT_AVAILABLE, None));
+    let is_skipped = |index: &i32| partition.is_none_or(|wanted| wanted == *index) && !first.contains_key(index);
+    let skipped: Vec<i32> = (0..topic.partition_count()).filter(is_skipped).collect();
+    if !skipped.is_empty() {
+        return Err(unavailable(name, &skipped));
     }
     let partitions: Vec<Value> =
         first.iter().map(|(index, offset)| json!({ "partition": index, "first_offset": offset })).collect();

@@ -9,7 +9,7 @@ use protocol::messages::{CreateTopicsRequest, DescribeLogDirsRequest};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
-use state::cluster::{Topic, is_internal};
+use state::cluster::{NO_LEADER, PartitionState, Topic, is_internal};
 
 use super::Problem;
 use super::asker::{Asker, LATEST};
@@ -24,20 +24,30 @@ pub(super) async fn list(asker: &Asker) -> Result<Listing, Problem> {
     let may_see = |topic: &&std::sync::Arc<Topic>| asker.may_see(Operation::Describe, Resource::topic(&topic.name));
     let topics: Vec<&Topic> = image.topics().filter(may_see).map(|topic| &**topic).collect();
     let sizes = sizes(asker, None).await;
-    // While a broker is away, others begin to lead its partitions.
-    let ends = asker.offsets_of(&topics, LATEST).await.unwrap_or_default();
+    let ends = asker.offsets_of(&topics, LATEST).await?;
     let one = |topic: &&Topic| {
+        let ends = ends.get(&*topic.name);
+        let offline = topic.partitions.len().saturating_sub(ends.map_or(0, BTreeMap::len));
+        let is_under_replicated =
+            |state: &&PartitionState| state.leader != NO_LEADER && state.isr.len() < state.replicas.len();
+        // A sum that lacks a partition would look as if the topic had shrunk.
+        let total = |values: Option<&BTreeMap<i32, i64>>| {
+            let values = values.filter(|values| offline == 0 && values.len() >= topic.partitions.len());
+            values.map(|values| values.values().sum::<i64>())
+        };
         json!({
             "name": &*topic.name,
             "internal": is_internal(&topic.name),
             "partitions": topic.partitions.len(),
             "replicas": topic.partitions.first().map_or(0, |partition| partition.replicas.len()),
-            "bytes": sizes.get(&*topic.name).map(|partitions| partitions.values().sum::<i64>()),
+            "offline_partitions": offline,
+            "under_replicated_partitions": topic.partitions.iter().filter(is_under_replicated).count(),
+            "bytes": total(sizes.get(&*topic.name)),
             // From one look to the next that is how fast it grows.
-            "written": ends.get(&*topic.name).map(|partitions| partitions.values().sum::<i64>()),
+            "written": total(ends),
         })
     };
-    Ok(Listing::new(&json!({}), "topics", topics.iter().map(one)))
+    Ok(Listing::new(&json!({ "stale": asker.is_stale() }), "topics", topics.iter().map(one)))
 }
 
 #[derive(Deserialize)]

@@ -69,12 +69,14 @@ pub(super) async fn set(asker: &Asker, name: &str, body: &[u8]) -> Result<Value,
     // What the parser says of a wrong body may have the password in it.
     let given = serde_json::from_slice::<Given>(body).ok().filter(|given| !given.password.is_empty());
     let Some(Given { password }) = given else {
-        return Err(Problem::invalid("the body has to be {\"password\": \"…\"}, and no password may be empty"));
+        return Err(Problem::invalid("the request body must be {\"password\": \"…\"} with a non-empty password"));
     };
     // Before the arithmetic, which keeps a processor busy.
     asker.demand(Operation::Alter, Resource::CLUSTER)?;
     let mut salt = [0; SALT_BYTES];
-    let no_salt = |error: String| Problem::new(500, "UNKNOWN_SERVER_ERROR", format!("no salt: {error}"));
+    let no_salt = |error: String| {
+        Problem::new(500, "UNKNOWN_SERVER_ERROR", format!("cannot derive the SCRAM credential: {error}"))
+    };
     getrandom::fill(&mut salt).map_err(|error| no_salt(error.to_string()))?;
     let (owner, password) = (name.to_owned(), Secret::new(password));
     let salted = calculate(async move {

@@ -24,7 +24,7 @@ pub(super) fn check_body(body: &[u8]) -> Result<(), Problem> {
     if values <= BODY_VALUES_MAX {
         return Ok(());
     }
-    Err(Problem::new(413, "INVALID_REQUEST", format!("the body has more than {BODY_VALUES_MAX} JSON values")))
+    Err(Problem::new(413, "INVALID_REQUEST", format!("the request body has more than {BODY_VALUES_MAX} JSON values")))
 }
 
 /// The parts of a path, and what stands behind the question mark. Browsers take the names `.` and `..` out of paths: then `-` stands
@@ -36,7 +36,7 @@ pub(super) fn address(path: &str, query: &str) -> Result<(Vec<String>, Query), P
     {
         *place = query.0.remove(index).1;
         if place.is_empty() {
-            return Err(Problem::invalid("name has no value"));
+            return Err(Problem::invalid("the parameter name must not be empty"));
         }
     }
     Ok((path, query))
@@ -47,7 +47,7 @@ pub(super) fn address(path: &str, query: &str) -> Result<(Vec<String>, Query), P
 fn segments(path: &str) -> Result<Vec<String>, Problem> {
     let parts = path.strip_suffix('/').unwrap_or(path).split('/');
     let read = |part: &str| match part {
-        "" => Err(Problem::invalid("a part of the path is empty")),
+        "" => Err(Problem::invalid("the URL path has an empty segment")),
         part => decoded(part),
     };
     parts.map(read).collect()
@@ -69,7 +69,9 @@ impl Query {
     /// Refuses what the route does not know: somebody has meant something by it.
     pub(super) fn only(&self, known: &[&str]) -> Result<(), Problem> {
         match self.0.iter().find(|(name, _)| !known.contains(&name.as_str())) {
-            Some((name, _)) => Err(Problem::invalid(format!("{name}: this route has {} only", known.join(", ")))),
+            Some((name, _)) => {
+                Err(Problem::invalid(format!("unknown parameter {name}; this route accepts {}", known.join(", "))))
+            }
             None => Ok(()),
         }
     }
@@ -77,7 +79,7 @@ impl Query {
     /// Refuses parameters without a value, where a missing one means everything.
     pub(super) fn none_empty(&self) -> Result<(), Problem> {
         match self.0.iter().find(|(_, value)| value.is_empty()) {
-            Some((name, _)) => Err(Problem::invalid(format!("{name} has no value"))),
+            Some((name, _)) => Err(Problem::invalid(format!("the parameter {name} must not be empty"))),
             None => Ok(()),
         }
     }
@@ -90,7 +92,11 @@ impl Query {
 
     /// The same as a number.
     pub(super) fn number<N: FromStr>(&self, name: &str) -> Result<Option<N>, Problem> {
-        let read = |text: &str| text.parse().map_err(|_| Problem::invalid(format!("{name}: {text} is no number here")));
+        let read = |text: &str| {
+            text.parse().map_err(|_| {
+                Problem::invalid(format!("invalid value for {name}: {text} is not an integer in the allowed range"))
+            })
+        };
         self.text(name).map(read).transpose()
     }
 
@@ -99,13 +105,13 @@ impl Query {
         match self.text(name) {
             None | Some("false") => Ok(false),
             Some("true") => Ok(true),
-            Some(_) => Err(Problem::invalid(format!("{name}: true or false"))),
+            Some(_) => Err(Problem::invalid(format!("{name} must be true or false"))),
         }
     }
 }
 
 fn decoded(text: &str) -> Result<String, Problem> {
-    percent_decoded(text).ok_or_else(|| Problem::invalid("the address is not UTF-8 in percent-encoding"))
+    percent_decoded(text).ok_or_else(|| Problem::invalid("the URL is not valid percent-encoded UTF-8"))
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use tokio::task::block_in_place;
 use tokio::time::timeout;
 
-use super::super::asker::{Asker, LATEST, READ_COMMITTED};
+use super::super::asker::{AFTER_END, Asker, LATEST, READ_COMMITTED, unavailable};
 use super::super::{Problem, checked};
 use super::{coordinator, positions};
 use crate::clock::wall_ms;
@@ -47,26 +47,37 @@ async fn work_out(asker: &Asker, id: &str) -> Result<Value, Problem> {
         now.extend(offsets.into_iter().map(|(index, offset)| (TopicPartition::new(topic.name.clone(), index), offset)));
     }
     if now.is_empty() {
-        return Ok(json!({ "id": id, "moments": [] }));
+        return Ok(json!({ "id": id, "complete": true, "moments": [] }));
     }
     let count = (LOOKUPS_MAX / now.len()).clamp(2, MOMENTS);
     let step_ms = HOUR_MS / count as i64;
     let moments_ms = (0..count as i64).rev().map(|steps| now_ms - steps * step_ms).collect();
+    let places: Vec<TopicPartition> = now.keys().cloned().collect();
+    let at = |ends: &BTreeMap<_, BTreeMap<i32, i64>>, place: &TopicPartition| {
+        ends.get(&place.topic)?.get(&place.partition).copied()
+    };
+    let has_all = |ends: &_| places.iter().all(|place| at(ends, place).is_some());
     let mut past = PastCommits::new(id, now, moments_ms);
     let known_since_ms = read(asker, id, now_ms - HOUR_MS, &mut past).await?;
     let latest = asker.offsets_of(&topics, LATEST).await?;
     let mut ends = Vec::with_capacity(count);
+    let mut is_complete = has_all(&latest) && !asker.is_stale();
     for moment_ms in &past.moments_ms()[..count - 1] {
+        if !is_complete {
+            break;
+        }
         // The first record that was written later is the end of that time. Now is the end itself, whatever clocks say.
-        ends.push(asker.offsets_of(&topics, *moment_ms).await?);
+        let offsets = asker.offsets_of(&topics, *moment_ms).await?;
+        is_complete = has_all(&offsets);
+        ends.push(offsets);
     }
     let lags = past.lags(|moment, place| {
-        let at = |ends: &BTreeMap<_, BTreeMap<i32, i64>>| ends.get(&place.topic)?.get(&place.partition).copied();
-        ends.get(moment).and_then(at).or_else(|| at(&latest))
+        let end = ends.get(moment).and_then(|ends| at(ends, place)).filter(|end| *end != AFTER_END);
+        end.or_else(|| at(&latest, place)).filter(|_| is_complete)
     });
     let moments = past.moments_ms().iter().zip(lags).filter(|(moment_ms, _)| **moment_ms >= known_since_ms);
     let told: Vec<Value> = moments.map(|(time_ms, lag)| json!({ "time_ms": time_ms, "lag": lag })).collect();
-    Ok(json!({ "id": id, "moments": told }))
+    Ok(json!({ "id": id, "complete": is_complete, "moments": told }))
 }
 
 /// Reads the log of commits since a moment. Answers since when all were read.
@@ -75,10 +86,11 @@ async fn read(asker: &Asker, id: &str, since_ms: i64, past: &mut PastCommits) ->
     let partition = asker.broker().groups().partition_index_of(id).await.map_err(|code| Problem::of(code, None))?;
     let at = async |timestamp| {
         let offsets = asker.offsets_of(&[&topic], timestamp).await?;
-        Ok::<_, Problem>(offsets.get(&topic.name).and_then(|offsets| offsets.get(&partition)).copied())
+        let offset = offsets.get(&topic.name).and_then(|offsets| offsets.get(&partition)).copied();
+        offset.ok_or_else(|| unavailable(OFFSETS_TOPIC, &[partition]))
     };
-    let end = at(LATEST).await?.ok_or_else(|| Problem::of(ErrorCode::LEADER_NOT_AVAILABLE, None))?;
-    let since = at(since_ms).await?.unwrap_or(end);
+    let end = at(LATEST).await?;
+    let since = at(since_ms).await?.min(end);
     let mut offset = since.max(end - COMMITS_MAX);
     let mut known_since_ms = if offset == since { Some(since_ms) } else { None };
     while offset < end {

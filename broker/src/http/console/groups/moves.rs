@@ -11,11 +11,12 @@ use serde_json::{Value, json};
 use state::cluster::Topic;
 
 use super::super::Problem;
-use super::super::asker::{Asker, EARLIEST, LATEST, Offsets};
+use super::super::asker::{Asker, EARLIEST, LATEST, Offsets, unavailable};
 use super::{coordinator, members, positions, refused};
 
 /// For whoever has written something else.
-const TARGETS: &str = r#""to" is "earliest", "latest", {"offset": 42}, {"since_ms": 1767225600000} or {"by": -100}"#;
+const TARGETS: &str =
+    r#""to" must be "earliest", "latest", {"offset": 42}, {"since_ms": 1767225600000} or {"by": -100}"#;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -57,7 +58,7 @@ struct Move {
 pub(in super::super) async fn run(asker: &Asker, id: &str, body: &[u8]) -> Result<Value, Problem> {
     let order: Order = serde_json::from_slice(body).map_err(|error| Problem::invalid(format!("{error}; {TARGETS}")))?;
     if order.partition.is_some() && order.topic.is_none() {
-        return Err(Problem::invalid("partition: of which topic?"));
+        return Err(Problem::invalid("partition requires topic"));
     }
     let coordinator = coordinator(asker, id).await?;
     let members = match members::describe(asker, coordinator, id).await {
@@ -71,7 +72,9 @@ pub(in super::super) async fn run(asker: &Asker, id: &str, body: &[u8]) -> Resul
     }
     let moves = plan(asker, coordinator, id, &order).await?;
     if moves.is_empty() {
-        return Err(Problem::invalid(format!("{id} has committed no offset there: there is nothing to move")));
+        return Err(Problem::invalid(format!(
+            "group {id} has no committed offsets to reset on the selected partitions"
+        )));
     }
     if !order.dry_run {
         commit(asker, coordinator, id, &moves).await?;
@@ -113,16 +116,14 @@ async fn plan(asker: &Asker, coordinator: i32, id: &str, order: &Order) -> Resul
         };
         let at = |offsets: &BTreeMap<Arc<str>, Offsets>, partition| offsets.get(&topic.name)?.get(&partition).copied();
         for partition in partitions {
-            let Some((first, end)) = at(&first, partition).zip(at(&end, partition)) else {
-                let message = format!("nobody leads {}-{partition}: wait until its broker is back", topic.name);
-                return Err(Problem::of(ErrorCode::LEADER_NOT_AVAILABLE, Some(message)));
-            };
+            let offline = || unavailable(&topic.name, &[partition]);
+            let (first, end) = at(&first, partition).zip(at(&end, partition)).ok_or_else(offline)?;
             let from = before.get(&partition).copied();
             let to = match order.to {
                 Target::Earliest => Some(first),
                 Target::Latest => Some(end),
                 Target::Offset(offset) => Some(offset),
-                Target::SinceMs(_) => Some(at(&since, partition).unwrap_or(end)),
+                Target::SinceMs(_) => Some(at(&since, partition).ok_or_else(offline)?.min(end)),
                 Target::By(count) => from.map(|from| from.saturating_add(count)),
             };
             moves.extend(to.map(|to| Move::new(&topic.name, partition, from, to, (first, end))));

@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use super::super::Problem;
 use super::super::asker::{Asker, EARLIEST, LATEST, Offsets};
+use super::lag::Lag;
 use super::members::Group;
 use crate::clock::wall_ms;
 
@@ -35,6 +36,8 @@ pub(super) struct Position {
     pub(super) topic: Arc<str>,
     pub(super) partition: i32,
     pub(super) committed: Option<i64>,
+    /// Whether the partition's leader returned its end offset.
+    available: bool,
     next_offset: Option<i64>,
     pub(super) lag: Option<i64>,
     /// The id of who reads it.
@@ -83,6 +86,7 @@ pub(super) async fn of(asker: &Asker, coordinator: i32, group: &Group) -> Result
             topic,
             partition,
             committed,
+            available: next_offset.is_some(),
             next_offset,
             member: member.map(str::to_owned),
             behind_ms: None,
@@ -178,23 +182,30 @@ pub(super) struct Ends(BTreeMap<Uuid, Offsets>);
 
 impl Ends {
     /// How many records each of a coordinator's groups has still to read, by topic. Those are left out that have gone meanwhile.
+    /// The flag is false if groups were left out because the coordinator became unavailable.
     pub(super) async fn lags(
         &mut self,
         asker: &Asker,
         coordinator: i32,
         ids: &[&str],
-    ) -> Result<BTreeMap<String, BTreeMap<Uuid, i64>>, Problem> {
-        let mut lags = BTreeMap::new();
+    ) -> Result<(BTreeMap<String, BTreeMap<Uuid, Lag>>, bool), Problem> {
+        let (mut lags, mut is_complete) = (BTreeMap::new(), true);
         for ids in ids.chunks(GROUPS_MAX) {
-            let groups = fetch(asker, coordinator, ids).await?.into_iter();
+            let groups = match fetch(asker, coordinator, ids).await {
+                Ok(groups) => groups,
+                Err(problem) if problem.status >= 500 => return Ok((lags, false)),
+                Err(problem) => return Err(problem),
+            };
+            is_complete &= !groups.iter().any(|group| group.error_code.is_retriable());
             let found: Vec<(String, Committed)> = groups
+                .into_iter()
                 .filter(|group| group.error_code == ErrorCode::NONE)
                 .map(|group| (group.group_id.clone(), by_topic(group)))
                 .collect();
             self.look_up(asker, found.iter().flat_map(|(_, committed)| committed.keys())).await?;
             lags.extend(found.into_iter().map(|(id, committed)| (id, self.lag(&committed))));
         }
-        Ok(lags)
+        Ok((lags, is_complete))
     }
 
     async fn look_up(&mut self, asker: &Asker, ids: impl Iterator<Item = &Uuid>) -> Result<(), Problem> {
@@ -211,12 +222,13 @@ impl Ends {
         Ok(())
     }
 
-    fn lag(&self, committed: &Committed) -> BTreeMap<Uuid, i64> {
+    fn lag(&self, committed: &Committed) -> BTreeMap<Uuid, Lag> {
         let of_topic = |(id, offsets): (&Uuid, &Offsets)| {
-            let ends = self.0.get(id);
-            let left = |(index, offset): (&i32, &i64)| Some((ends?.get(index)? - offset).max(0));
-            (*id, offsets.iter().filter_map(left).sum::<i64>())
+            // A deleted topic has no entry, and no lag.
+            let ends = self.0.get(id)?;
+            let left = |(index, offset): (&i32, &i64)| Lag::from(ends.get(index).map(|end| (end - offset).max(0)));
+            Some((*id, offsets.iter().map(left).sum()))
         };
-        committed.iter().map(of_topic).collect()
+        committed.iter().filter_map(of_topic).collect()
     }
 }

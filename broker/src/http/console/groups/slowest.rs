@@ -8,28 +8,30 @@ use state::acl::{Operation, Resource};
 
 use super::super::Problem;
 use super::super::asker::Asker;
-use super::listed;
-use super::positions::Ends;
+use super::lag::Lag;
+use super::overview::{Entry, scan};
 
 pub(in super::super) async fn tell(asker: &Asker) -> Result<Value, Problem> {
-    let (mut ends, mut slowest) = (Ends::default(), BTreeMap::<Uuid, (i64, String)>::new());
-    for broker_id in asker.brokers() {
-        let found = listed(asker, broker_id).await?;
-        let ids: Vec<&str> = found.iter().map(|group| group.group_id.as_str()).collect();
-        for (group, topics) in ends.lags(asker, broker_id, &ids).await? {
-            for (topic, lag) in topics {
-                let most = slowest.entry(topic).or_insert((-1, String::new()));
-                if lag > most.0 {
-                    *most = (lag, group.clone());
-                }
+    let mut slowest = BTreeMap::<Uuid, (Lag, String)>::new();
+    let compare = |entry: Entry| {
+        for (topic, lag) in entry.lags.into_iter().flatten() {
+            let (most, group) = slowest.entry(topic).or_insert_with(|| (lag, entry.group.group_id.clone()));
+            if lag.records > most.records {
+                (most.records, *group) = (lag.records, entry.group.group_id.clone());
             }
+            // The maximum is known only if every group's lag is.
+            *most = most.exact_if(lag.is_exact);
         }
-    }
-    let image = asker.image();
-    let told = |(topic, (lag, group)): (Uuid, (i64, String))| {
-        let name = &image.topic_by_id(topic)?.name;
-        let is_seen = asker.may_see(Operation::Describe, Resource::topic(name));
-        is_seen.then(|| (name.to_string(), json!({ "group": group, "lag": lag })))
     };
-    Ok(json!({ "topics": slowest.into_iter().filter_map(told).collect::<Map<_, _>>() }))
+    let coverage = scan(asker, true, compare).await?;
+    let image = asker.image();
+    let told = |(topic, (lag, group)): (Uuid, (Lag, String))| {
+        let name = &image.topic_by_id(topic)?.name;
+        let mut row = json!({ "group": group });
+        lag.exact_if(coverage.complete).write_to(&mut row);
+        asker.may_see(Operation::Describe, Resource::topic(name)).then(|| (name.to_string(), row))
+    };
+    let mut response = json!(coverage);
+    response["topics"] = slowest.into_iter().filter_map(told).collect::<Map<_, _>>().into();
+    Ok(response)
 }

@@ -1,0 +1,117 @@
+//! Lists the groups of all coordinators, and reports which coordinators are missing from the result.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use protocol::messages::ListGroupsRequest;
+use protocol::messages::list_groups::ListedGroup;
+use protocol::{ErrorCode, Uuid};
+use serde::Serialize;
+use serde_json::{Value, json};
+use state::cluster::OFFSETS_TOPIC;
+
+use super::super::Problem;
+use super::super::asker::Asker;
+use super::super::listing::Listing;
+use super::super::values::Query;
+use super::lag::Lag;
+use super::positions::Ends;
+
+/// How much of the cluster a list of groups covers.
+#[derive(Serialize)]
+pub(super) struct Coverage {
+    pub(super) complete: bool,
+    stale: bool,
+    unreachable_brokers: Vec<i32>,
+    /// Partitions of `__consumer_offsets` whose groups may be missing.
+    unavailable_coordinators: usize,
+}
+
+/// One group, as its coordinator lists it.
+pub(super) struct Entry {
+    pub(super) group: ListedGroup,
+    coordinator: i32,
+    /// By topic. `None` if it was not requested, or the committed offsets could not be read.
+    pub(super) lags: Option<BTreeMap<Uuid, Lag>>,
+}
+
+/// Calls `visit` for every group that can be listed.
+pub(super) async fn scan(asker: &Asker, with_lag: bool, mut visit: impl FnMut(Entry)) -> Result<Coverage, Problem> {
+    let leaders_before = coordinators(asker);
+    let (mut ends, mut listed_by, mut unreachable_brokers) = (Ends::default(), BTreeSet::new(), Vec::new());
+    for coordinator in asker.brokers() {
+        let response = match asker.ask_broker(coordinator, &ListGroupsRequest::default()).await {
+            Ok(response) => response,
+            Err(problem) if problem.status >= 500 => {
+                unreachable_brokers.push(coordinator);
+                continue;
+            }
+            Err(problem) => return Err(problem),
+        };
+        let ids: Vec<&str> = response.groups.iter().filter(|_| with_lag).map(|group| group.group_id.as_str()).collect();
+        let (mut lags, has_all_lags) = ends.lags(asker, coordinator, &ids).await?;
+        // A broker that is still loading one partition returns an error along with the groups of the others.
+        if response.error_code == ErrorCode::NONE && has_all_lags {
+            listed_by.insert(coordinator);
+        }
+        for group in response.groups {
+            visit(Entry { lags: lags.remove(&group.group_id), group, coordinator });
+        }
+    }
+    // A coordinator that moved during the scan may have been listed by neither broker.
+    let is_missing = |(before, after): &(i32, i32)| before != after || !listed_by.contains(before);
+    let unavailable_coordinators = leaders_before.into_iter().zip(coordinators(asker)).filter(is_missing).count();
+    let stale = asker.is_stale();
+    Ok(Coverage {
+        complete: unavailable_coordinators == 0 && !stale,
+        stale,
+        unreachable_brokers,
+        unavailable_coordinators,
+    })
+}
+
+/// The leader of each partition of `__consumer_offsets`.
+fn coordinators(asker: &Asker) -> Vec<i32> {
+    let image = asker.image();
+    image.topic(OFFSETS_TOPIC).iter().flat_map(|topic| &topic.partitions).map(|state| state.leader).collect()
+}
+
+/// `GET /api/groups`, with `lag=true` also the total lag of each.
+pub(in super::super) async fn list(asker: &Asker, query: &Query) -> Result<Listing, Problem> {
+    let (with_lag, mut rows) = (query.flag("lag")?, Vec::new());
+    let add = |Entry { group, coordinator, lags }| {
+        let total = lags.map_or(Lag::from(None), |lags| lags.into_values().sum());
+        rows.push((group, coordinator, with_lag.then_some(total)));
+    };
+    let coverage = scan(asker, with_lag, add).await?;
+    Ok(listing(&coverage, rows))
+}
+
+/// `GET /api/topics/NAME/groups`: the groups that have committed offsets on a topic, with their lag on it.
+pub(in super::super) async fn of_topic(asker: &Asker, name: &str) -> Result<Listing, Problem> {
+    let (topic_id, mut rows) = (asker.topic(name)?.id, Vec::new());
+    let add = |Entry { group, coordinator, lags }| {
+        rows.extend(lags.and_then(|mut lags| lags.remove(&topic_id)).map(|lag| (group, coordinator, Some(lag))));
+    };
+    let coverage = scan(asker, true, add).await?;
+    Ok(listing(&coverage, rows))
+}
+
+fn listing(coverage: &Coverage, mut rows: Vec<(ListedGroup, i32, Option<Lag>)>) -> Listing {
+    // Two brokers list a group while its coordinator moves.
+    rows.sort_by(|a, b| a.0.group_id.cmp(&b.0.group_id));
+    rows.dedup_by(|a, b| a.0.group_id == b.0.group_id);
+    let row = |(group, coordinator, lag): (ListedGroup, i32, Option<Lag>)| -> Value {
+        let mut row = json!({
+            "id": group.group_id,
+            "state": group.group_state,
+            "protocol": group.group_type.to_lowercase(),
+            "type": group.protocol_type,
+            "coordinator": coordinator,
+        });
+        if let Some(lag) = lag {
+            lag.exact_if(!coverage.stale).write_to(&mut row);
+        }
+        row
+    };
+    Listing::new(&json!(coverage), "groups", rows.into_iter().map(row))
+}
