@@ -24,7 +24,7 @@ export function staleNotice({ stale }) {
 
 /** @param {{complete?: boolean, unreachable_brokers?: number[], unavailable_coordinators?: number}} response */
 export function partialGroupsNotice({ complete, unreachable_brokers: brokers = [], unavailable_coordinators: coordinators = 0 }) {
-  const causes = [brokers.length && `Unreachable: ${named("broker", brokers)}. `, coordinators && `Unavailable __consumer_offsets partitions: ${count(coordinators)}. `];
+  const causes = [brokers.length && `Unreachable: ${named("broker", brokers)}. `, coordinators && `${count(coordinators)} of the __consumer_offsets partitions ${coordinators > 1 ? "are" : "is"} unavailable. `];
   return complete === false && warning("Some consumer groups may be missing.", `${causes.filter(Boolean).join("")}Groups whose coordinator is unavailable cannot be listed, and their lag is unknown.`);
 }
 

@@ -49,7 +49,7 @@ export async function showBroker(main, signal, id) {
     const text = filter.value.trim().toLowerCase();
     const rows = all.filter((one) => `${one.name} ${one.means ?? ""}`.toLowerCase().includes(text)).map((one) => [
       make("div", null, make("code", null, one.name), make("div", { class: "quiet" }, prose(one.means ?? ""))),
-      one.sensitive ? make("em", { class: "quiet" }, "hidden") : make(one.source === "default" ? "span" : "strong", null, one.value || "–"),
+      one.sensitive ? make("em", { class: "quiet" }, "hidden") : make(one.source === "default" ? "span" : "strong", { class: "config-value" }, one.value || "–"),
       make("div", null, SOURCES[one.source], one.read_only && make("div", { class: "quiet" }, "read-only")),
     ]);
     list.replaceChildren(rows.length ? table(["Name", "Value", "Source~"], rows) : make("p", { class: "empty" }, "No configs match the filter."));

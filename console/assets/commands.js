@@ -8,6 +8,8 @@ import { sheet } from "./sheet.js";
 
 /** Kafka's console consumer cannot stop at the end of a partition. This ends it if records were deleted in the meantime. */
 const TIMEOUT_MS = "10000";
+/** The broker sorts this many offsets of each partition at once, so up to this limit the newest records are exact. */
+const WINDOW_RECORDS = 500;
 
 /** Control characters, which a terminal takes for keys when they are pasted, and those that hide others. */
 const TREACHEROUS = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u;
@@ -49,19 +51,20 @@ function ranges({ records }) {
  * @returns {string[][]}
  */
 function selections(view, isOne) {
-  const { search: { partition, from, since_ms }, records, limit, isComplete, isRunning } = view;
+  const { search: { partition, from, since_ms, contains, filter }, records, limit, isComplete, isRunning } = view;
   const only = partition ? ["-p", partition] : [];
   const isSingle = isOne || partition !== "";
   if (from === "now" && (isRunning || !records.length)) return [only];
+  const isNewestByTime = from === "newest" && !contains && !filter && limit <= WINDOW_RECORDS;
+  // The search reads partitions in turns, so where it stopped in each cannot be expressed as one limit.
+  if (records.length && (from === "now" || !(isComplete || isSingle || isNewestByTime))) {
+    return ranges(view).map(([index, first, count]) => ["-p", index, "--offset", first, "-n", count, "-e"]);
+  }
   if (from === "newest") {
     // An upper bound leaves out the records that were produced after the search.
     const end = Math.max(...records.map((one) => (isSingle ? one.offset : one.timestamp_ms))) + 1;
     const until = Number.isSafeInteger(end) && end > 0 ? [isSingle ? "--until-offset" : "--until-ms", String(end)] : [];
     return [[...only, "--newest", String(records.length || limit), ...until]];
-  }
-  // The search reads partitions in turns, so where it stopped in each cannot be expressed as one limit.
-  if (records.length && (from === "now" || !(isComplete || isSingle))) {
-    return ranges(view).map(([index, first, count]) => ["-p", index, "--offset", first, "-n", count, "-e"]);
   }
   const start = since_ms ? ["--since-ms", since_ms] : from === "oldest" ? ["--from-beginning"] : ["--offset", from];
   return [[...only, ...start, "-n", String(records.length || limit), "-e"]];

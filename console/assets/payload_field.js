@@ -1,8 +1,9 @@
 // The editor for a key, value or header value in the produce form.
 
 import { encoded, get } from "./api.js";
-import { make } from "./dom.js";
+import { make, withoutBidi } from "./dom.js";
 import { choice } from "./forms.js";
+import { isJson } from "./json_view.js";
 import { content, spaced } from "./payload.js";
 
 /** @typedef {import("./payload.js").Payload} Payload */
@@ -51,6 +52,8 @@ export function payloadField(name, { rows, hasSchemas = false, isEmptyNull = fal
       format.value = payload.text === undefined ? "hex" : "text";
       input.value = payload.text ?? spaced(content(bytes));
     }
+    // Bidi controls would scramble the editor. In JSON their escapes mean the same.
+    if (isJson(input.value)) input.value = withoutBidi(input.value);
     // A textarea changes line endings, and encoding JSON again may give other bytes. So an unedited field is sent as it was read.
     const exact = payload?.text !== undefined || !bytes ? { text: payload?.text ?? null } : { text: content(bytes), encoding: /** @type {const} */ ("hex") };
     original = { format: format.value, text: input.value, exact, indexes: payload?.message_indexes };

@@ -32,7 +32,7 @@ export function searchForm(partitions, initial, submit, stop) {
   const time = input({ type: "datetime-local", step: startMs % 1000 ? "any" : 1, required: true, value: new Date(startMs).toISOString().slice(0, 23) });
   const contains = input({ type: "search", value: given("contains") });
   const filter = input({ type: "search", value: given("filter"), placeholder: "$.customer.id == 17", spellcheck: "false", "aria-describedby": "syntax" });
-  const view = choice([["", "Auto (decode)"], ["text", "Text"], ["hex", "Hex"]]);
+  const view = choice([["", "Auto"], ["text", "Text"], ["hex", "Hex"]]);
   const uncommitted = input({ type: "checkbox", checked: given("isolation") === "read_uncommitted" });
   partition.value = given("partition");
   from.value = isTime ? "time" : isOffset ? "offset" : ["oldest", "now"].includes(given("from")) ? given("from") : "newest";
@@ -72,5 +72,5 @@ function syntax() {
   const code = (/** @type {string} */ text) => make("code", null, text);
   return make("p", { id: "syntax", class: "quiet hint roomy" },
     "In a filter, ", code("$"), " is the value, ", code("key"), " the key and ", code("headers.name"), " a header. ", code("$.items[*].sku"),
-    " matches any array element. Operators: ", code("== != < <= > >= contains && || !"), ". Put strings in quotes.");
+    " is any array element. Operators: ", code("== != < <= > >= contains && || !"), ". Quote strings.");
 }

@@ -48,7 +48,7 @@ export async function availability({ check, sees, OTTLA }) {
   await until("topics/replicated", (topic) => topic.partitions.every((one) => one.isr.length === 2));
   await until("cluster", (cluster) => !cluster.stale);
   await check("the topic list marks offline and under-replicated topics", "#/topics", async (page) => {
-    await page.getByRole("row", { name: /^single\s*1 offline/ }).getByText("unknown").waitFor();
+    await page.getByRole("row", { name: /^single\s*1 offline/ }).getByText(knownLag).waitFor();
     await page.getByRole("row", { name: /^replicated\s*3 under-replicated/ }).waitFor();
   }, { origin });
   await check("a search that misses a partition is marked, and cannot be exported", `#/topics/single?contains=partition ${offline}`, async (page) => {

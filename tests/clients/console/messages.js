@@ -94,7 +94,7 @@ export async function messages({ check, sees, ottla, HOSTILE, CONSOLE, OTTLA }) 
     assert.match(await runCommand(page, "; ls hacked 2>&1 || true"), /No such file/);
   });
   const views = [
-    ["many", "filter=key contains 'k49'"], ["many", "from=oldest"], ["many", "from=oldest&contains=k49&limit=120"],
+    ["many", ""], ["many", "filter=key contains 'k49'"], ["many", "from=oldest"], ["many", "from=oldest&contains=k49&limit=120"],
     ["many", "from=1000&partition=1"], ["many", "partition=2"], ["orders", "since_ms=1&contains=hello"],
   ];
   for (const [topic, search] of views) {

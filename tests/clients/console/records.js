@@ -73,6 +73,7 @@ export async function records({ check, sees, ottla, CONSOLE, REGISTRY }) {
   async function resend(page, edit) {
     const dialog = page.getByRole("dialog");
     await dialog.getByLabel("Topic").fill("replayed");
+    assert(!(await dialog.getByLabel("Value", { exact: true }).inputValue()).includes("\u202e"));
     if (edit) await dialog.getByLabel("Value", { exact: true }).fill(edit);
     await dialog.getByRole("button", { name: "Produce", exact: true }).click();
     return stored("replayed", /offset (\d+)/.exec(await dialog.getByText("Produced to replayed").textContent())[1]);
