@@ -217,7 +217,7 @@ mod tests {
             (broker, three, &[1, 2, 3], Mode::Member(Roles::Combined), "is a voter"),
         ] {
             let (found, warning) = reconcile(&format!("{roles} {list}"), voters).unwrap();
-            assert_eq!(found, mode, "{roles} {list} {voters}");
+            assert_eq!(found, mode, "{roles} {list} {voters:?}");
             assert!(warning.contains(words) && warning.is_empty() == words.is_empty(), "{warning}");
         }
         for (roles, list, voters, words) in [
