@@ -97,7 +97,7 @@ pub(super) async fn visit(
         for (id, index, trouble) in unreachable.iter().filter(|(id, ..)| down.contains(id)) {
             let what = format!("broker {id} is unreachable: {}", trouble.what());
             findings[*index] =
-                Finding::fail("cluster", what, format!("start broker {id}, or check its log and network"));
+                Finding::fail("brokers", what, format!("start broker {id}, or check its log and network"));
         }
     }
     if metadata.brokers.is_empty() {
