@@ -39,6 +39,8 @@ pub(crate) use inside::{answer, read, visitor, written};
 
 /// Responses up to this size are sent without being charged to a budget.
 const UNCHARGED_BYTES: usize = 4 * 1024;
+/// A Produce request up to this size names so few partitions and records that its response needs no budget.
+const SMALL_PRODUCE_BYTES: usize = 256;
 
 /// What becomes of a frame: its answer is encoded.
 pub(crate) type Step = Later<Vec<Bytes>>;
@@ -180,7 +182,6 @@ where
     F: Future<Output = Later<R::Response>> + Send + 'static,
 {
     route::<R>(versions, move |stats, context, body| {
-        let stats = Arc::clone(stats);
         Started::Going(Box::pin(async move {
             let Some((call, request)) = Call::begin::<R>(stats, &context, body) else { return Step::Close };
             let answer = handler(context, request).await;
@@ -198,7 +199,7 @@ where
     W: Future<Output = R::Response> + Send + 'static,
 {
     route::<R>(versions, move |stats, context, body| {
-        let begun = Call::begin::<R>(Arc::clone(stats), &context, body);
+        let begun = Call::begin::<R>(stats, &context, body);
         Started::Known(match begun {
             Some((call, request)) => call.goes_on::<R, _>(handler(context, request)),
             None => Step::Close,
@@ -215,7 +216,7 @@ where
     F: Future<Output = Later<R::Response>> + Send + 'static,
 {
     route::<R>(versions, move |stats, context, body| {
-        let Some((call, request)) = Call::begin::<R>(Arc::clone(stats), &context, body) else {
+        let Some((call, request)) = Call::begin::<R>(stats, &context, body) else {
             return Started::Known(Step::Close);
         };
         match handler(context, request) {
@@ -227,11 +228,12 @@ where
 
 fn route<R: Request>(
     versions: RangeInclusive<i16>,
-    run: impl Fn(&Arc<ApiStats>, Context, Bytes) -> Started + Send + Sync + 'static,
+    run: impl Fn(&'static Arc<ApiStats>, Context, Bytes) -> Started + Send + Sync + 'static,
 ) -> Route {
     let stats = ApiStats::new(&versions);
-    let counted = Arc::clone(&stats);
-    let run = Box::new(move |context: Context, body: Bytes| run(&counted, context, body));
+    // The table lives as long as the process, so a request need not count a reference.
+    let counted: &'static Arc<ApiStats> = Box::leak(Box::new(Arc::clone(&stats)));
+    let run = Box::new(move |context: Context, body: Bytes| run(counted, context, body));
     let layouts = (0..=*versions.end()).map(|_| OnceLock::new()).collect();
     let schema = Schema { request: R::INFO, response: R::Response::INFO, flexible_from: R::FLEXIBLE_FROM };
     Route { key: R::KEY, name: R::NAME, versions, stats, run, schema, profile: Profile::of(R::KEY), layouts }
@@ -239,8 +241,9 @@ fn route<R: Request>(
 
 /// A request on its way, as it is counted and timed.
 struct Call {
-    stats: Arc<ApiStats>,
-    memory: Arc<Memory>,
+    stats: &'static Arc<ApiStats>,
+    /// `None` if the response is known to be small.
+    memory: Option<Arc<Memory>>,
     begun: Instant,
     producer: Option<Arc<ClientLatency>>,
     /// While anybody has quotas.
@@ -251,7 +254,7 @@ struct Call {
 
 impl Call {
     /// Reads the request. `None` when it cannot be read.
-    fn begin<R: Request>(stats: Arc<ApiStats>, context: &Context, body: Bytes) -> Option<(Call, R)> {
+    fn begin<R: Request>(stats: &'static Arc<ApiStats>, context: &Context, body: Bytes) -> Option<(Call, R)> {
         let begun = Instant::now();
         let producer = (R::KEY == ProduceRequest::KEY).then(|| context.producer());
         let (version, correlation_id) = (context.version, context.correlation_id);
@@ -259,7 +262,8 @@ impl Call {
             Ok(request) => {
                 stats.came(version);
                 let throttle = context.account().map(|account| Throttle::of::<R>(account, context.request_bytes));
-                let memory = Arc::clone(context.broker.memory());
+                let is_small = R::KEY == ProduceRequest::KEY && context.request_bytes <= SMALL_PRODUCE_BYTES;
+                let memory = (!is_small).then(|| Arc::clone(context.broker.memory()));
                 Some((Call { stats, memory, begun, producer, throttle, version, correlation_id }, request))
             }
             Err(error) => {
@@ -313,12 +317,10 @@ impl Call {
         self.stats.answers(&response);
         let chunks = frame::encode_response(R::KEY, self.version, self.correlation_id, &response);
         let bytes: usize = chunks.iter().map(Bytes::len).sum();
-        if bytes <= UNCHARGED_BYTES {
-            return chunks;
-        }
+        let Some(memory) = self.memory.as_ref().filter(|_| bytes > UNCHARGED_BYTES) else { return chunks };
         let heap_bytes = bytes.saturating_sub(fetched_bytes(&response));
         drop(response);
-        if heap_bytes <= UNCHARGED_BYTES { chunks } else { hold_response(&self.memory, R::NAME, chunks, heap_bytes) }
+        if heap_bytes <= UNCHARGED_BYTES { chunks } else { hold_response(memory, R::NAME, chunks, heap_bytes) }
     }
 }
 
@@ -334,12 +336,12 @@ fn hold_response(memory: &Memory, api: &str, chunks: Vec<Bytes>, heap_bytes: usi
 }
 
 fn log_dropped_response(api: &str, error: &std::io::Error) {
-    warn!(api, %error, "connection closed: a response fits neither in memory nor in a spill file; ask for less at a time, free disk space in log.dirs, or raise ottla.memory.limit");
+    warn!(api, %error, "connection closed: the response fits neither in memory nor in a spill file; send smaller requests, free disk space in log.dirs, or raise ottla.memory.limit");
 }
 
 fn log_malformed(context: &Context, api: &str, error: &dyn std::fmt::Display) {
     let (client, client_id, version) = (context.connection.peer, &*context.client_id, context.version);
-    warn!(%client, client_id, api, version, %error, "connection closed: a request could not be read; the client and this broker disagree about its layout");
+    warn!(%client, client_id, api, version, %error, "connection closed: malformed request; check that the client encodes this API version correctly");
 }
 
 /// Tells the producer's client id how long its request took, if it was a producer's.
@@ -374,7 +376,7 @@ pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>
     let (header, body) = match RequestHeader::decode_known(frame.bytes, connection.client_id.get()) {
         Ok(parsed) => parsed,
         Err(error) => {
-            warn!(%client, %error, "connection closed: a request header could not be read; is this a Kafka client?");
+            warn!(%client, %error, "connection closed: malformed request header; check that the client speaks the Kafka protocol");
             return Step::Close;
         }
     };
@@ -385,7 +387,11 @@ pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>
         Some(route) if route.versions.contains(&version) => {
             debug!(%client, api = route.name, version, correlation_id, "request");
             let step = match Admission::of(route, &context, &body) {
-                Admission::Free => route.start(context, body).await,
+                // The common case avoids a nested future, which would copy the context twice more.
+                Admission::Free if context.account().is_none() => match (route.run)(context, body) {
+                    Started::Known(step) => step,
+                    Started::Going(going) => going.await,
+                },
                 admission => Box::pin(admission.run(route, context, body)).await,
             };
             drop(frame.permit);
@@ -396,13 +402,14 @@ pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>
             Step::Now(handlers::api_versions::unsupported(&context, route.api_version()))
         }
         Some(route) => {
-            let (api, client_id, supported) = (route.name, &*context.client_id, format!("{:?}", route.versions));
-            warn!(%client, client_id, api, version, supported, "connection closed: this version of the API is not served; use a client release that asks ApiVersions, or upgrade Ottla");
+            let (api, client_id, supported) =
+                (route.name, &*context.client_id, format!("{}-{}", route.versions.start(), route.versions.end()));
+            warn!(%client, client_id, api, version, supported, "connection closed: unsupported API version; use a client that negotiates versions with ApiVersions, or upgrade Ottla");
             Step::Close
         }
         None => {
             let (api, client_id) = (api_name(key), &*context.client_id);
-            warn!(%client, client_id, key, api, version, "connection closed: this API is not served; upgrade Ottla, or switch off the client's feature that needs it");
+            warn!(%client, client_id, key, api, version, "connection closed: unsupported API; upgrade Ottla, or disable the client feature that uses it");
             Step::Close
         }
     }
@@ -411,14 +418,14 @@ pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>
 /// Lets a client go whose request is not even looked at, after a while: it would be back at once.
 async fn turn_away(session: &Session, standing: Standing, request: Bytes) -> Step {
     let reason: &str = match standing {
-        Standing::Expired => "the session is over, and the client did not log in again in time",
-        Standing::Revoked => "what the client logged in with was taken away",
+        Standing::Expired => "the SASL session expired, and the client did not re-authenticate in time",
+        Standing::Revoked => "the client's credentials were revoked",
         _ if request.first() == Some(&KERBEROS) => {
-            "it begins with a Kerberos token, as clients before Kafka 0.10 do: Kerberos is not built, SCRAM-SHA-512 is"
+            "the client sent a Kerberos token, and Kerberos is not supported; use SCRAM-SHA-512"
         }
         _ => &format!(
-            "Unexpected Kafka request of type {} during SASL handshake: the client does not log in; set security.protocol to \
-             SASL_SSL or SASL_PLAINTEXT, as the listener has it (Dapr: authType: password)",
+            "Unexpected Kafka request of type {} during SASL handshake: the client did not authenticate; set security.protocol to \
+             SASL_SSL or SASL_PLAINTEXT, to match the listener (Dapr: authType: password)",
             api_name(key_of(&request))
         ),
     };

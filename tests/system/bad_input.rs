@@ -56,9 +56,9 @@ fn who_has_not_logged_in_writes_no_line_of_his_own() {
     let broker = BrokerProcess::start(&["listeners=SASL_PLAINTEXT://127.0.0.1:0", "ottla.users=alice:her-secret"]);
     // SaslHandshake v1, for a mechanism with a line break in its name.
     send(&broker, &frame(b"\0\x11\0\x01\0\0\0\x07\xff\xff\0\x03A\nB"));
-    broker.await_line(&["failed authentication", r"it asks for A\nB, and there is SCRAM-SHA-512"]);
+    broker.await_line(&["failed authentication", r"mechanism A\nB, but the enabled mechanisms are SCRAM-SHA-512"]);
     let (client, _) = send(&broker, &(1_u32 << 20).to_be_bytes());
-    broker.await_line(&["WARN", &client, "sends more than sasl.server.max.receive.size"]);
+    broker.await_line(&["WARN", &client, "larger than sasl.server.max.receive.size"]);
 }
 
 #[test]
@@ -70,9 +70,9 @@ fn frames_that_make_no_sense_end_their_connection_only() {
         (b"\x01\0\0\0\0\0\0\0".to_vec(), &["larger than socket.request.max.bytes", "limit=1000000"]),
         (frame(b""), &["request header"]),
         (frame(b"\0\x12\0"), &["request header"]),
-        (frame(b"\x7f\xff\0\0\0\0\0\x01\xff\xff"), &["key=32767", "not served"]),
+        (frame(b"\x7f\xff\0\0\0\0\0\x01\xff\xff"), &["key=32767", "unsupported API"]),
         (frame(b"\0\0\0\x63\0\0\0\x01\xff\xff"), &["api=\"Produce\"", "version=99"]),
-        (frame(b"\0\x03\0\x01\0\0\0\x01\xff\xff\x7f\xff\xff\xff"), &["api=\"Metadata\"", "could not be read"]),
+        (frame(b"\0\x03\0\x01\0\0\0\x01\xff\xff\x7f\xff\xff\xff"), &["api=\"Metadata\"", "malformed request"]),
     ] {
         let (client, answer) = send(&broker, &bytes);
         assert_eq!(answer, b"", "{bytes:?}");
