@@ -81,46 +81,50 @@ where
     let coordinator = Coordinator { requests, term: Term::new(led.leader_epoch) };
     let (door, term) = (coordinator.downgrade(), Arc::clone(&coordinator.term));
     let term_of_work = Arc::clone(&term);
-    let work = async move {
-        loop {
-            let mut machine = make();
-            let begun = tokio::time::Instant::now();
-            if let Err(error) = load(&led.partition, &codec, &mut machine).await {
-                if matches!(error, PartitionError::Closed) {
-                    // Its topic was deleted, or the broker stops: nobody opens this log again.
-                    return;
-                }
-                error!(partition = %led.partition, %error, "coordinator failed to load its log; retrying");
-                // Whoever waits is told now (their receivers fail) instead of when their clients lose patience.
-                while queue.try_recv().is_ok() {}
-                if queue.is_closed() {
-                    return;
-                }
-                tokio::time::sleep(RELOAD_PAUSE).await;
-                continue;
-            }
-            loaded(&mut machine, clock.now(), begun.elapsed());
-            let (held, mut performed) = mpsc::channel(1);
-            let performing = Performing { _held: held };
-            let perform = |effect| perform(effect, &door, performing.clone());
-            match Shell::new((&led, &term_of_work), &clock, &codec, machine, &perform).run(&mut queue).await {
-                Ended::AppendFailed(error) => {
-                    warn!(partition = %led.partition, %error, "coordinator append failed; reloading");
-                    drop(performing);
-                    // Nobody sends; it ends when the last one has let go.
-                    performed.recv().await;
-                    tokio::time::sleep(RELOAD_PAUSE).await;
-                }
-                Ended::Stopped | Ended::Deposed => return,
-            }
-        }
-    };
     tokio::spawn(async move {
+        let requests = &mut queue;
+        let work = async move {
+            loop {
+                let mut machine = make();
+                let begun = tokio::time::Instant::now();
+                if let Err(error) = load(&led.partition, &codec, &mut machine).await {
+                    if matches!(error, PartitionError::Closed) {
+                        // Its topic was deleted, or the broker stops: nobody opens this log again.
+                        return;
+                    }
+                    error!(partition = %led.partition, %error, "coordinator failed to load its log; retrying");
+                    // Whoever waits is told now (their receivers fail) instead of when their clients lose patience.
+                    while requests.try_recv().is_ok() {}
+                    if requests.is_closed() {
+                        return;
+                    }
+                    tokio::time::sleep(RELOAD_PAUSE).await;
+                    continue;
+                }
+                loaded(&mut machine, clock.now(), begun.elapsed());
+                let (held, mut performed) = mpsc::channel(1);
+                let performing = Performing { _held: held };
+                let perform = |effect| perform(effect, &door, performing.clone());
+                match Shell::new((&led, &term_of_work), &clock, &codec, machine, &perform).run(requests).await {
+                    Ended::AppendFailed(error) => {
+                        warn!(partition = %led.partition, %error, "coordinator append failed; reloading");
+                        drop(performing);
+                        // Nobody sends; it ends when the last one has let go.
+                        performed.recv().await;
+                        tokio::time::sleep(RELOAD_PAUSE).await;
+                    }
+                    Ended::Stopped | Ended::Deposed => return,
+                }
+            }
+        };
         // Whoever still waits for an answer hears that the term is over when the work is dropped.
         tokio::select! {
             () = work => {}
             () = term.ended() => {}
         }
+        // Dropping the receiver would miss a request that is being sent at this moment, and its client would wait forever.
+        queue.close();
+        while queue.recv().await.is_some() {}
     });
     coordinator
 }

@@ -165,6 +165,18 @@ async fn whoever_waits_when_its_term_ends_hears_that_another_coordinates() {
 }
 
 #[tokio::test]
+async fn a_request_that_is_sent_while_the_coordinator_stops_is_failed() {
+    let rig = Rig::new(0);
+    let coordinator = start(&rig);
+    let permit = coordinator.requests.reserve().await.unwrap();
+    coordinator.term.end();
+    timeout(DEADLINE, coordinator.requests.closed()).await.unwrap();
+    let (sender, response) = oneshot::channel();
+    permit.send(Submission::Request(1, sender));
+    assert!(timeout(DEADLINE, response).await.expect("the request was left in the queue").is_err());
+}
+
+#[tokio::test]
 async fn it_ends_when_the_log_is_another_leaders() {
     let rig = Rig::new(0);
     let coordinator = start(&rig);
