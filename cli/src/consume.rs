@@ -1,7 +1,7 @@
 //! Reading topics: records become lines of standard output.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,6 +11,7 @@ use client::{
     list_offsets,
 };
 use readable::{Coordinator, Filter, Part, Sought, csv};
+use schemas::LogicalScope;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::admin::available;
@@ -139,15 +140,20 @@ pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, mut decoder: Deco
         }
         say_data(csv::HEAD)?;
     }
+    let scope = if io::stdout().is_terminal() { LogicalScope::All } else { LogicalScope::Decimals };
     let mut write = |out: &mut dyn Write, record: &FetchedRecord| {
-        let decoded = match Coordinator::of_topic(&record.topic) {
-            Some(coordinator) => of_coordinator(coordinator, record),
-            None => decoder.decoded(record)?,
+        let mut decode = |scope| match Coordinator::of_topic(&record.topic) {
+            Some(coordinator) => Ok(of_coordinator(coordinator, record)),
+            None => decoder.decoded(record, scope),
         };
-        let shown = decoded.as_ref().unwrap_or(record);
-        if args.filter.as_ref().is_some_and(|filter| !filter.matches(&sought(shown))) {
+        // A filter sees what it would see in the console.
+        if let Some(filter) = &args.filter
+            && !filter.matches(&sought(decode(LogicalScope::All)?.as_ref().unwrap_or(record)))
+        {
             return Ok(false);
         }
+        let decoded = decode(scope)?;
+        let shown = decoded.as_ref().unwrap_or(record);
         match is_csv {
             true => write_row(out, record, decoded.as_ref())?,
             false => write_record(out, &args.print, shown)?,

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::cmp::Ordering;
 
+use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, Timelike};
 use serde_json::{Number, Value};
 
 use crate::filter::{Condition, Filter, Operator, PartName, Place, Step};
@@ -188,13 +189,28 @@ fn order(json: &Value, literal: &Value) -> Option<Ordering> {
     match (json, literal) {
         (Value::Number(a), Value::Number(b)) => order_of_numbers(a, b),
         (Value::String(a), Value::String(b)) => Some(a.cmp(b)),
-        // Protobuf's JSON has long numbers in quotes.
-        (Value::String(a), Value::Number(b)) => order_of_numbers(&a.parse().ok()?, b),
+        // Protobuf's JSON has long numbers in quotes, and Avro's dates and times are numbers that are shown as text.
+        (Value::String(a), Value::Number(b)) => {
+            order_of_numbers(&a.parse().ok().or_else(|| stored_time(a).map(Number::from))?, b)
+        }
         (a, b) => (a == b).then_some(Ordering::Equal),
     }
 }
 
 /// Whole numbers exactly: ids are longer than a float can tell apart.
+/// The number behind an Avro date or time: days for a date, otherwise the unit of its 3, 6 or 9 fraction digits.
+fn stored_time(text: &str) -> Option<i64> {
+    let Some((time, fraction)) = text.strip_suffix('Z').unwrap_or(text).split_once('.') else {
+        return Some((text.parse::<NaiveDate>().ok()? - DateTime::UNIX_EPOCH.date_naive()).num_days());
+    };
+    let digits = [3, 6, 9].into_iter().find(|digits| *digits as usize == fraction.len())?;
+    let seconds = match time.parse::<NaiveDateTime>() {
+        Ok(time) => time.and_utc().timestamp(),
+        Err(_) => time.parse::<NaiveTime>().ok()?.num_seconds_from_midnight().into(),
+    };
+    seconds.checked_mul(10_i64.pow(digits))?.checked_add(fraction.parse::<u32>().ok()?.into())
+}
+
 fn order_of_numbers(a: &Number, b: &Number) -> Option<Ordering> {
     match (a.as_i128(), b.as_i128()) {
         (Some(a), Some(b)) => Some(a.cmp(&b)),
@@ -215,6 +231,15 @@ mod tests {
         let key = key.map(|text| Part::new(text.as_bytes(), None));
         let value = value.map(|text| Part::new(text.as_bytes(), None));
         Filter::parse(filter).unwrap().matches(&Sought { key, value, headers })
+    }
+
+    #[test]
+    fn avro_dates_and_times_compare_with_text_and_with_their_stored_numbers() {
+        let value = r#"{"day":"1970-01-03","at":"2023-11-14T22:13:20.001Z","local":"1969-12-31T23:59:59.999999","time":"00:01:00.500"}"#;
+        for filter in ["$.day == 2", "$.at == 1700000000001", "$.at > '2023-11'", "$.local == -1", "$.time == 60500"] {
+            assert!(finds(filter, None, Some(value)), "{filter}");
+        }
+        assert!(!finds("$.at > 1700000000001", None, Some(value)));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{Budget, Invalid, Kind, Schema};
+use crate::{Budget, Invalid, Kind, LogicalScope, Schema};
 
 /// What stands before a number of four bytes, and the payload behind it.
 const MAGIC: u8 = 0;
@@ -85,9 +85,9 @@ impl Framed<'_> {
     ///
     /// # Errors
     /// When it was not written with this schema, or exceeds the budget.
-    pub fn decode_logical(&self, schema: &Schema, budget: &Budget) -> Result<String, Invalid> {
+    pub fn decode_logical(&self, schema: &Schema, budget: &Budget, scope: LogicalScope) -> Result<String, Invalid> {
         let (indexes, payload) = self.message(schema)?;
-        schema.decode_logical(&indexes, payload, budget)
+        schema.decode_logical(&indexes, payload, budget, scope)
     }
 
     /// The Protobuf message indexes and the payload after them. The indexes are empty for the first message, and for other formats.

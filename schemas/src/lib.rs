@@ -14,6 +14,7 @@ mod tags;
 
 use std::fmt;
 
+pub use avro::LogicalScope;
 pub use budget::{Budget, allocation_bytes};
 pub use tags::{Entity, Tagged};
 
@@ -269,9 +270,15 @@ impl Schema {
     ///
     /// # Errors
     /// When the payload was not written with this schema, or exceeds the budget.
-    pub fn decode_logical(&self, indexes: &[usize], payload: &[u8], budget: &Budget) -> Result<String, Invalid> {
+    pub fn decode_logical(
+        &self,
+        indexes: &[usize],
+        payload: &[u8],
+        budget: &Budget,
+        scope: LogicalScope,
+    ) -> Result<String, Invalid> {
         match self {
-            Schema::Avro(schema) => schema.decode_logical(payload, budget),
+            Schema::Avro(schema) => schema.decode_logical(payload, budget, scope),
             _ => self.decode_within(indexes, payload, budget),
         }
     }

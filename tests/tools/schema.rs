@@ -127,6 +127,21 @@ fn records_are_written_and_printed_by_their_schemas() {
 }
 
 #[test]
+fn piped_output_has_readable_decimals_and_keeps_timestamps_as_numbers() {
+    let (broker, files) = (Broker::start(&[]), Files::new());
+    let schema = json!({"type": "record", "name": "Payment", "fields": [
+        {"name": "amount", "type": {"type": "bytes", "logicalType": "decimal", "precision": 6, "scale": 2}},
+        {"name": "at", "type": {"type": "long", "logicalType": "timestamp-millis"}},
+    ]});
+    let schema = files.write("payment.avsc", &schema.to_string());
+    let line = "{\"amount\":19.90,\"at\":1700000000001}\n";
+    broker.run_with(&["produce", "payments", "--schema", &schema], line);
+    for filter in ["$.amount > 10", "$.at == 1700000000001", "$.at > '2023-11-14'"] {
+        assert_eq!(broker.run(&["consume", "payments", "-e", "--filter", filter]), line, "{filter}");
+    }
+}
+
+#[test]
 fn versions_are_compared_and_deleted_and_levels_are_set() {
     let (broker, files) = (Broker::start(&[]), Files::new());
     let (id, note) = (files.write("id.avsc", ID), files.write("note.avsc", ID_AND_NOTE));

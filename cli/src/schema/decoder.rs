@@ -6,7 +6,7 @@ use std::io;
 use bytes::Bytes;
 use client::{FetchedRecord, Target};
 use schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, framed};
-use schemas::{Budget, Schema};
+use schemas::{Budget, LogicalScope, Schema};
 use serde::Deserialize;
 
 use super::discovery::discover;
@@ -60,10 +60,10 @@ impl Decoder {
     ///
     /// # Errors
     /// When a registry that somebody has named does not answer.
-    pub(crate) fn decoded(&mut self, record: &FetchedRecord) -> io::Result<Option<FetchedRecord>> {
+    pub(crate) fn decoded(&mut self, record: &FetchedRecord, scope: LogicalScope) -> io::Result<Option<FetchedRecord>> {
         let mut decoded = None;
         for part in [Part::Key, Part::Value] {
-            let Some((_, json)) = self.decode(record, part, true)? else { continue };
+            let Some((_, json)) = self.decode(record, part, Some(scope))? else { continue };
             let decoded = decoded.get_or_insert_with(|| record.clone());
             let place = if part == Part::Key { &mut decoded.key } else { &mut decoded.value };
             *place = Some(Bytes::from(json));
@@ -76,15 +76,15 @@ impl Decoder {
     /// # Errors
     /// When a registry that somebody has named does not answer.
     pub(crate) fn part(&mut self, record: &FetchedRecord, part: Part) -> io::Result<Option<(SchemaId, String)>> {
-        self.decode(record, part, false)
+        self.decode(record, part, None)
     }
 
-    /// `is_logical` renders Avro logical types, which Confluent's console consumer does not.
+    /// Without a `scope`, Avro logical types keep their raw form, as in Confluent's console consumer.
     fn decode(
         &mut self,
         record: &FetchedRecord,
         part: Part,
-        is_logical: bool,
+        scope: Option<LogicalScope>,
     ) -> io::Result<Option<(SchemaId, String)>> {
         let Some(payload) = part.of(record) else { return Ok(None) };
         let header =
@@ -96,7 +96,11 @@ impl Decoder {
         }
         let Some(Some(schema)) = self.schemas.get(&id) else { return Ok(None) };
         let budget = Budget::for_tool(framed.payload_bytes());
-        match if is_logical { framed.decode_logical(schema, &budget) } else { framed.decode_within(schema, &budget) } {
+        let decoded = match scope {
+            Some(scope) => framed.decode_logical(schema, &budget, scope),
+            None => framed.decode_within(schema, &budget),
+        };
+        match decoded {
             Ok(json) => Ok(Some((id, json))),
             Err(why) => {
                 let (topic, partition, offset) = (&record.topic, record.partition, record.offset);
@@ -237,9 +241,9 @@ mod tests {
         let (registry, asked) = registry(&answers, true);
         let mut decoder = Decoder::new(Some(registry));
         for _ in 0..3 {
-            let decoded = decoder.decoded(&record(NAMES_ONE)).unwrap().unwrap();
+            let decoded = decoder.decoded(&record(NAMES_ONE), LogicalScope::All).unwrap().unwrap();
             assert_eq!(decoded.value.as_deref(), Some(&b"\"x\""[..]));
-            assert_eq!(decoder.decoded(&record(&[0, 0, 0, 0, 9, 1])).unwrap(), None);
+            assert_eq!(decoder.decoded(&record(&[0, 0, 0, 0, 9, 1]), LogicalScope::All).unwrap(), None);
         }
         assert_eq!(asked.iter().count(), 2);
     }
@@ -249,11 +253,11 @@ mod tests {
         let (stranger, asked) = registry(&[(404, "<html>")], false);
         let mut decoder = Decoder::new(Some(stranger));
         for _ in 0..3 {
-            assert_eq!(decoder.decoded(&record(NAMES_ONE)).unwrap(), None);
+            assert_eq!(decoder.decoded(&record(NAMES_ONE), LogicalScope::All).unwrap(), None);
         }
         assert_eq!((asked.iter().count(), decoder.has_complained), (1, false));
         let (named, _) = registry(&[(404, "<html>")], true);
-        let refused = Decoder::new(Some(named)).decoded(&record(NAMES_ONE)).unwrap_err().to_string();
+        let refused = Decoder::new(Some(named)).decoded(&record(NAMES_ONE), LogicalScope::All).unwrap_err().to_string();
         assert!(refused.contains("cannot reach the Schema Registry") && refused.contains("--registry"), "{refused}");
     }
 
@@ -263,7 +267,7 @@ mod tests {
         let mut decoder = Decoder::new(Some(registry));
         for id in 0..=255 {
             let value: &[u8] = Box::leak(Box::new([0, 0, 0, 0, id, 1]));
-            assert_eq!(decoder.decoded(&record(value)).unwrap(), None);
+            assert_eq!(decoder.decoded(&record(value), LogicalScope::All).unwrap(), None);
         }
         assert_eq!(asked.iter().count(), STRANGERS_MAX);
     }

@@ -37,16 +37,34 @@ pub(super) enum Logical {
     Binary(Binary),
 }
 
+/// Which of Avro's logical types are decoded to their readable form.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LogicalScope {
+    #[default]
+    All,
+    /// For output that scripts parse, in which dates and times must stay numbers.
+    Decimals,
+}
+
 /// Caches the logical type of each type: finding it scans the type's properties, and a schema can have thousands.
 #[derive(Default)]
-pub(super) struct LogicalTypes(HashMap<TypeId, Option<Logical>>);
+pub(super) struct LogicalTypes {
+    scope: LogicalScope,
+    cache: HashMap<TypeId, Option<Logical>>,
+}
 
 impl LogicalTypes {
+    pub(super) fn new(scope: LogicalScope) -> LogicalTypes {
+        LogicalTypes { scope, cache: HashMap::new() }
+    }
+
     pub(super) fn of(&mut self, types: &Types, id: TypeId) -> Option<Logical> {
         if types[id].properties.is_empty() {
             return None;
         }
-        *self.0.entry(id).or_insert_with(|| find(types, id))
+        let logical = (*self.cache.entry(id).or_insert_with(|| find(types, id)))?;
+        (self.scope == LogicalScope::All || matches!(logical, Logical::Binary(Binary::Decimal { .. })))
+            .then_some(logical)
     }
 }
 
@@ -191,7 +209,7 @@ mod tests {
     }
 
     fn readable(schema: &Schema, payload: &[u8]) -> String {
-        schema.decode_logical(&[], payload, &Budget::for_input(payload.len())).unwrap()
+        schema.decode_logical(&[], payload, &Budget::for_input(payload.len()), super::LogicalScope::All).unwrap()
     }
 
     #[test]

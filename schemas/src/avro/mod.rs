@@ -24,6 +24,7 @@ mod types;
 
 use crate::tags::{Change, Tagged};
 use crate::{Budget, Difference, Import, Invalid, Strictness, allocation_bytes, imports_heap_bytes, input_bytes};
+pub use logical_json::LogicalScope;
 use logical_json::LogicalTypes;
 use parse::Parser;
 use types::{TypeId, Types};
@@ -97,8 +98,13 @@ impl Schema {
         decode::json(&self.types, self.root, payload, budget.limit_bytes(), None)
     }
 
-    pub(crate) fn decode_logical(&self, payload: &[u8], budget: &Budget) -> Result<String, Invalid> {
-        decode::json(&self.types, self.root, payload, budget.limit_bytes(), Some(LogicalTypes::default()))
+    pub(crate) fn decode_logical(
+        &self,
+        payload: &[u8],
+        budget: &Budget,
+        scope: LogicalScope,
+    ) -> Result<String, Invalid> {
+        decode::json(&self.types, self.root, payload, budget.limit_bytes(), Some(LogicalTypes::new(scope)))
     }
 
     pub(crate) fn encode(&self, json: &str, budget: &Budget) -> Result<Vec<u8>, Invalid> {

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use protocol::records::Record;
 use readable::csv::Cell;
 use readable::{Coordinator, Part, hex, text};
-use schemas::Budget;
 use schemas::framing::{Framed, KEY_HEADER, SchemaId, VALUE_HEADER, framed};
+use schemas::{Budget, LogicalScope};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use crate::access::{Access, Caller};
@@ -127,7 +127,7 @@ impl<'d> Decoder<'d> {
             ));
         }
         let failed = |error| format!("cannot decode with schema {id}: {error}");
-        let json = framed.decode_logical(&schema, &Budget::for_input(size_bytes)).map_err(failed)?;
+        let json = framed.decode_logical(&schema, &Budget::for_input(size_bytes), LogicalScope::All).map_err(failed)?;
         let (message_indexes, _) = framed.message(&schema).map_err(failed)?;
         Ok(Decoded { kind: schema.kind().name(), json, message_indexes })
     }
