@@ -24,3 +24,4 @@ pub use sources::{Source, SourceError, read_file, read_path, read_small, read_st
 pub use text::{decode, is_blank, is_utf16, lines, without_blank_end};
 pub use topics::{Declared, Found, Place, read};
 pub use users::{DeclaredLogin, DeclaredRule, DeclaredUser, FoundUser, SecretText, read_users};
+pub use values::canonical;

@@ -103,8 +103,19 @@ pub(crate) fn describe_broker(source: &ConfigSource, image: &Image, node_id: i32
     };
     let is_shown = |key: &&'static ConfigKey| !is_optional(key) || !layers.values(key).is_empty();
     let unread = unread::rows(&layers.names());
-    let derived = source.checks_node_addresses.then(node_authentication_row);
+    let derived = source.checks_node_addresses.then(node_authentication_row).into_iter().chain(user_names_row(source));
     table::broker_keys().filter(is_shown).map(describe).chain(of_listeners).chain(unread).chain(derived).collect()
+}
+
+/// Not a setting: `ottla acl check` and `ottla user` read it, because the value of `ottla.users` is secret.
+fn user_names_row(source: &ConfigSource) -> Option<DescribedConfig> {
+    let names: Vec<&str> = source.accounts.users.keys().map(String::as_str).collect();
+    source.accounts.are_owners.then(|| DescribedConfig {
+        name: "ottla.users.names".into(),
+        value: Some(names.join(";")),
+        documentation: Some("The users defined in `ottla.users` and `ottla.users.file`, separated by semicolons."),
+        ..node_authentication_row()
+    })
 }
 
 /// Not a setting: `ottla doctor` reads it.
