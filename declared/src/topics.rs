@@ -561,9 +561,12 @@ metadata: {name: web}
             assert!(place.line == line && reason.contains(words) && b.name == "b", "{text}{found:?}");
         }
         let old = "apiVersion: kafka.strimzi.io/v1alpha1\nkind: KafkaTopic\n";
-        for (text, words) in
-            [(old, "v1alpha1 is not supported"), ("a: 1\n", "neither"), ("text\n", "neither"), ("[", "")]
-        {
+        for (text, words) in [
+            (old, "v1alpha1 is not supported"),
+            ("a: 1\n", "expected an object"),
+            ("text\n", "expected an object"),
+            ("[", ""),
+        ] {
             let found = read_file("f", text);
             assert!(
                 matches!(found.as_slice(), [Found::Bad { reason, .. }] if reason.contains(words)),

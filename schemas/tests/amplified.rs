@@ -104,5 +104,5 @@ fn a_record_is_written_by_a_schema_with_thousands_of_patterns() {
     let (peak, written) = peak_bytes(|| schema.encode(&[], r#"{"p2999_a":1}"#));
     assert_eq!(written.unwrap(), br#"{"p2999_a":1}"#);
     assert!(peak < 6 * MIB, "{peak}");
-    assert!(schema.encode(&[], r#"{"p2999_a":"x"}"#).unwrap_err().0.contains("a number was expected"));
+    assert!(schema.encode(&[], r#"{"p2999_a":"x"}"#).unwrap_err().0.contains("expected a number"));
 }

@@ -46,6 +46,6 @@ async fn who_has_no_room_lets_others_lead() {
             }
         }
     }
-    nodes.up[&SMALL].await_line(&["WARN", "other brokers lead what this one has led"]);
+    nodes.up[&SMALL].await_line(&["WARN", "moved partition leadership to other brokers"]);
     nodes.until(1, TOPIC, |seen| seen.iter().all(|partition| ![SMALL, -1].contains(&partition.leader))).await;
 }

@@ -77,8 +77,8 @@ async fn assert_survives_node_1(mut nodes: Nodes, schema_id: u64) {
         }
     }
     drop(replicated);
-    until_doctor_says(&nodes, 1, "warn", "if node 1 dies: it has the only replica of 1 partition (early-0)").await;
-    until_doctor_says(&nodes, 1, "ok", "if node 2 dies, nothing is lost").await;
+    until_doctor_says(&nodes, 1, "warn", "if node 1 fails: it has the only replica of 1 partition (early-0)").await;
+    until_doctor_says(&nodes, 1, "ok", "if node 2 fails, no data is lost").await;
     create_topic(&cluster, LATE, 1, 3).await;
     let mut writer = producer(&cluster).await;
     send(&mut writer, LATE, 1).await;
@@ -113,7 +113,7 @@ async fn a_node_that_grew_to_three_may_be_lost() {
     let restarted = first.restart_with(&[&list]);
     nodes.up.insert(1, restarted);
     until_doctor_says(&nodes, 1, "warn", "node 2 is listed as a controller but is not a voter yet").await;
-    until_doctor_says(&nodes, 1, "warn", "the schemas and their ids in _schemas").await;
+    until_doctor_says(&nodes, 1, "warn", "schemas in _schemas").await;
     let settings = [&[list.as_str()][..], &FEW_PARTITIONS].concat();
     let nodes = nodes.join(vec![(2, settings.clone()), (3, settings)]);
     until_doctor_says(&nodes, 1, "ok", "voters 1, 2, 3 are caught up").await;

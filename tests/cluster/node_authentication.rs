@@ -14,7 +14,7 @@ use crate::workload::{SETTINGS, Workload};
 
 pub(crate) const SECRET: &str = "ottla.cluster.secret=between-us";
 const REFUSED: &str = "refused a connection to the controller listener";
-const BY_ADDRESS: &str = "does not answer at any of their addresses";
+const BY_ADDRESS: &str = "does not respond at any of their addresses";
 const BY_SECRET: &str = "do not have the same secret";
 const ROLLED_OUT: &str = "the cluster secret is required of every node";
 
@@ -84,7 +84,7 @@ async fn without_a_secret_only_the_configured_nodes_are_admitted() {
     until_logged(&mut nodes, 1, &["WARN", "only by address", "ottla.cluster.secret"]).await;
     assert!(!nodes.node(1).log().contains(REFUSED), "{}", nodes.node(1).log());
     let (fails, report) = doctor(nodes.node(1));
-    assert!(fails && report.contains("FAIL  nodes       there is no cluster secret on broker 1, 2, 3"), "{report}");
+    assert!(fails && report.contains("FAIL  nodes       no cluster secret is set on broker 1, 2, 3"), "{report}");
 
     // Node 3 is down, so that the last outsider can claim its id and its address.
     nodes.node(3).stop();
@@ -229,7 +229,7 @@ async fn a_node_with_tls_is_logged_by_a_node_without() {
     use_tls(nodes.node(2), &authority, &authority, "node");
     nodes.start_all();
     until_logged(&mut nodes, 1, &[REFUSED, "the same security protocol", "peer=127."]).await;
-    until_logged(&mut nodes, 2, &[REFUSED, "does not speak TLS", "peer=127."]).await;
+    until_logged(&mut nodes, 2, &[REFUSED, "is not using TLS", "peer=127."]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -241,5 +241,5 @@ async fn a_refused_token_is_logged_although_the_client_only_disconnects() {
     connection.send(&SaslHandshakeRequest { mechanism: "OAUTHBEARER".to_owned() }).await.unwrap();
     connection.send(&SaslAuthenticateRequest { auth_bytes: "n,,\x01auth=Bearer a.b.c\x01\x01".into() }).await.unwrap();
     drop(connection);
-    node.await_line(&["failed authentication: a token is refused", "client=127.0.0.1:"]);
+    node.await_line(&["failed authentication: token rejected", "client=127.0.0.1:"]);
 }

@@ -110,8 +110,8 @@ async fn one_controller_and_one_broker() {
     for line in ["kafkacontroller_activecontrollercount 1\n", "kafkacontroller_activebrokercount 1\n"] {
         assert!(metrics.contains(line), "{line}");
     }
-    until_doctor_says(&nodes, 1, "warn", "if node 9 dies: the metadata quorum loses its majority").await;
-    until_doctor_says(&nodes, 1, "warn", "if node 1 dies: it has the only replica").await;
+    until_doctor_says(&nodes, 1, "warn", "if node 9 fails: the metadata quorum would lose its majority").await;
+    until_doctor_says(&nodes, 1, "warn", "if node 1 fails: it has the only replica").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -151,7 +151,7 @@ async fn three_controllers_tolerate_the_loss_of_the_active_one() {
     nodes.kill(active);
     let other = if active == 8 { 9 } else { 8 };
     until_doctor_says(&nodes, 3, "warn", &format!("voter {active} is down")).await;
-    until_doctor_says(&nodes, 3, "warn", &format!("if node {other} dies: the metadata quorum loses")).await;
+    until_doctor_says(&nodes, 3, "warn", &format!("if node {other} fails: the metadata quorum would lose")).await;
     create_topic(&cluster, "after", 1, 3).await;
     let described = tool(&nodes, 2, &["cluster"]);
     assert_eq!(described["voters"].as_array().unwrap().len(), 3, "{described}");

@@ -16,7 +16,7 @@ async fn who_cannot_write_lets_others_lead() {
     let goes_on_without = |seen: &[Seen]| seen.iter().all(|partition| partition.isr.len() == 2 && partition.leader > 0);
     nodes.until(sick % 3 + 1, TOPIC, goes_on_without).await;
     nodes.until_replaced(sick, TOPIC).await;
-    nodes.up[&sick].await_line(&["WARN", "other brokers go on without this one"]);
+    nodes.up[&sick].await_line(&["WARN", "these partitions failed over to other brokers"]);
     fault.end();
     // What its disk has, a restart finds out.
     nodes.kill(sick);

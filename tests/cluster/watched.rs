@@ -89,7 +89,7 @@ async fn lost_brokers_are_told_of_until_they_are_back() {
     let all = sum(&nodes, &format!("{CONTROLLER}_globalpartitioncount"));
     assert!(all >= 3.0);
     until_served_by(&nodes, 3.0, all).await;
-    assert!(finding(&nodes, "ok", "cluster").contains("3 brokers serve"));
+    assert!(finding(&nodes, "ok", "cluster").contains("3 brokers are active"));
     assert!(sum(&nodes, &format!("{FETCHERS}_minfetchrate")) > 0.0);
 
     nodes.kill(3);
@@ -98,11 +98,11 @@ async fn lost_brokers_are_told_of_until_they_are_back() {
     until_counted(&nodes, "kafka_controller_controllerstats_leaderelectionrateandtimems_count", 1.0).await;
     assert_eq!(sum(&nodes, "kafka_controller_controllerstats_uncleanleaderelections_total"), 0.0);
     let missing = finding(&nodes, "warn", "cluster");
-    assert!(missing.contains("broker 3 does not serve"), "{missing}");
+    assert!(missing.contains("broker 3 is fenced"), "{missing}");
     let danger = finding(&nodes, "warn", "partitions");
-    assert!(danger.contains("broker 3 is away") && danger.contains("; cure: start broker 3 again"), "{danger}");
+    assert!(danger.contains("broker 3 is down") && danger.contains("; fix: restart broker 3"), "{danger}");
     let shown = tool(&nodes, &["cluster"]);
-    assert!(shown.contains("fenced") && shown.contains("broker 3 is away"), "{shown}");
+    assert!(shown.contains("fenced") && shown.contains("broker 3 is down"), "{shown}");
 
     // One of three is no majority.
     nodes.kill(2);
@@ -110,12 +110,16 @@ async fn lost_brokers_are_told_of_until_they_are_back() {
         .await;
     until(&nodes, &[("kafka_server_raftmetrics_current_leader".to_owned(), -1.0)]).await;
     let ready = get(&nodes.up[&1].http_address(), "/readyz");
-    assert!(ready.status == 503 && ready.body.contains("no majority of the nodes 1, 2, 3"), "{}", ready.body);
-    assert!(finding(&nodes, "FAIL", "cluster").contains("there is no controller"));
+    assert!(
+        ready.status == 503 && ready.body.contains("cannot reach a majority of the nodes 1, 2, 3"),
+        "{}",
+        ready.body
+    );
+    assert!(finding(&nodes, "FAIL", "cluster").contains("the controller quorum has no leader"));
 
     nodes.restart_all();
     nodes.until_in_sync(1, TOPIC).await;
     until_served_by(&nodes, 3.0, all).await;
     until_counted(&nodes, &format!("{REPLICAS}_isrexpands_total"), 1.0).await;
-    assert!(finding(&nodes, "ok", "partitions").contains("each with its leader and in sync"));
+    assert!(finding(&nodes, "ok", "partitions").contains("have a leader and a full ISR"));
 }

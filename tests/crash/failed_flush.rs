@@ -55,7 +55,7 @@ async fn one_failed_flush_stops_the_whole_directory() {
         assert_eq!(found.records[0].value.as_deref(), Some(&b"before"[..]), "what is there can be read");
     }
     assert_eq!(log_dir_error(&cluster).await, ErrorCode::KAFKA_STORAGE_ERROR);
-    broker.await_line(&["ERROR", "hit-0", "flushing failed", "Check the disk (dmesg), then restart"]);
+    broker.await_line(&["ERROR", "hit-0", "flush failed", "check the disk (dmesg), then restart"]);
     let log = broker.log();
     let errors: Vec<&str> = log.lines().filter(|line| line.contains("ERROR")).collect();
     assert_eq!(errors.len(), 1, "it is said once: {errors:#?}");
@@ -87,7 +87,7 @@ async fn a_failed_flush_of_the_metadata_log_ends_the_broker() {
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
     let answer = cluster.any().await.unwrap().send(&request).await;
     assert!(answer.is_err() || answer.unwrap().topics[0].error_code.is_error(), "nothing was decided");
-    broker.await_line(&["ERROR", "the metadata log cannot be written", "check the disk (dmesg)"]);
+    broker.await_line(&["ERROR", "failed to write the metadata log", "check the disk (dmesg)"]);
     broker.await_line(&["ERROR", "the metadata log stopped"]);
     // It ends by itself, and strace with it.
     assert_eq!(broker.stop().code(), Some(1), "whoever watches over it must see that it failed");

@@ -78,7 +78,7 @@ async fn after_a_failed_flush_nothing_is_acknowledged_until_a_restart() {
     let (mut broker, cluster, file) = prepared().await;
     let Some(fault) = Fault::begin(&broker, "fdatasync,fsync:error=EIO", Some(&file)) else { return };
     assert_refused(&cluster).await;
-    broker.await_line(&["ERROR", "sick-0", "flushing failed", "until the broker is restarted"]);
+    broker.await_line(&["ERROR", "sick-0", "flush failed", "until the broker restarts"]);
     fault.end();
     for _ in 0..3 {
         assert_refused(&cluster).await;

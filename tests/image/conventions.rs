@@ -146,7 +146,7 @@ fn a_command_of_wurstmeister_is_refused_loudly() {
     let container = Container::run(image, &Wanted { environment: &environment, ..Wanted::default() });
     assert_eq!(container.wait_for_end(), 1);
     let (_, err) = container.logs();
-    assert!(err.contains("HOSTNAME_COMMAND is refused") && err.contains("KAFKA_ADVERTISED_HOST_NAME"), "{err}");
+    assert!(err.contains("HOSTNAME_COMMAND is not supported") && err.contains("KAFKA_ADVERTISED_HOST_NAME"), "{err}");
 }
 
 #[test]

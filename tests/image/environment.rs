@@ -112,7 +112,7 @@ fn what_compose_files_say_of_a_cluster_of_one_is_accepted() {
     container.round_trip("localhost:9092");
     container.round_trip("localhost:9095");
     let (_, err) = container.logs();
-    assert!(err.contains("some.new.key (environment variable KAFKA_SOME_NEW_KEY) is not known and ignored"), "{err}");
+    assert!(err.contains("some.new.key (environment variable KAFKA_SOME_NEW_KEY) is unknown and ignored"), "{err}");
     // An empty host is the address that the client came by, which it can reach; Kafka's images say the machine's name.
     let told = container.sh("ottla cluster -o json -b 127.0.0.1:9092");
     assert!(told.contains("\"127.0.0.1\""), "{told}");
@@ -131,12 +131,12 @@ fn what_would_only_look_protected_stops_the_start() {
         ("KAFKA_SSL_KEY_CREDENTIALS", "creds", "ssl.key.credentials"),
         ("KAFKA_SASL_ENABLED_MECHANISMS", "PLAIN", "sasl.enabled.mechanisms"),
         ("KAFKA_CLIENT_USERS", "user", "KAFKA_CLIENT_USERS"),
-        ("KAFKA_INTER_BROKER_PASSWORD", "x", "no listener has SASL"),
+        ("KAFKA_INTER_BROKER_PASSWORD", "x", "no listener uses SASL"),
         ("KAFKA_LISTENERS", "SASL_PLAINTEXT://:9092", "sasl.enabled.mechanisms"),
         ("KAFKA_LISTENERS", "SSL://:9092", "ssl.keystore.location"),
         ("KAFKA_PROCESS_ROLES", "brain", "process.roles"),
         ("KAFKA_CONTROLLER_QUORUM_VOTERS", "1@a:9093,1@b:9093", "controller.quorum.voters"),
-        ("KAFKA_CONTROLLER_QUORUM_VOTERS", "1@a:9093,2@b:9093", "set node.id"),
+        ("KAFKA_CONTROLLER_QUORUM_VOTERS", "1@a:9093,2@b:9093", "set a unique node.id"),
         ("CUSTOM_INIT_SCRIPT", "echo x", "CUSTOM_INIT_SCRIPT"),
         ("BROKER_ID_COMMAND", "echo 1", "BROKER_ID_COMMAND"),
     ] {

@@ -77,7 +77,7 @@ fn too_little_memory_is_refused_with_the_number() {
     let container = Container::run(image, &Wanted { options: &options, ..Wanted::default() });
     assert_eq!(container.wait_for_end(), 1);
     let (_, err) = container.logs();
-    assert!(err.contains("may use 25165824 bytes") && err.contains("needs 33554432"), "{err}");
+    assert!(err.contains("is limited to 25165824 bytes") && err.contains("needs 33554432"), "{err}");
 }
 
 #[test]

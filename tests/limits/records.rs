@@ -137,7 +137,7 @@ fn the_console_writes_by_a_schema_with_many_patterns() {
     };
     assert_eq!(write(20).status, 200);
     let all = write(3000);
-    assert!(all.status == 200 || all.body.contains("takes too long"), "{}", all.body);
+    assert!(all.status == 200 || all.body.contains("validation is too expensive"), "{}", all.body);
     broker.check("patterns");
 }
 

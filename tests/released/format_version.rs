@@ -26,7 +26,7 @@ fn a_newer_format_is_refused_with_the_cure_and_left_alone() {
     let log = String::from_utf8(output.stderr).unwrap();
     let errors: Vec<&str> = log.lines().filter(|line| line.contains("ERROR")).collect();
     assert_eq!(errors.len(), 1, "{log}");
-    for words in ["is in format 3", "knows formats up to 2", "Start the release that wrote it or a later one"] {
+    for words in ["is in format 3", "supports formats up to 2", "Start the release that wrote it or a later one"] {
         assert!(errors[0].contains(words), "{}", errors[0]);
     }
     assert_eq!(files(&data), before);

@@ -59,14 +59,14 @@ fn what_would_only_look_as_if_it_obeyed_stops_the_start() {
     let log = refused(&["--set", "listeners=SSL://127.0.0.1:0"]);
     assert!(log.contains("ssl.keystore.location is not set"), "{log}");
     let log = refused(&["--set", "ssl.keystore.location=/x"]);
-    assert!(log.contains("protects nothing"), "{log}");
+    assert!(log.contains("provides no protection"), "{log}");
 }
 
 #[tokio::test]
 async fn a_setting_without_consequence_is_warned_about_by_name() {
     let broker = BrokerProcess::start(&["num.io.threads=8", "no.such.key=1"]);
     broker.await_line(&["WARN", "num.io.threads", "no effect"]);
-    broker.await_line(&["WARN", "no.such.key", "not known"]);
+    broker.await_line(&["WARN", "no.such.key", "is unknown"]);
 }
 
 #[tokio::test]

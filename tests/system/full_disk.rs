@@ -76,7 +76,7 @@ async fn producers_wait_for_space_and_get_it_back() {
     let answer = connection.send(&request).await.unwrap();
     assert_eq!(answer.responses[0].error_code, ErrorCode::NONE, "deleting goes on");
     producer.send("kept", 0, &[record("b")]).await.expect("there is space again");
-    broker.await_line(&["INFO", "there is space again"]);
+    broker.await_line(&["INFO", "disk space recovered"]);
     assert_eq!(values(&cluster, "kept", 0).await, ["a", "b"]);
 }
 

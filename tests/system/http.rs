@@ -113,7 +113,7 @@ fn a_port_that_was_asked_for_is_needed_and_the_usual_one_is_not() {
     }
     broker.kill().unwrap();
     broker.wait().unwrap();
-    assert!(log.contains("no health and no metrics") && log.contains("ottla.http.listener"), "{log}");
+    assert!(log.contains("health checks and metrics are disabled") && log.contains("ottla.http.listener"), "{log}");
 }
 
 #[test]

@@ -169,7 +169,7 @@ fn http_accepts_no_credentials_that_the_kafka_listeners_would_refuse() {
             .map(|headers| request(&address, "GET /subjects", headers).status)
     };
     assert_eq!(statuses(bearer("*")), [401, 401]);
-    broker.await_line(&["failed authentication", "called *", "client=127.0.0.1:"]);
+    broker.await_line(&["failed authentication", "* is not a valid user name", "client=127.0.0.1:"]);
     assert_eq!(statuses(basic("everywhere")), [200, 200]);
     assert_eq!(statuses(basic("local")), [200, 401]);
     assert_eq!(statuses(bearer("ann")), [200, 401]);

@@ -137,7 +137,7 @@ fn what_clients_say_is_cut_and_stays_on_its_line() {
     }
     let log = broker.log();
     assert!(scrape(&broker).0["ottla_log_lines_left_out_total"] > 0.0);
-    let lines: Vec<&str> = log.lines().filter(|line| line.contains("this API is not served")).collect();
+    let lines: Vec<&str> = log.lines().filter(|line| line.contains("unsupported API;")).collect();
     assert!(lines.len() >= 50 && lines.len() < STRANGERS, "{} lines", lines.len());
     assert!(lines.iter().all(|line| line.contains("forged") && line.len() < 5000), "{}", lines[0].len());
     assert!(!log.lines().any(|line| line.starts_with("2026 ERROR")), "a client writes lines of its own");

@@ -38,7 +38,7 @@ fn schemas_outlive_crashes_and_accidents() {
     let alter = ["kafka-configs", "--alter", "--entity-type", "topics", "--entity-name", "_schemas"];
     for change in [["--add-config", "cleanup.policy=delete"], ["--delete-config", "cleanup.policy"]] {
         let altered = tool(&broker, &[&alter[..], &change].concat());
-        assert!(altered.contains("keeps every schema for ever"), "{altered}");
+        assert!(altered.contains("must retain schemas indefinitely"), "{altered}");
     }
     assert_eq!(get(&registry(&broker), "/subjects/a-value/versions").body, "[1,2]");
 }
@@ -61,10 +61,10 @@ fn a_topic_may_ask_for_schemas() {
     let created = tool(&broker, &["kafka-topics", "--create", "--topic", "orders", "--config", config]);
     assert!(created.contains("Created topic orders"), "{created}");
     let plain = produce(&broker, "orders", "no schema\n");
-    assert!(plain.contains("does not begin with the id of a schema"), "{plain}");
-    broker.await_line(&["records of orders were refused", "use a serializer"]);
+    assert!(plain.contains("does not start with a schema id"), "{plain}");
+    broker.await_line(&["schema validation rejected records for orders", "use a Schema Registry serializer"]);
     let unknown = produce(&broker, "orders", "\0\0\0\0\u{1}\u{2}a\n");
-    assert!(unknown.contains("has no schema of its value for orders"), "{unknown}");
+    assert!(unknown.contains("the schema id of the value is not registered for orders"), "{unknown}");
     assert_eq!(send(&registry(&broker), "POST", "/subjects/orders-value/versions", SCHEMA).status, 200);
     let known = produce(&broker, "orders", "\0\0\0\0\u{1}\u{2}a\n");
     assert!(!known.contains("schema"), "{known}");

@@ -128,7 +128,7 @@ impl Seen {
 /// The names in COMPAT.md's table of constants, with what is in braces spelled out.
 fn constants() -> BTreeSet<String> {
     let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("COMPAT.md")).unwrap();
-    let (_, table) = text.split_once("| constant with one broker |").expect("COMPAT.md has the table");
+    let (_, table) = text.split_once("| Constant with one broker |").expect("COMPAT.md has the table");
     let rows = table.lines().skip(2).take_while(|line| line.starts_with('|'));
     let cell = |row: &str| row.split('|').nth(1).unwrap().to_owned();
     let names: Vec<String> = rows.map(cell).flat_map(|cell| ticked(&cell)).collect();

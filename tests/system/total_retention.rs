@@ -122,7 +122,7 @@ async fn the_oldest_segments_of_all_topics_go_first() {
     write(&cluster, "middle", 6, now_ms() - 5 * hour_ms).await;
 
     await_total(&broker, &cluster, limit).await;
-    broker.await_line(&["INFO", "too large", "oldest segments are deleted"]);
+    broker.await_line(&["INFO", "total log size exceeded", "deleted the oldest segments"]);
     assert_eq!(start_of(&cluster, "compact").await, 0, "the oldest of all, and not to be deleted");
     assert_eq!(start_of(&cluster, "new").await, 0);
     assert_eq!(start_of(&cluster, "old").await, 4, "all but the active segment");

@@ -286,7 +286,7 @@ fn a_file_is_the_same_however_it_was_saved() {
 fn what_has_no_end_is_no_file_of_settings() {
     let input = ConfigInput { file: Some("/dev/zero".into()), ..ConfigInput::default() };
     let error = ConfigSource::load(&input).unwrap_err().to_string();
-    assert!(error.contains("longer than 1048576 bytes"), "{error}");
+    assert!(error.contains("larger than 1048576 bytes"), "{error}");
 }
 
 /// The compose file of three nodes that Apache's image comes with, and the quick start of a node that knows the others'

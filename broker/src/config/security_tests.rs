@@ -117,9 +117,9 @@ fn half_a_set_up_is_refused_with_what_is_missing() {
                 "{sasl}sasl.enabled.mechanisms=PLAIN\n\
                  listener.name.sasl_plaintext.plain.sasl.jaas.config={PLAIN} user_a=\"${{file:/run/secrets/kafka:a}}\";"
             ),
-            "contains an unresolved",
+            "references a config provider that is not configured",
         ),
-        ("config.providers=file".to_owned(), "write values in place of their ${...}"),
+        ("config.providers=file".to_owned(), "replace its ${...} references with values"),
         (
             "listeners=SASL_SSL://:9092\nlistener.security.protocol.map=CONTROLLER:PLAINTEXT".to_owned(),
             "add SASL_SSL:SASL_SSL to listener.security.protocol.map, or use a name from that map: CONTROLLER",

@@ -320,7 +320,7 @@ async fn who_has_to_log_in_does_so_as_kafkas_clients_do() {
     }
     let refused = ask("/cluster", "first").await;
     assert!(
-        refused.starts_with("HTTP/1.1 403 ") && refused.contains("User:bob does not have the DESCRIBE permission"),
+        refused.starts_with("HTTP/1.1 403 ") && refused.contains("User:bob lacks the DESCRIBE permission"),
         "{refused}"
     );
     store("second").await;

@@ -72,6 +72,13 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
             out.single(&format!("{prefix}_{what}"), Gauge, help, value);
         }
     }
+    write_applied(view, is_leader, out);
+}
+
+/// How much of the metadata log this node has applied.
+fn write_applied(view: &View<'_>, is_leader: bool, out: &mut Exposition<'_>) {
+    let quorum = view.broker.cluster().quorum();
+    let (status, totals) = (quorum.status(), quorum.totals());
     // What is committed is in force everywhere within a moment, but for who is cut off from the controller.
     let lag_ms = if is_leader { 0 } else { view.broker.partitions().out_of_service_ms() };
     let errors = METADATA_ERRORS.get() + view.broker.telemetry().not_in_force.get();

@@ -61,6 +61,9 @@ mod tests {
         assert_eq!(exception(&error), "org.apache.kafka.common.InvalidRecordException: Why.");
         let error = ClientError::check("topic t", ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None).unwrap_err();
         let text = explain(&error.into(), "kafka-any");
-        assert!(text.starts_with("This server does not host this topic-partition.\n  `ottla topic list`"), "{text}");
+        assert!(
+            text.starts_with("This server does not host this topic-partition.\n  run `ottla topic list`"),
+            "{text}"
+        );
     }
 }

@@ -10,7 +10,7 @@ const HOST_NAME: &str = "KAFKA_ADVERTISED_HOST_NAME";
 pub(super) fn lines() -> Vec<String> {
     let mut lines: Vec<String> = rows(&reference::apis()).map(|row| api(&row)).collect();
     let configuration = reference::configuration();
-    let (of_brokers, of_topics) = configuration.split_once("## Topic keys").expect("the page has two parts");
+    let (of_brokers, of_topics) = configuration.split_once("## Topic settings").expect("the page has two parts");
     for row in rows(of_brokers) {
         let variable = variable_of(&row[0]).map(|variable| format!(" variable={variable}"));
         lines.push(setting("broker", &row) + &variable.unwrap_or_default());
@@ -35,7 +35,7 @@ pub(super) fn lines() -> Vec<String> {
 
 /// The cells of Markdown tables.
 fn rows(page: &str) -> impl Iterator<Item = Vec<String>> {
-    let rows = page.lines().filter(|line| line.starts_with("| ") && !line.ends_with("| meaning |"));
+    let rows = page.lines().filter(|line| line.starts_with("| ") && !line.ends_with("| Description |"));
     let cells = |row: &str| row.split('|').skip(1).map(|cell| cell.trim().replace('`', "")).collect();
     rows.filter(|line| !line.starts_with("| API ")).map(cells)
 }
@@ -45,11 +45,14 @@ fn api(row: &[String]) -> String {
     format!("api {}: key={} from={from} to={to}", row[0], row[1])
 }
 
-/// Of the cells key, type, default, values, changes and meaning.
+/// Of the cells name, type, default, valid values, update mode and description.
 fn setting(of: &str, row: &[String]) -> String {
-    let mut words = vec![row[1].clone(), format!("default={}", row[2].replace(' ', "-"))];
+    let mut words = vec![
+        row[1].clone(),
+        format!("default={}", row[2].replace("depends on memory", "from memory").replace(' ', "-")),
+    ];
     words.extend(limits(&row[3]));
-    words.extend((row[4] == "while running").then(|| "dynamic".to_owned()));
+    words.extend((row[4] == "dynamic").then(|| "dynamic".to_owned()));
     words.extend(row[5].contains("Only the default is accepted").then(|| "default-only".to_owned()));
     format!("setting {of} {}: {}", row[0], words.join(" "))
 }
