@@ -115,15 +115,20 @@ pub fn parse() -> Invocation {
 struct CommandLine {
     #[command(flatten)]
     broker: BrokerArgs,
-    /// Bootstrap brokers, separated by commas [default: $OTTLA_BOOTSTRAP_SERVER, or 127.0.0.1:9092]
+    /// Bootstrap brokers, separated by commas [default: $OTTLA_BOOTSTRAP_SERVER, then bootstrap.servers in the
+    /// --command-config file, then 127.0.0.1:9092]
     #[arg(short = 'b', long = "bootstrap-server", value_name = "HOST:PORT", global = true)]
     bootstrap: Option<String>,
     /// Kafka client properties file with TLS and SASL settings, such as security.protocol [default:
     /// $OTTLA_CLIENT_CONFIG]
     #[arg(long, value_name = "FILE", global = true)]
     command_config: Option<PathBuf>,
-    /// List the kafka-* tools that this binary provides when it is invoked under their names
-    #[arg(long, visible_alias = "list-kafka-tools")]
+    /// List the Kafka tools that run as `ottla kafka-topics` or through a link with that name, including stubs that
+    /// only print what to use instead
+    #[arg(long)]
+    list_kafka_tools: bool,
+    /// Older name of --list-kafka-tools
+    #[arg(long, hide = true)]
     list_faces: bool,
     #[command(subcommand)]
     command: Option<Command>,
@@ -168,7 +173,7 @@ enum Command {
     /// Show and change the configuration of topics, brokers and groups
     #[command(subcommand)]
     Config(ConfigVerb),
-    /// Manage SASL/SCRAM users
+    /// Manage users and their passwords (stored as SCRAM credentials)
     #[command(subcommand)]
     User(UserVerb),
     /// Manage ACLs and check a user's permissions
@@ -239,8 +244,8 @@ impl CommandLine {
     fn into_invocation(self, environment: &dyn Fn(&str) -> Option<String>) -> Result<Invocation, clap::Error> {
         let conflict = |text: &str| Self::command().error(ErrorKind::ArgumentConflict, text);
         let environment = |name| environment(name).filter(|value| !value.is_empty());
-        let CommandLine { broker: outer, bootstrap, command_config, list_faces, command } = self;
-        if list_faces {
+        let CommandLine { broker: outer, bootstrap, command_config, list_kafka_tools, list_faces, command } = self;
+        if list_kafka_tools || list_faces {
             return Ok(Invocation::FaceNames(faces::names().collect()));
         }
         let verb = match command.unwrap_or(Command::Broker(BrokerArgs::default())) {

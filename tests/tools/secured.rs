@@ -1,7 +1,11 @@
 //! The tools against a broker that has certificates of `ottla cert`, wants logins and asks who may do what.
 
+use std::io::{self, Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Output, Stdio};
+use std::sync::mpsc;
+use std::thread;
 
 use serde_json::Value;
 
@@ -193,6 +197,52 @@ fn the_doctor_says_what_is_wrong_with_certificates_and_logins() {
     assert!(ottla().args(["cert", "client", "x", "--dir"]).arg(&others).output().unwrap().status.success());
     let line = doctor("stranger", &format!("security.protocol=SASL_SSL\n{login}{}", ca(&others)));
     assert!(line.starts_with("FAIL  tls") && line.contains("certificate"), "{line}");
+}
+
+#[test]
+fn doctor_suggests_deleting_its_topic_only_if_it_was_created() {
+    let scene = Scene::new();
+    scene.done("admin", "user create app --password secret");
+    scene.properties("app", "SCRAM-SHA-512", "secret");
+    let (code, printed, _) = scene.run("app", "doctor");
+    assert!(code == Some(1) && printed.contains("FAIL  roundtrip") && printed.contains("--read-only"), "{printed}");
+    assert!(!printed.contains("ottla topic delete"), "{printed}");
+
+    scene.done("admin", "acl allow app create,describe topic:__ottla-doctor*");
+    let (code, printed, _) = scene.run("app", "doctor");
+    assert!(code == Some(1) && printed.contains("ottla topic delete __ottla-doctor"), "{printed}");
+}
+
+/// Brokers log the probe as a failed handshake, which looks like a misconfiguration.
+#[test]
+fn doctor_sends_no_tls_probe_if_the_configured_connection_works() {
+    /// The TLS record header, the handshake header and the protocol version precede the ClientHello's random bytes.
+    const RANDOM_OFFSET: usize = 11;
+    const PROBE_RANDOM: [u8; 32] = [0x55; 32];
+    let scene = Scene::new();
+    let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (proxy_address, broker_address) = (proxy.local_addr().unwrap(), scene.broker.address.clone());
+    let (sender, hellos) = mpsc::channel();
+    thread::spawn(move || {
+        for mut client in proxy.incoming().flatten() {
+            let mut hello = [0; RANDOM_OFFSET + PROBE_RANDOM.len()];
+            if client.read_exact(&mut hello).is_err() || sender.send(hello).is_err() {
+                continue;
+            }
+            let mut broker = TcpStream::connect(&broker_address).unwrap();
+            broker.write_all(&hello).unwrap();
+            for (mut from, mut to) in [(client.try_clone().unwrap(), broker.try_clone().unwrap()), (broker, client)] {
+                thread::spawn(move || {
+                    let _ = io::copy(&mut from, &mut to);
+                    let _ = to.shutdown(Shutdown::Write);
+                });
+            }
+        }
+    });
+    let printed = scene.done("admin", &format!("doctor --read-only -b {proxy_address}"));
+    assert!(printed.contains("is a TLS listener"), "{printed}");
+    let hellos: Vec<_> = hellos.try_iter().collect();
+    assert!(!hellos.is_empty() && hellos.iter().all(|hello| hello[RANDOM_OFFSET..] != PROBE_RANDOM));
 }
 
 #[test]

@@ -162,7 +162,10 @@ async fn fenced_brokers(cluster: &Cluster) -> Option<String> {
     let request = protocol::messages::DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
     let response = cluster.any().await.ok()?.send(&request).await.ok()?;
     let id = response.brokers.iter().find(|broker| broker.is_fenced)?.broker_id;
-    Some(format!("broker {id} is down, and checking for failover requires Describe on topic {OFFSETS_TOPIC}"))
+    Some(format!(
+        "broker {id} is down; checking whether its groups moved to another coordinator requires the Describe \
+         permission on topic {OFFSETS_TOPIC}"
+    ))
 }
 
 async fn groups_of(cluster: &Cluster, broker_id: i32) -> Result<Vec<ListedGroup>, ClientError> {

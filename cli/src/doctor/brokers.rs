@@ -140,7 +140,7 @@ async fn visit_one(
     if broker.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
         return Err(fail("which is a wildcard address that clients cannot connect to"));
     }
-    let reached = reach::reach(&address, security.tls.is_some(), limit).await.map_err(Unusable::Unreachable)?;
+    let reached = reach::reach(&address, security, limit).await.map_err(Unusable::Unreachable)?;
     if is_elsewhere(&reached, door) {
         return Err(fail("which is a loopback address that remote clients cannot use"));
     }

@@ -43,7 +43,7 @@ pub(crate) struct DoctorArgs {
     /// Warn about consumer groups with at least this much lag
     #[arg(long, value_name = "RECORDS", default_value_t = 10_000, value_parser = clap::value_parser!(i64).range(1..))]
     pub(crate) lag: i64,
-    /// Do not create a temporary topic; skips the round-trip and clock checks
+    /// Skip the round-trip and clock checks, which need permission to create, write, read and delete a temporary topic
     #[arg(long)]
     pub(crate) read_only: bool,
     #[command(flatten)]
@@ -141,9 +141,8 @@ async fn bootstrap_door(
     report: &mut Report,
 ) -> Result<Option<(String, Reached)>, crate::failure::Failure> {
     let mut door = None;
-    let expects_tls = target.security.tls.is_some();
     for address in target.bootstrap.split(',').map(str::trim).filter(|address| !address.is_empty()) {
-        match reach::reach(address, expects_tls, limit).await {
+        match reach::reach(address, &target.security, limit).await {
             Ok(reached) => {
                 report.add_all(good(&reached))?;
                 door.get_or_insert((address.to_string(), reached));

@@ -2,12 +2,16 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
+use client::Socket;
+use security::ClientSecurity;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
 use super::first_bytes::{self, Language};
+use crate::CLIENT_ID;
 
 /// Addresses of one name that are tried.
 const ADDRESSES_MAX: usize = 8;
@@ -37,7 +41,8 @@ pub(super) enum Trouble {
 }
 
 /// Walks the whole way. Each step ends within `limit`.
-pub(super) async fn reach(address: &str, expects_tls: bool, limit: Duration) -> Result<Reached, Trouble> {
+pub(super) async fn reach(address: &str, security: &ClientSecurity, limit: Duration) -> Result<Reached, Trouble> {
+    let expects_tls = security.tls.is_some();
     let (host, port) = split(address)?;
     let unknown = |reason: String| Trouble::Name { host: host.clone(), reason };
     let found = match timeout(limit, lookup_host((host.as_str(), port))).await {
@@ -51,7 +56,18 @@ pub(super) async fn reach(address: &str, expects_tls: bool, limit: Duration) -> 
     let mut deaf = Vec::new();
     let mut last = (String::new(), io::ErrorKind::Other);
     for peer in &found {
-        match connect(*peer, limit).await {
+        let stream = match connect(*peer, limit).await {
+            Ok(stream) if expects_tls => {
+                // Brokers log the probe's minimal ClientHello as a failed handshake, so try the real settings first.
+                drop(stream);
+                if tls_works(address, security, limit).await {
+                    return Ok(Reached { host, peer: *peer, addresses: found, deaf, apis: None });
+                }
+                connect(*peer, limit).await
+            }
+            other => other,
+        };
+        match stream {
             Ok(stream) => {
                 let apis = match first_bytes::language(stream, *peer, expects_tls, limit).await {
                     Language::Kafka { apis } if !expects_tls => Some(apis),
@@ -68,6 +84,13 @@ pub(super) async fn reach(address: &str, expects_tls: bool, limit: Duration) -> 
     }
     let (reason, kind) = last;
     Err(Trouble::Tcp { addresses: found, reason, kind })
+}
+
+/// Whether a connection with the configured TLS settings succeeds. Skips SASL, which a later check covers, so that a
+/// wrong password does not cause an extra failed authentication.
+async fn tls_works(address: &str, security: &ClientSecurity, limit: Duration) -> bool {
+    let tls_only = Arc::new(ClientSecurity { tls: security.tls.clone(), login: None });
+    matches!(timeout(limit, Socket::open(address, CLIENT_ID, &tls_only)).await, Ok(Ok(_)))
 }
 
 pub(super) async fn connect(peer: SocketAddr, limit: Duration) -> io::Result<TcpStream> {

@@ -31,8 +31,14 @@ struct Trip {
 pub(super) async fn check(cluster: &Cluster, limit: Duration) -> Vec<Finding> {
     const CHECK: &str = "roundtrip";
     let topic = format!("{TOPIC_PREFIX}-{}-{}", now_ms(), std::process::id());
+    let mut create_denied = false;
+    let round_trip = async {
+        let started = Instant::now();
+        create(cluster, &topic).await.inspect_err(|error| create_denied = is_denied(error))?;
+        travel(cluster, &topic, started).await
+    };
     let outcome = tokio::select! {
-        outcome = timeout(limit, travel(cluster, &topic)) => outcome,
+        outcome = timeout(limit, round_trip) => outcome,
         _ = tokio::signal::ctrl_c() => Ok(Err(ClientError::NoAnswer { address: topic.clone(), reason: "interrupted" })),
     };
     let mut findings = match outcome {
@@ -47,6 +53,10 @@ pub(super) async fn check(cluster: &Cluster, limit: Duration) -> Vec<Finding> {
             vec![Finding::fail(CHECK, format!("timed out after {} ms", limit.as_millis()), cure)]
         }
     };
+    // After any other failure, such as a timeout, the topic may exist.
+    if create_denied {
+        return findings;
+    }
     if let Err(reason) = timeout(limit, remove(cluster, &topic)).await.unwrap_or(Err("the request timed out".into())) {
         let what = format!("cannot delete the temporary topic {topic}: {reason}");
         findings.push(Finding::warn(CHECK, what, format!("run `ottla topic delete {topic}`")));
@@ -54,9 +64,11 @@ pub(super) async fn check(cluster: &Cluster, limit: Duration) -> Vec<Finding> {
     findings
 }
 
-async fn travel(cluster: &Cluster, topic: &str) -> Result<Trip, ClientError> {
-    let begun = Instant::now();
-    create(cluster, topic).await?;
+fn is_denied(error: &ClientError) -> bool {
+    matches!(error.code(), Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::CLUSTER_AUTHORIZATION_FAILED))
+}
+
+async fn travel(cluster: &Cluster, topic: &str, started: Instant) -> Result<Trip, ClientError> {
     let value = Bytes::from(format!("from {topic}"));
     let before_ms = now_ms();
     let record = OutgoingRecord { value: Some(value.clone()), timestamp_ms: before_ms, ..Default::default() };
@@ -75,7 +87,7 @@ async fn travel(cluster: &Cluster, topic: &str) -> Result<Trip, ClientError> {
         return Err(ClientError::Corrupt { what: format!("the record of {topic}"), reason });
     }
     let broker_ms = Some(written.log_append_time_ms).filter(|moment| *moment >= 0);
-    Ok(Trip { took: begun.elapsed(), clock_ahead_ms: broker_ms.map(|broker| ahead_ms(broker, before_ms, after_ms)) })
+    Ok(Trip { took: started.elapsed(), clock_ahead_ms: broker_ms.map(|broker| ahead_ms(broker, before_ms, after_ms)) })
 }
 
 /// How far the broker's moment lies outside of ours.
@@ -128,7 +140,7 @@ fn cure(error: &ClientError) -> &'static str {
              lower the setting"
         }
         Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => {
-            "this user is not authorized to create topics; use --read-only to skip this check"
+            "this user is not authorized to create or use a temporary topic; use --read-only to skip this check"
         }
         Some(ErrorCode::KAFKA_STORAGE_ERROR) => "the disk is full or has failed; see the disk check and the broker log",
         Some(ErrorCode::MESSAGE_TOO_LARGE) => {

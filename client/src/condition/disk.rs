@@ -25,7 +25,7 @@ pub fn log_dir(broker_id: i32, directory: &DescribeLogDirsResult) -> Finding {
         return Finding::ok(CHECK, format!("{what} is online; the broker does not report free space"));
     };
     let percent = directory.usable_bytes.saturating_mul(100) / directory.total_bytes.max(1);
-    let what = format!("{what} has {} free of {} ({percent}%)", size(usable), size(total));
+    let what = format!("{what} has {} free of {} ({percent}% free)", size(usable), size(total));
     let cure = "enlarge the volume, or lower retention: retention.ms and retention.bytes on the largest topics, or \
          ottla.log.retention.total.bytes for the whole broker";
     match percent {

@@ -102,9 +102,9 @@ fn disks_are_told_of_broker_by_broker() {
     let (code, printed, _) = doctor(&address, &["--read-only"]);
     assert_eq!(code, Some(1), "{printed}");
     for (line, words) in [
-        ("ok    disk        broker 1: ", "50.0 GiB free of 100.0 GiB (50%)"),
+        ("ok    disk        broker 1: ", "50.0 GiB free of 100.0 GiB (50% free)"),
         ("warn  disk        broker 2: ", "retention.bytes"),
-        ("FAIL  disk        broker 3: ", "1.0 GiB free of 100.0 GiB (1%)"),
+        ("FAIL  disk        broker 3: ", "1.0 GiB free of 100.0 GiB (1% free)"),
         ("FAIL  disk        broker 4: ", "offline (KAFKA_STORAGE_ERROR)"),
         ("warn  disk        broker 5: ", "CLUSTER_AUTHORIZATION_FAILED"),
     ] {
