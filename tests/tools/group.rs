@@ -57,6 +57,30 @@ fn a_group_is_moved_after_a_look_at_what_that_means() {
 }
 
 #[test]
+fn reset_confirms_and_warns_about_out_of_range_targets_on_stderr() {
+    let broker = late_group();
+    let stderr = |words: &[&str]| {
+        let output = broker.tool(&[&["group", "reset", "g", "-o", "json", "--to"], words].concat()).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let moves: Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert_eq!(moves[0].as_object().unwrap().len(), 6, "{moves}");
+        String::from_utf8(output.stderr).unwrap()
+    };
+    let confirmation = "reset the offsets of group g for 1 partition\n";
+    for target in ["earliest", "latest", "0", "2000-01-01T00:00", "4"] {
+        assert_eq!(stderr(&[target]), confirmation, "{target}");
+    }
+    for (target, warning) in [
+        ("99", "offset 99 is out of range; using the log end offset 4"),
+        ("-100", "offset -96 is out of range; using the log start offset 0"),
+        ("2200-01-01T00:00", "no record at or after that time; using the log end offset 4"),
+    ] {
+        assert_eq!(stderr(&[target, "--dry-run"]), format!("warning: t-0: {warning}\ndry run: nothing was changed\n"));
+        assert_eq!(stderr(&[target]), format!("warning: t-0: {warning}\n{confirmation}"));
+    }
+}
+
+#[test]
 fn members_keep_a_group_where_it_is() {
     let broker = late_group();
     let mut member = broker.tool(&["consume", "t", "--group", "g"]).stdout(Stdio::piped()).spawn().unwrap();

@@ -15,7 +15,7 @@ pub(crate) enum GroupVerb {
     Describe(GroupDescribeArgs),
     /// Show the lag of a consumer group over the last hour
     History(GroupDescribeArgs),
-    /// Reset the offsets of an inactive consumer group
+    /// Reset the offsets of an inactive consumer group; commits them immediately unless you pass --dry-run
     #[command(visible_alias = "reset-offsets")]
     Reset(GroupResetArgs),
     /// Delete inactive consumer groups and their committed offsets
@@ -37,7 +37,8 @@ pub(crate) struct GroupDescribeArgs {
 pub(crate) struct GroupResetArgs {
     /// Consumer group ID
     pub(crate) group: String,
-    /// New offset: earliest, latest, an offset, a shift such as +100 or -100, or a UTC time such as 2026-01-31T12:00
+    /// New offset: earliest, latest, an offset, a shift such as +100 or -100, or a UTC time such as 2026-01-31T12:00;
+    /// a target outside the log is moved to its start or end, with a warning
     #[arg(long, value_name = "TARGET", required = true, allow_hyphen_values = true, value_parser = target)]
     pub(crate) to: Target,
     /// Reset only this topic or these partitions (repeatable) [default: all partitions with a committed offset]

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use client::{ClientError, Cluster, StartOffset, TopicPartition, fetch_committed, list_offsets};
 use protocol::ErrorCode;
+use security::escape;
 use serde::Serialize;
 
 use super::arguments::{GroupResetArgs, Target};
@@ -22,6 +23,9 @@ struct Move {
     /// Records that are read again, and those that are never read. Nobody knows where the group was nowhere.
     again: Option<i64>,
     skipped: Option<i64>,
+    /// Explains why `to` differs from the requested target. Goes to stderr, so it is not part of the JSON output.
+    #[serde(skip)]
+    warning: Option<String>,
 }
 
 pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
@@ -54,9 +58,17 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
         groups::commit(cluster, group, &offsets).await?;
     }
     print_as(*output, &moves, |moves| show(moves))?;
+    for Move { topic, partition, warning, .. } in &moves {
+        if let Some(warning) = warning {
+            eprintln!("warning: {topic}-{partition}: {warning}");
+        }
+    }
     if *dry_run {
         let first = if members > 0 { "; stop the group's consumers before you reset its offsets" } else { "" };
         eprintln!("dry run: nothing was changed{first}");
+    } else {
+        let plural = if moves.len() == 1 { "" } else { "s" };
+        eprintln!("reset the offsets of group {} for {} partition{plural}", escape::line(group), moves.len());
     }
     Ok(())
 }
@@ -78,7 +90,9 @@ async fn plan(
     let way = |place: &TopicPartition| {
         let (first, end) = (*first.get(place)?, *end.get(place)?);
         let within = |offset: i64| offset.min(end).max(first);
-        let (from, to) = (committed.get(place).copied(), within(*wanted.get(place)?));
+        let requested = *wanted.get(place)?;
+        let warning = out_of_range_warning(to, requested, first, end);
+        let (from, to) = (committed.get(place).copied(), within(requested));
         let forward = from.map(|from| to - within(from));
         Some(Move {
             topic: place.topic.to_string(),
@@ -87,14 +101,30 @@ async fn plan(
             to,
             again: forward.map(|count| (-count).max(0)),
             skipped: forward.map(|count| count.max(0)),
+            warning,
         })
     };
     Ok(places.iter().filter_map(way).collect())
 }
 
+fn out_of_range_warning(target: Target, requested: i64, start: i64, end: i64) -> Option<String> {
+    match target {
+        // These are always valid, even if the log has changed between two lookups.
+        Target::Start(StartOffset::Earliest | StartOffset::Latest) => None,
+        Target::Start(StartOffset::Time(_)) => {
+            (requested >= end).then(|| format!("no record at or after that time; using the log end offset {end}"))
+        }
+        _ if requested > end => Some(format!("offset {requested} is out of range; using the log end offset {end}")),
+        _ if requested < start => {
+            Some(format!("offset {requested} is out of range; using the log start offset {start}"))
+        }
+        _ => None,
+    }
+}
+
 fn show(moves: &[Move]) -> String {
     let mut table = Table::new(&["TOPIC", "PARTITION", "FROM", "TO", "REPLAYED", "SKIPPED"]);
-    for Move { topic, partition, from, to, again, skipped } in moves {
+    for Move { topic, partition, from, to, again, skipped, .. } in moves {
         let (again, skipped) = (or_nothing(*again), or_nothing(*skipped));
         table.row([topic.clone(), partition.to_string(), or_nothing(*from), to.to_string(), again, skipped]);
     }
