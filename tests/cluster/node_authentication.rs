@@ -16,7 +16,7 @@ pub(crate) const SECRET: &str = "ottla.cluster.secret=between-us";
 const REFUSED: &str = "refused a connection to the controller listener";
 const BY_ADDRESS: &str = "does not respond at any of their addresses";
 const BY_SECRET: &str = "do not have the same secret";
-const ROLLED_OUT: &str = "the cluster secret is required of every node";
+const ROLLED_OUT: &str = "all nodes now authenticate with the cluster secret";
 
 /// Waits for a line with all of `words` in the log of the node's current run.
 async fn until_logged(nodes: &mut Supervisor, id: i32, words: &[&str]) {

@@ -66,7 +66,7 @@ fn frames_that_make_no_sense_end_their_connection_only() {
     let broker = BrokerProcess::start(&["socket.request.max.bytes=1000000"]);
     let mut bystander = connect(&broker);
     for (bytes, words) in [
-        (b"\xff\xff\xff\xff\0\0\0\0".to_vec(), &["negative size"][..]),
+        (b"\xff\xff\xff\xff\0\0\0\0".to_vec(), &["negative request size"][..]),
         (b"\x01\0\0\0\0\0\0\0".to_vec(), &["larger than socket.request.max.bytes", "limit=1000000"]),
         (frame(b""), &["request header"]),
         (frame(b"\0\x12\0"), &["request header"]),

@@ -51,6 +51,13 @@ async fn segments_go_by_age_and_by_size_and_readers_go_on() {
     assert_eq!(fetch_error(&cluster, "aged", 1).await, ErrorCode::OFFSET_OUT_OF_RANGE);
     assert_eq!(read_on(&cluster, "aged", 0, 7).await, [2, 3, 4, 5, 6]);
 
+    // The log start offset moves before the segment is deleted. A pass that is killed in between is repeated after the restart.
+    let begun = Instant::now();
+    while ["aged-0", "sized-0"].iter().any(|log| broker.data_dir().join(log).join("00000000000000000000.log").exists())
+    {
+        assert!(begun.elapsed() < DEADLINE, "the first segment was not deleted:\n{}", broker.log());
+        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+    }
     broker.crash();
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();

@@ -51,17 +51,17 @@ impl Stranger {
         match self {
             Stranger::Tls if listener.security.sasl.is_some() => format!(
                 "the client speaks TLS to a listener without TLS: set security.protocol={protocol} (Dapr: \
-                 disableTls: true) in the client{}",
+                 disableTls: true) on the client side{}",
                 elsewhere(true)
             ),
             Stranger::Tls => format!(
                 "the client speaks TLS to a plaintext listener: set security.protocol={protocol} (Dapr: authType: none, \
-                 or disableTls: true) in the client{}",
+                 or disableTls: true) on the client side{}",
                 elsewhere(true)
             ),
             Stranger::Plaintext => format!(
                 "the client speaks plaintext to a listener with TLS: set security.protocol={protocol} (Dapr: disableTls: \
-                 false, and caCert) in the client{}",
+                 false, and caCert) on the client side{}",
                 elsewhere(false)
             ),
             Stranger::Http => {

@@ -67,7 +67,7 @@ async fn look_for(node: &Node, core: &Core, member: &Member, has_parted: bool) {
     let run = run_of(core, member);
     let Some(is_gone) = is_gone(node, member).await.filter(|is_gone| *is_gone || has_parted) else { return };
     let fate = if is_gone { "its process has exited" } else { "it is not responding" };
-    tracing::warn!(node = member.node_id, "lost a node: {fate}");
+    tracing::warn!(node = member.node_id, "node is unavailable: {fate}");
     if let Some(run) = run {
         node.office.lost(run, is_gone);
     }

@@ -83,7 +83,7 @@ impl Node {
             };
             self.me.set_recovery(Some(round.recovery()));
             self.belong_to(cluster_id, generation(id)).await?;
-            tracing::info!(cluster_id, "joining the existing cluster of node {}", peer.node_id);
+            tracing::info!(cluster_id, "joining the cluster through node {}", peer.node_id);
             return Ok(Some(Settled::Joins));
         }
         Ok(None)

@@ -89,7 +89,7 @@ impl SecretRollout {
             return tracing::debug!(%error, "failed to save the members that lack the cluster secret; retrying");
         }
         if pending.is_empty() {
-            tracing::info!("the cluster secret is required of every node");
+            tracing::info!("all nodes now authenticate with the cluster secret");
         }
         *saved = Some(pending);
     }
