@@ -21,7 +21,8 @@ pub(crate) static SERVER_KEYS: &[Key] = &[
         "advertised.listeners",
         List,
         "The addresses advertised to clients, as `NAME://host:port`, for some or all of `listeners`. If a listener \
-         has no entry or an empty host, each client is given the address that it connected to.",
+         has no entry or an empty host, the broker advertises itself at the address that the client connected to. \
+         Other brokers list it at its bound address or by its name in the controller list.",
     )
     .per_broker(),
     Key::broker(
@@ -130,7 +131,13 @@ pub(crate) static SERVER_KEYS: &[Key] = &[
          requests and responses.",
     )
     .at_least(0),
-    Key::unset("node.id", Int, "The ID of this node in the cluster. If it is unset or -1, the ID is 1.").at_least(-1),
+    Key::unset(
+        "node.id",
+        Int,
+        "The ID of this node in the cluster. If it is unset or -1, the node uses the ID stored in its data directory, \
+         then its position in the controller list, then 1.",
+    )
+    .at_least(-1),
     Key::broker(
         "num.partitions",
         Int,

@@ -55,8 +55,8 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
         "controller.quorum.election.timeout.ms",
         Int,
         "1000",
-        "How long a candidate for controller waits for votes, in milliseconds; at least 100 is used. It doubles with each \
-         failed election, up to eight times, and twice the recent flush time of the metadata log is added.",
+        "How long a candidate for controller waits for votes, in milliseconds; at least 100 is used. It doubles with \
+         each failed election, up to 8 times this value. Twice the metadata log's recent flush time is added.",
     )
     .at_least(0),
     Key::broker(
@@ -150,7 +150,7 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
         "1048576",
         "The maximum bytes that a follower fetches per partition in one request.",
     )
-        .at_least(0),
+    .at_least(0),
     Key::broker(
         "replica.fetch.min.bytes",
         Int,

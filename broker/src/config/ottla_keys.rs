@@ -50,9 +50,9 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
         "ottla.durability",
         String,
         "fsync",
-        "When `acks=all` writes to a topic with one replica are acknowledged. `fsync`: after the records are flushed \
-         to disk. `kafka`: once they are in the page cache, as in Kafka, so a power failure can lose them. Offset \
-         commits and metadata changes are always flushed before they are acknowledged.",
+        "Controls when `acks=all` writes are acknowledged. `fsync`: after every in-sync replica has flushed the \
+         records to disk. `kafka`: once they are in every in-sync replica's page cache, as in Kafka, so a power \
+         failure can lose them. Offset commits and metadata changes are always flushed before they are acknowledged.",
     )
     .check(Check::OneOf(DURABILITIES))
     .cluster_wide(),
@@ -71,14 +71,15 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
          all interfaces, port 0 selects a free port, and `none` disables the listener. `https://host:port` enables \
          TLS with the certificate of the first TLS listener, one configured by `listener.name.http.ssl.*`, or a \
          generated one. The default is port 8080 on the host of the first of `listeners`; if that port is in use, the \
-         broker starts without this listener.",
+         broker starts without this listener. If `listeners` is not set, a single node binds it to loopback, even \
+         with `ottla.users`.",
     )
     .check(Check::Text(http_listener::check, "host:port, https://host:port, or none")),
     Key::unset(
         "ottla.http.login",
         String,
-        "Which HTTP endpoints require authentication by password or certificate: `none`; `pages` (everything except \
-         health checks and metrics); or `all` (metrics too). The default is `pages` if any of `listeners` \
+        "Which HTTP endpoints require authentication by password or certificate: `none`; `pages` (the console and the \
+         Schema Registry); or `all` (also metrics and `/version`). The default is `pages` if any of `listeners` \
          authenticates its clients, otherwise `none`.",
     )
     .check(Check::OneOf(http_listener::LOGINS)),
@@ -196,7 +197,8 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
         String,
         "The address of the Confluent-compatible Schema Registry, in the same format as `ottla.http.listener`; `none` \
          disables it. `ottla.http.login` also applies to it. The default is port 8081 on the host of the first of \
-         `listeners`; if that port is in use, the broker starts without this listener.",
+         `listeners`; if that port is in use, the broker starts without this listener. If `listeners` is not set, a \
+         single node binds it to loopback, even with `ottla.users`.",
     )
     .check(Check::Text(http_listener::check, "host:port, https://host:port, or none")),
     Key::unset(
@@ -225,8 +227,8 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
     Key::unset(
         "ottla.users.file",
         String,
-        "A file of users in addition to `ottla.users`, with one `name:password` per line. Passwords in this file may \
-         contain commas.",
+        "A file of super users in addition to `ottla.users`, with one `name:password` per line. Passwords in this \
+         file may contain commas.",
     ),
 ];
 

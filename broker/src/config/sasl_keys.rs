@@ -55,14 +55,15 @@ pub(crate) static SASL_KEYS: &[Key] = &[
         String,
         "GSSAPI",
         "The SASL mechanism that nodes use to authenticate to controllers when the controller listener uses SASL. All \
-         nodes share the username and password in its JAAS entry.",
+         nodes share the username and password in its JAAS entry. If it is not set, nodes use `ottla.cluster.secret`. \
+         Kafka's default, GSSAPI, is listed but never used.",
     ),
     Key::broker(
         "sasl.mechanism.inter.broker.protocol",
         String,
         "GSSAPI",
         "The SASL mechanism for inter-broker authentication. If it is not set, brokers use credentials derived from \
-         `ottla.cluster.secret`.",
+         `ottla.cluster.secret`. Kafka's default, GSSAPI, is listed but never used.",
     ),
     Key::broker(
         "sasl.oauthbearer.allow.unverified.audience",

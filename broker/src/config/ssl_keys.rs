@@ -79,7 +79,8 @@ pub(crate) static SSL_KEYS: &[Key] = &[
     Key::unset(
         "ssl.keystore.certificate.chain",
         Password,
-        "The certificate chain in PEM format, as an alternative to a key store file.",
+        "The certificate chain in PEM format, as an alternative to a key store file. It has Kafka's type `password` \
+         but is not secret, so it can be changed dynamically.",
     )
     .per_broker(),
     Key::unset("ssl.keystore.key", Password, "The private key for `ssl.keystore.certificate.chain`, in PEM format."),
@@ -125,7 +126,7 @@ pub(crate) static SSL_KEYS: &[Key] = &[
         "ssl.truststore.certificates",
         Password,
         "The trusted CA certificates for clients and other brokers in PEM format, as an alternative to a trust store \
-         file.",
+         file. It has Kafka's type `password` but is not secret, so it can be changed dynamically.",
     )
     .per_broker(),
     Key::unset(

@@ -23,8 +23,9 @@ pub(crate) const RECORD_NAME_STRATEGY: &str = "io.confluent.kafka.serializers.su
 pub(crate) const TOPIC_RECORD_NAME_STRATEGY: &str = "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy";
 const STRATEGIES: &[&str] = &[TOPIC_NAME_STRATEGY, RECORD_NAME_STRATEGY, TOPIC_RECORD_NAME_STRATEGY];
 const STRATEGY: &str = "\
-    The subject naming strategy for schema validation. The schema must be registered under the topic's subject, \
-    under any subject named after a record, or under any subject named after the topic and a record.";
+    The subject naming strategy for schema validation. It selects where the schema must be registered: under \
+    `TOPIC-key` or `TOPIC-value` (`TopicNameStrategy`), any subject (`RecordNameStrategy`), or any subject that \
+    starts with `TOPIC-` (`TopicRecordNameStrategy`).";
 
 /// What is told of a key that is taken, and of which nothing is made.
 pub(super) const IDLE: &str = "Accepted and stored, but has no effect.";
@@ -247,8 +248,8 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         String,
         "fsync",
         &[same("ottla.durability")],
-        "When `acks=all` writes to a topic with one replica are acknowledged: after a flush to disk (`fsync`), or \
-         once they are in the page cache (`kafka`).",
+        "Controls when `acks=all` writes are acknowledged: after every in-sync replica has flushed them to disk \
+         (`fsync`), or has them in its page cache (`kafka`).",
     )
     .check(Check::OneOf(DURABILITIES)),
     Key::topic(
