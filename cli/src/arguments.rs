@@ -1,4 +1,4 @@
-//! The command line as data.
+//! Declares and parses the command line.
 
 use std::path::PathBuf;
 
@@ -26,50 +26,50 @@ use crate::snippet::SnippetArgs;
 use crate::topic::TopicVerb;
 use crate::user::UserVerb;
 
-/// What `--cluster` sets.
+/// The setting that `--cluster` sets.
 const CLUSTER_KEY: &str = "controller.quorum.bootstrap.servers";
-/// Where else the tools are told where a broker is, and how it lets them in.
+/// The environment variables that supply the bootstrap servers and the client properties file.
 const BOOTSTRAP_VARIABLE: &str = "OTTLA_BOOTSTRAP_SERVER";
 pub(crate) const CONFIG_VARIABLE: &str = "OTTLA_CLIENT_CONFIG";
 
-/// What the process was asked to be.
+/// The action selected by the command line.
 #[derive(Debug)]
 pub enum Invocation {
-    /// A broker.
+    /// Run a broker.
     Broker {
-        /// A file in the form of Kafka's server.properties.
+        /// A file in the format of Kafka's server.properties.
         config: Option<PathBuf>,
-        /// `key=value`, in the order of the command line.
+        /// `key=value` overrides, in command-line order.
         set: Vec<String>,
     },
-    /// A question to a broker: whether it answers.
+    /// Check whether a broker responds.
     Healthcheck {
-        /// Where it is, when it is not where the configuration says.
+        /// Overrides the address in the broker configuration.
         address: Option<String>,
-        /// The broker's file.
+        /// The broker's configuration file.
         config: Option<PathBuf>,
     },
-    /// A tool, which talks to a broker and ends.
+    /// Run a native subcommand.
     Tool(Tool),
-    /// One of Kafka's own tools.
+    /// Run a Kafka-compatible tool.
     Face(FaceCall),
-    /// A script that completes our command lines in this shell.
+    /// Print the completion script for this shell.
     Completion(Shell),
-    /// The names of Kafka's tools, one a line.
+    /// Print the names of the Kafka-compatible tools, one per line.
     FaceNames(Vec<&'static str>),
 }
 
-/// A tool with everything it was told.
+/// A native subcommand with its global options.
 #[derive(Debug)]
 pub struct Tool {
-    /// `host:port`, or several with commas between them; none when nobody said it.
+    /// Comma-separated `host:port` addresses, if given.
     pub(crate) bootstrap: Option<String>,
-    /// Properties of a client.
+    /// The client properties file.
     pub(crate) config: Option<PathBuf>,
     pub(crate) verb: Verb,
 }
 
-/// What a tool does.
+/// A native subcommand with its arguments.
 #[derive(Debug)]
 pub(crate) enum Verb {
     Topic(TopicVerb),
@@ -91,8 +91,7 @@ pub(crate) enum Verb {
     Connector(ConnectorArgs),
 }
 
-/// Reads the command line of this process. Ends it, with help or with code 2 and a usage message, when there is nothing
-/// to run.
+/// Parses the command line of this process. Exits after printing help, or with code 2 after a usage error.
 pub fn parse() -> Invocation {
     let words: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
     if let Some(call) = faces::asked(&words) {
@@ -301,7 +300,7 @@ impl CommandLine {
 }
 
 impl BrokerArgs {
-    /// Options before and after the word `broker` are one list.
+    /// Merges the options given before and after the `broker` subcommand.
     fn then(self, inner: BrokerArgs) -> Invocation {
         let cluster = inner.cluster.or(self.cluster).map(|nodes| format!("{CLUSTER_KEY}={nodes}"));
         let set = cluster.into_iter().chain(self.set).chain(inner.set).collect();
@@ -309,12 +308,12 @@ impl BrokerArgs {
     }
 }
 
-/// The declaration of our command lines.
+/// Returns the clap command definition, with examples attached.
 pub(crate) fn declaration() -> clap::Command {
     crate::examples::attach(CommandLine::command(), "ottla")
 }
 
-/// Writes the script that completes our command lines in a shell.
+/// Generates the completion script for a shell.
 pub(crate) fn completion(shell: Shell) -> Vec<u8> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut declaration(), "ottla", &mut script);

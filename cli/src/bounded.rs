@@ -16,13 +16,13 @@ use crate::consume::{ConsumeArgs, WriteRecord};
 use crate::failure::{Failure, Outcome};
 use crate::subscription::Subscription;
 
-/// Offsets per partition and round. The window grows while few records match.
+/// The initial number of offsets per partition and round. The window grows while few records match.
 const WINDOW: i64 = 500;
 const WINDOW_MAX: i64 = 100_000;
 /// A larger limit is not sorted, because a round is held in memory.
 const SORTED_MAX: usize = 10_000;
 const POLL: Duration = Duration::from_millis(20);
-/// A partition that returns nothing for this long, short of its end, counts as unavailable.
+/// A partition that makes no progress for this long before its end offset is treated as unavailable.
 const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Output lines by timestamp, offset, partition and topic.
@@ -113,7 +113,7 @@ impl Direction {
 }
 
 impl Reader {
-    /// One partition after another, without buffering.
+    /// Reads the partitions one after another, without sorting.
     async fn in_sequence(&mut self, mut left: usize, write: WriteRecord<'_>) -> Outcome {
         let mut out = crate::output::data();
         for (partition, range) in std::mem::take(&mut self.ranges) {
@@ -166,7 +166,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Passes the records in `range` to `take` until it returns false. Notes a partition that fails meanwhile.
+    /// Passes the records in `range` to `take` until it returns false. Marks the partition unavailable if it fails or
+    /// stalls.
     async fn scan(
         &mut self,
         partition: &TopicPartition,

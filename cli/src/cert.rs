@@ -1,7 +1,7 @@
-//! `ottla cert`: an authority of one's own, and certificates for brokers and clients that it signs.
+//! `ottla cert`: creates a private CA and issues broker and client certificates.
 //!
-//! Each certificate comes in the forms that people need: a `.pem` with key and chain in one, as Kafka's key stores of type
-//! PEM have it; `.crt` and `.key` apart, as librdkafka and most others do; and a `.p12`.
+//! Each certificate is written in three forms: a `.pem` file with the key and chain, for Kafka's PEM keystores;
+//! separate `.crt` and `.key` files, for librdkafka and most other clients; and a `.p12` file.
 
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
@@ -20,9 +20,9 @@ use crate::small_file::read_text;
 
 const CA: &str = "ca";
 const CA_NAME: &str = "Ottla CA";
-/// Ten years: whoever trusts it has to be told of the next one by hand.
+/// Ten years, because replacing the CA means updating every truststore by hand.
 const CA_DAYS: u32 = 3650;
-/// What a key store's password is as a rule. The file is closed to others, and the password adds nothing to that.
+/// The conventional keystore password. The file is protected by its permissions, not by the password.
 const P12_PASSWORD: &str = "changeit";
 
 #[derive(Debug, Subcommand)]
@@ -119,7 +119,7 @@ pub(crate) fn run(verb: &CertVerb, settings: BrokerSettings) -> Outcome {
             issue(&args.place, &args.name, &args.name, &[])?;
             let file = args.place.dir.join(&args.name);
             let password = Some(&*args.place.password).filter(|password| *password == P12_PASSWORD);
-            // Java's clients before 3.3 take no key from a PEM file that has no password.
+            // Java clients before 3.3 cannot load an unencrypted key from a PEM file.
             say(&format!(
                 "valid for User:CN={0}\n\nadd to the client configuration:\n  Java        \
                  ssl.keystore.type=PKCS12, ssl.keystore.location={1}.p12, ssl.keystore.password={2}\n  \
@@ -133,7 +133,7 @@ pub(crate) fn run(verb: &CertVerb, settings: BrokerSettings) -> Outcome {
     }
 }
 
-/// How clients are told whom to trust.
+/// Returns instructions for configuring clients to trust the CA.
 fn trust(dir: &Path) -> String {
     let file = dir.join("ca.crt");
     format!(
@@ -143,19 +143,20 @@ fn trust(dir: &Path) -> String {
     )
 }
 
-/// Under which names and addresses a broker is reached, each once: those that it gives to clients first.
+/// Returns the distinct host names and addresses for a broker certificate: `given`, then the advertised hosts, the
+/// listener hosts and the local names.
 fn names(given: &[String], advertised: &str, listeners: &str) -> Vec<String> {
     let of_listeners = advertised.split(',').chain(listeners.split(',')).filter_map(host);
     let machine = rustix::system::uname();
     let own = &*machine.nodename().to_string_lossy();
-    // The last is what containers on this machine call it.
+    // Containers reach their host as `host.docker.internal`.
     let usual = [own, "localhost", "127.0.0.1", "::1", "host.docker.internal"].map(str::to_owned);
     let mut seen = BTreeSet::new();
     let all = given.iter().map(|name| name.trim().to_owned()).chain(of_listeners).chain(usual);
     all.filter(|name| !name.is_empty() && seen.insert(name.to_ascii_lowercase())).collect()
 }
 
-/// Of `NAME://host:port`; an address that means all of them is none.
+/// Extracts the host from `NAME://host:port`. Returns `None` for a wildcard address.
 fn host(listener: &str) -> Option<String> {
     let (_, address) = listener.trim().split_once("://")?;
     let (host, _) = address.rsplit_once(':')?;
@@ -179,12 +180,12 @@ fn issue(args: &CertArgs, stem: &str, common_name: &str, names: &[String]) -> Ou
     write(&path("crt"), chain.as_bytes(), false)?;
     write(&path("key"), key.as_bytes(), true)?;
     write(&path("p12"), &p12, true)?;
-    // The last one says that all are there.
+    // The `.pem` file is written last, so its presence means that the set is complete.
     write(&path("pem"), format!("{key}{chain}").as_bytes(), true)?;
     say(&format!("created {0}.pem, {0}.crt, {0}.key and {0}.p12\n", dir.join(stem).display()))
 }
 
-/// The one that is there, or else a new one.
+/// Loads the CA in `dir`, or creates one if there is none.
 fn authority(dir: &Path) -> Result<Authority, Failure> {
     let (certificate, key) = (dir.join("ca.crt"), dir.join("ca.key"));
     match (certificate.exists(), key.exists()) {
@@ -216,7 +217,7 @@ fn authority(dir: &Path) -> Result<Authority, Failure> {
     }
 }
 
-/// A file as a whole; what is secret can be read by its owner alone, from its first byte on.
+/// Replaces a file. A secret file is created with mode 0600, so other users can never read it.
 fn write(path: &Path, content: &[u8], is_secret: bool) -> Outcome {
     let problem = |error: std::io::Error| Failure::Input(format!("{}: {error}", path.display()));
     match fs::remove_file(path) {

@@ -1,4 +1,4 @@
-//! The time of day, and moments as ISO 8601 writes them.
+//! Wall-clock time and ISO 8601 timestamp parsing.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -11,7 +11,8 @@ pub(crate) fn now_ms() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64)
 }
 
-/// `YYYY-MM-DDThh:mm:ss.sss`, with or without `Z` or `+hh:mm`, in ms since 1970-01-01 UTC, of the years 1 to 9999.
+/// Parses `YYYY-MM-DDThh:mm:ss.sss`, optionally followed by `Z` or `+hh:mm`, into epoch milliseconds. Accepts the
+/// years 1 to 9999.
 pub(crate) fn read_moment(text: &str) -> Option<i64> {
     let (date, time) = text.split_once('T')?;
     let mut numbers = date.split('-').map(|number| number.parse::<i64>().ok());

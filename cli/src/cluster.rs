@@ -1,4 +1,4 @@
-//! `ottla cluster`: the cluster and its brokers, and what is in danger.
+//! `ottla cluster`: shows the brokers, the controllers and unhealthy partitions.
 
 use client::condition::{Danger, NO_CONTROLLER, Voter, duration};
 use client::{ClientError, Cluster};
@@ -18,9 +18,9 @@ struct Described {
     cluster_id: String,
     controller: Option<i32>,
     brokers: Vec<Broker>,
-    /// The voters of the metadata quorum, brokers or not.
+    /// The voters of the metadata quorum, including dedicated controllers.
     voters: Vec<Controller>,
-    /// Partitions that lack a replica, or a leader.
+    /// Under-replicated and offline partitions.
     dangers: Vec<Danger>,
 }
 
@@ -31,18 +31,18 @@ struct Broker {
     port: i32,
     rack: Option<String>,
     fenced: bool,
-    /// For how long the controller has not heard a fenced one, if it knows.
+    /// For a fenced broker, the time since the controller last heard from it, if known.
     silent_ms: Option<i64>,
 }
 
 #[derive(Serialize)]
 struct Controller {
     node: i32,
-    /// Of its quorum listener; a standalone node has none.
+    /// The host of the quorum listener; `None` on a standalone node.
     host: Option<String>,
     port: Option<u16>,
     is_broker: bool,
-    /// Why it does not count toward a majority.
+    /// The reason why the voter does not count toward a majority, if any.
     problem: Option<String>,
 }
 

@@ -1,5 +1,5 @@
-//! Asks a cluster what condition it is in: who is missing and for how long, and which partitions are in danger for it.
-//! `ottla cluster`, the doctor and the console say the same of it, in the words of [`client::condition`].
+//! Queries cluster health: which nodes are down and for how long, and which partitions are at risk. `ottla cluster`,
+//! `ottla doctor` and the console share the diagnostics in [`client::condition`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,22 +16,22 @@ use crate::admin::quorum;
 
 /// Topics per DescribeConfigs request.
 const TOPICS_MAX: usize = 200;
-/// For an answer without which the rest can be said, too.
+/// The timeout for optional requests, without which a report is still possible.
 const TIMEOUT: Duration = Duration::from_secs(5);
 const MIN_ISR: &str = "min.insync.replicas";
-/// As DescribeConfigs numbers it.
+/// The resource type codes of DescribeConfigs.
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 /// The settings that list the controllers.
 const CONTROLLER_LISTS: [&str; 2] = ["controller.quorum.voters", "controller.quorum.bootstrap.servers"];
 
-/// Who belongs to a cluster.
+/// The cluster's membership.
 pub(crate) struct Members {
-    /// With the brokers that do not serve.
+    /// Includes fenced brokers.
     pub(crate) cluster: DescribeClusterResponse,
-    /// None while nobody can change the cluster.
+    /// `None` while there is no active controller.
     pub(crate) controller: Option<i32>,
-    /// For how long the controller has not heard them, milliseconds, as far as it knows.
+    /// Milliseconds since the controller last heard from each node, where known.
     pub(crate) silences: BTreeMap<i32, i64>,
     /// Empty if the quorum could not be described.
     pub(crate) voters: Vec<Voter>,
@@ -40,10 +40,7 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    /// As the broker at the other end knows them.
-    ///
-    /// # Errors
-    /// [`ClientError`].
+    /// Queries the membership as seen by the connected broker.
     pub(crate) async fn ask(connection: &Connection) -> Result<Members, ClientError> {
         let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
         let mut cluster = connection.send(&request).await?;
@@ -68,7 +65,7 @@ impl Members {
     }
 }
 
-/// Whether a broker keeps to itself who leads the quorum: an old one, or one that tells only some.
+/// Returns whether the error means that DescribeQuorum is unsupported or not authorized.
 fn is_untold(error: &ClientError) -> bool {
     let code = error.code();
     matches!(error, ClientError::Unsupported { .. })
@@ -77,7 +74,7 @@ fn is_untold(error: &ClientError) -> bool {
         })
 }
 
-/// All partitions that are in danger. Without a connection nobody knows how many replicas have to be in sync.
+/// Returns the partitions at risk. Without a connection, `min.insync.replicas` is unknown.
 pub(crate) async fn dangers(
     connection: Option<&Connection>,
     metadata: &MetadataResponse,
@@ -107,7 +104,7 @@ pub(crate) async fn min_isrs(
     found
 }
 
-/// The entries of a broker's list of controllers; none if they cannot be read.
+/// Returns the controllers listed in a broker's configuration, or an empty list if they cannot be read.
 pub(crate) async fn listed_controllers(connection: &Connection, broker_id: i32) -> Vec<String> {
     let lists = broker_settings(connection, broker_id, &CONTROLLER_LISTS).await;
     let entries = |list: &str| -> Vec<String> {
@@ -116,7 +113,7 @@ pub(crate) async fn listed_controllers(connection: &Connection, broker_id: i32) 
     lists.iter().map(|list| entries(list)).max_by_key(Vec::len).unwrap_or_default()
 }
 
-/// The values that a broker has for `keys`; none if they cannot be read.
+/// Returns a broker's values for `keys`, or an empty list if they cannot be read.
 pub(crate) async fn broker_settings(connection: &Connection, broker_id: i32, keys: &[&str]) -> Vec<String> {
     let values = settings(connection, BROKER, &[broker_id.to_string()], keys).await.unwrap_or_default();
     values.into_iter().map(|(_, value)| value).collect()

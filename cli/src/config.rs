@@ -1,4 +1,4 @@
-//! `ottla config`: the settings of topics, brokers and groups.
+//! `ottla config`: shows and changes the configuration of topics, brokers and groups.
 
 use clap::{Args, Subcommand};
 use client::Cluster;
@@ -74,7 +74,7 @@ pub(crate) struct EntityArgs {
 #[derive(Serialize)]
 struct Setting {
     name: String,
-    /// Hidden when it is sensitive.
+    /// `None` if the setting is sensitive.
     value: Option<String>,
     source: &'static str,
     read_only: bool,
@@ -98,7 +98,7 @@ pub(crate) async fn run(cluster: &Cluster, verb: &ConfigVerb) -> Outcome {
 }
 
 impl EntityArgs {
-    /// What is meant, and its name: empty for all brokers.
+    /// Returns the resource type, the resource name (empty for all brokers) and a description for messages.
     fn entity(&self) -> (Kind, &str, String) {
         match (&self.topic, &self.broker, &self.group) {
             (Some(topic), _, _) => (Kind::Topic, topic, format!("topic {topic}")),

@@ -1,4 +1,5 @@
-//! `ottla connector`: what a cluster of Kafka Connect runs, and how it is. It asks that cluster, and no broker.
+//! `ottla connector`: shows and controls Kafka Connect connectors. Uses only the Connect REST API and contacts no
+//! broker.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +22,7 @@ use crate::table::Table;
 const URL_VARIABLE: &str = "OTTLA_CONNECT_URL";
 const DEFAULT_URL: &str = "http://localhost:8083";
 const LOGIN: &str = "connect.basic.auth.user.info";
-/// A cluster that is rebalancing takes its time.
+/// The timeout is long because Connect responds slowly during a rebalance.
 const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(60), answer_max_bytes: 64 << 20 };
 
 #[derive(Debug, Args)]
@@ -66,7 +67,7 @@ pub(crate) enum ConnectorVerb {
     },
 }
 
-/// How a connector is, as Connect tells it.
+/// A connector's status, as returned by Connect.
 #[derive(Deserialize, Serialize)]
 struct Status {
     name: String,
@@ -80,7 +81,7 @@ struct Status {
 struct Running {
     state: String,
     worker_id: String,
-    /// Why it failed.
+    /// The stack trace of a failure.
     #[serde(skip_serializing_if = "Option::is_none")]
     trace: Option<String>,
 }
@@ -97,7 +98,7 @@ struct Listed {
     status: Status,
 }
 
-/// Where it is, and how it lets us in.
+/// The URL, TLS settings and credentials of the Connect REST API.
 struct Connect {
     place: HttpPlace,
     tls: Option<ClientTls>,
@@ -177,11 +178,11 @@ impl Connect {
         Ok(Connect { place, tls, authorization: login })
     }
 
-    /// The body of the answer.
+    /// Sends a request and returns the response body.
     fn send(&self, method: &str, target: &str) -> Result<Vec<u8>, Failure> {
         let (place, url) = (&self.place, &self.place.url);
         let target = place.below(target);
-        // Without a body some want to be told that it has no bytes.
+        // Some servers require `Content-Length: 0` on a request without a body.
         let body = (method != "GET").then_some(("application/json", ""));
         let request = HttpRequest { method, target: &target, authorization: self.authorization.as_ref(), body };
         let answer = ask(place, self.tls.as_ref().map(ClientTls::config), request, LIMITS);

@@ -1,4 +1,4 @@
-//! Reading topics: records become lines of standard output.
+//! Consumes topics and writes the records to standard output.
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
@@ -25,13 +25,13 @@ use crate::print::{PrintArgs, RecordFormat, write_record, write_row};
 use crate::schema::{Decoder, RegistryArgs};
 use crate::subscription::{ReadSettings, Subscription};
 
-/// How long one wait for a record takes when nothing says when to give up.
+/// The duration of one poll when no timeout is set.
 const WAIT: Duration = Duration::from_secs(60);
-/// Between two tries of somebody who waits for a broker.
+/// The retry backoff while waiting for a broker.
 const PAUSE: Duration = Duration::from_secs(1);
 /// How often a group member checks whether it has caught up.
 const END_POLL: Duration = Duration::from_millis(50);
-/// A goodbye to the group may take so long.
+/// The timeout for leaving the group.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
@@ -128,10 +128,10 @@ pub(crate) struct ReadArgs {
     pub(crate) settings: Box<ReadSettings>,
 }
 
-/// How a record is written. Answers whether it counts.
+/// A callback that writes a record and returns whether it counts toward the record limit.
 pub(crate) type WriteRecord<'a> = &'a mut dyn FnMut(&mut dyn Write, &FetchedRecord) -> io::Result<bool>;
 
-/// `ottla consume`.
+/// Runs `ottla consume`.
 pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, mut decoder: Decoder) -> Outcome {
     let is_csv = args.print.format() == RecordFormat::Csv;
     if is_csv {
@@ -146,7 +146,7 @@ pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, mut decoder: Deco
             Some(coordinator) => Ok(of_coordinator(coordinator, record)),
             None => decoder.decoded(record, scope),
         };
-        // A filter sees what it would see in the console.
+        // Decode all logical types so that a filter matches the same records as in the console.
         if let Some(filter) = &args.filter
             && !filter.matches(&sought(decode(LogicalScope::All)?.as_ref().unwrap_or(record)))
         {
@@ -174,7 +174,7 @@ pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, mut decoder: Deco
     read(cluster, &reading, &mut write).await.1
 }
 
-/// What a coordinator has written, as JSON; nothing if it cannot be read.
+/// Decodes a coordinator record as JSON. Returns `None` if it cannot be decoded.
 fn of_coordinator(coordinator: Coordinator, record: &FetchedRecord) -> Option<FetchedRecord> {
     let read = coordinator.read(record.key.as_ref()?, record.value.as_ref(), true).ok()??;
     let value = read.value.map(|(_, json)| json.into());
@@ -190,8 +190,8 @@ fn part(bytes: &Option<Bytes>) -> Option<Part<'_>> {
     bytes.as_deref().map(|bytes| Part::new(bytes, None))
 }
 
-/// Writes records to standard output until enough were written, none came for too long, or somebody interrupts. Answers
-/// how many there were, also when it went wrong.
+/// Writes records to standard output until the record limit, the timeout or an interrupt. Returns the number of
+/// records written, even on failure.
 pub(crate) async fn read(cluster: &Cluster, args: &ReadArgs, write: WriteRecord<'_>) -> (u64, Outcome) {
     let mut count = 0;
     let outcome = read_counting(cluster, args, write, &mut count).await;
@@ -212,7 +212,8 @@ async fn read_counting(cluster: &Cluster, args: &ReadArgs, write: WriteRecord<'_
     outcome.and(source.close().await)
 }
 
-/// Waits for a broker and a topic that are not there yet, if it is to; not for longer than for a record.
+/// Opens the source. With `is_patient`, waits for unavailable brokers and topics, and returns `None` if the record
+/// timeout expires first.
 async fn open(cluster: &Cluster, args: &ReadArgs) -> Result<Option<Source>, ClientError> {
     let end = args.timeout_ms.map(|timeout_ms| Instant::now() + Duration::from_millis(timeout_ms));
     loop {
@@ -229,16 +230,16 @@ async fn open(cluster: &Cluster, args: &ReadArgs) -> Result<Option<Source>, Clie
     }
 }
 
-/// Prints records until enough were printed or none came for too long.
+/// Prints records until the record limit or the timeout is reached.
 async fn pump(source: &mut Source, args: &ReadArgs, write: WriteRecord<'_>, printed: &mut u64) -> Outcome {
     let mut out = crate::output::data();
     let limit = args.timeout_ms.map(Duration::from_millis);
     while args.max_messages.is_none_or(|max| *printed < max) {
-        // Kafka's tool counts the time that it takes to join a group.
+        // As in Kafka's tool, the time spent joining a group counts toward the timeout.
         let end = limit.filter(|_| args.is_patient).map(|limit| Instant::now() + limit);
         let record = match by(end, source.next(Duration::ZERO)).await? {
             Some(record) => record,
-            // Nothing is at hand: show what there was before waiting for more.
+            // No record is ready. Stop at the end, or flush the output before waiting for more.
             None if args.stops_at_end => match source.next_before_end(limit).await? {
                 Some(record) => record,
                 None => break,
@@ -258,7 +259,7 @@ async fn pump(source: &mut Source, args: &ReadArgs, write: WriteRecord<'_>, prin
     Ok(out.flush()?)
 }
 
-/// What comes by `end`: a group whose coordinator cannot be reached keeps nobody waiting for longer.
+/// Waits for `record` until the deadline `end`, so that an unreachable coordinator cannot block past the timeout.
 async fn by(
     end: Option<Instant>,
     record: impl Future<Output = Result<Option<FetchedRecord>, ClientError>>,
@@ -269,7 +270,7 @@ async fn by(
     }
 }
 
-/// Where records come from. There is one in a process.
+/// The standalone or group consumer of this process, with its subscription.
 struct Source {
     cluster: Cluster,
     subscription: Subscription,
@@ -314,7 +315,7 @@ impl Source {
         Ok(Source { cluster: cluster.clone(), subscription, start, reader })
     }
 
-    /// The next record, or nothing if none came within `wait`.
+    /// Returns the next record, or `None` if none arrives within `wait`.
     async fn next(&mut self, wait: Duration) -> Result<Option<FetchedRecord>, ClientError> {
         let deadline = Instant::now() + wait;
         loop {
@@ -345,7 +346,7 @@ impl Source {
         }
     }
 
-    /// The next record of a group member, or nothing once it has caught up.
+    /// Returns a group member's next record, or `None` once it has caught up.
     async fn next_before_end(&mut self, limit: Option<Duration>) -> Result<Option<FetchedRecord>, Failure> {
         let deadline = Instant::now() + limit.unwrap_or(WAIT);
         while !matches!(&self.reader, Reader::InGroup(consumer) if consumer.is_caught_up()) {
@@ -359,7 +360,8 @@ impl Source {
         Ok(None)
     }
 
-    /// Reads what has come since. New partitions of a topic are the group's own business.
+    /// Refreshes the subscription to pick up new topics and partitions. A group consumer handles new partitions
+    /// itself.
     async fn look_again(&mut self) -> Result<(), ClientError> {
         let fresh = match self.subscription.look(&self.cluster).await {
             Ok(fresh) => fresh,
@@ -376,7 +378,7 @@ impl Source {
         Ok(())
     }
 
-    /// A member commits and leaves.
+    /// Commits offsets and leaves the group, if there is one.
     async fn close(self) -> Outcome {
         match self.reader {
             Reader::Alone(_) => Ok(()),
@@ -385,10 +387,10 @@ impl Source {
     }
 }
 
-/// Leaves a group, which commits what was read, unless its coordinator does not answer any more.
+/// Commits the consumed offsets and leaves the group.
 ///
 /// # Errors
-/// The coordinator's, and that it does not answer.
+/// Fails if the coordinator returns an error or does not respond in time.
 pub(crate) async fn leave(consumer: GroupConsumer) -> Outcome {
     in_time(LEAVE_TIMEOUT, consumer.leave()).await
 }
@@ -400,7 +402,7 @@ async fn in_time(patience: Duration, leaving: impl Future<Output = Result<(), Cl
     }
 }
 
-/// The offsets `back` (negative) records before the end, or the first ones where there are fewer.
+/// Adds the negative `back` to each end offset, clamped to the log start offset.
 async fn before_end(
     cluster: &Cluster,
     partitions: &[TopicPartition],

@@ -1,31 +1,30 @@
-//! May somebody do something, and which rule says so: as Kafka's StandardAuthorizer decides, from the rules as a client
-//! sees them.
+//! Client-side ACL evaluation. Follows the logic of Kafka's StandardAuthorizer and reports the deciding ACL.
 
 use std::net::IpAddr;
 
 use crate::admin::acls::{EVERYTHING, Entry, Operation, Permission, Rule};
 
-/// Who wants to do what. The rules that are looked at are about one resource.
+/// The access to check against the ACLs of one resource.
 pub(super) struct Wish<'a> {
-    /// `User:alice`.
+    /// For example, `User:alice`.
     pub(super) principal: &'a str,
-    /// From where; from anywhere when nobody says it, and then rules about single hosts do not fit.
+    /// The client's address. If `None`, only ACLs for all hosts match.
     pub(super) host: Option<&'a str>,
     pub(super) operation: Operation,
 }
 
-/// The answer, and why.
+/// The authorization result, with the deciding ACL.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verdict<'a> {
     Allowed(&'a Rule),
     Denied(&'a Rule),
-    /// No rule is for it. `is_free` when there is none at all about the resource.
+    /// No ACL matches. `is_free` is true if the resource has no ACLs at all.
     Unsaid {
         is_free: bool,
     },
 }
 
-/// What these rules say to it, which are all that there are about the resource.
+/// Evaluates `wish` against `rules`, which must be all the ACLs that apply to the resource.
 pub(super) fn decide<'a>(rules: &'a [Rule], wish: &Wish<'_>) -> Verdict<'a> {
     let fits = |(_, entry): &&Rule| fits(entry, wish);
     if let Some(rule) = rules.iter().filter(fits).find(|(_, entry)| denies(entry, wish.operation)) {
@@ -42,7 +41,7 @@ fn fits(entry: &Entry, wish: &Wish<'_>) -> bool {
     (is_for_all || entry.principal == wish.principal) && fits_host(&entry.host, wish.host)
 }
 
-/// An address can be written in several ways.
+/// Compares parsed addresses too, because an IP address has several textual forms.
 fn fits_host(rule: &str, host: Option<&str>) -> bool {
     let address = |text: &str| text.parse::<IpAddr>().ok().map(|address| address.to_canonical());
     rule == EVERYTHING
@@ -53,7 +52,7 @@ fn denies(entry: &Entry, operation: Operation) -> bool {
     entry.permission == Permission::DENY && (entry.operation == operation || entry.operation == Operation::ALL)
 }
 
-/// Who may do some things may also look at what they are done to.
+/// Read, Write, Delete and Alter imply Describe. AlterConfigs implies DescribeConfigs.
 fn allows(entry: &Entry, operation: Operation) -> bool {
     use Operation as O;
     let implied = match operation {

@@ -1,4 +1,4 @@
-//! `ottla acl`: who may do what, in words that people use, and which rule decides.
+//! `ottla acl`: lists, adds and removes ACLs, and checks whether an operation is authorized.
 
 mod decide;
 mod words;
@@ -104,7 +104,7 @@ pub(crate) async fn run(cluster: &Cluster, verb: &AclVerb) -> Outcome {
     }
 }
 
-/// A rule as it is printed.
+/// An ACL formatted for output.
 #[derive(Serialize)]
 struct ShownRule {
     permission: String,
@@ -134,7 +134,7 @@ pub(crate) fn sentence((place, entry): &Rule) -> String {
 }
 
 async fn list(connection: &Connection, args: &AclListArgs) -> Outcome {
-    // What applies to a name is more than what is written for it.
+    // Wildcard and prefixed ACLs also apply to a literal name.
     let place = args.resource.clone().map(|place| match place.pattern {
         Pattern::LITERAL => Place { pattern: Pattern::MATCH, ..place },
         _ => place,
@@ -159,8 +159,8 @@ async fn list(connection: &Connection, args: &AclListArgs) -> Outcome {
     })
 }
 
-/// All rules that these words mean. A role concerns those of the resources that it is about, as in
-/// `produce,consume topic:t group:g`.
+/// Expands the arguments into ACLs. A role applies only to the resource types that it covers, as in `produce,consume
+/// topic:t group:g`.
 fn rules(
     user: &str,
     doings: &[Doing],
@@ -189,7 +189,7 @@ fn rules(
     Ok(rules.into_iter().collect())
 }
 
-/// The first refusal, when there is nothing else.
+/// Returns the first error if every item is an error.
 fn all_refuse(refusals: impl Iterator<Item = Option<String>>) -> Option<String> {
     refusals.collect::<Option<Vec<String>>>()?.into_iter().next()
 }
@@ -224,7 +224,7 @@ async fn remove(connection: &Connection, args: &AclRemoveArgs) -> Outcome {
     removed.iter().try_for_each(|rule| say(&format!("removed: {}\n", sentence(rule))))
 }
 
-/// What the broker's own settings say of it.
+/// The broker settings that affect authorization.
 #[derive(Default)]
 struct Settings {
     super_users: Vec<String>,
@@ -262,7 +262,7 @@ async fn check(cluster: &Cluster, connection: &Connection, args: &AclCheckArgs) 
             Verdict::Unsaid { is_free: true } if settings.is_free_without_rules => {
                 (true, format!("no ACL applies to {shown}, and allow.everyone.if.no.acl.found is true"))
             }
-            // Whoever may create every topic may create this one.
+            // Create on the cluster allows creating any topic.
             Verdict::Unsaid { .. } if operation == Operation::CREATE && resource.resource == Resource::TOPIC => {
                 let cluster = place("cluster").map_err(Failure::Input)?;
                 let about = acls::describe(connection, &applying(&cluster)).await?;
@@ -292,7 +292,7 @@ async fn settings(cluster: &Cluster) -> Result<Settings, Failure> {
         return Ok(Settings::default());
     };
     let described = match configs::describe(cluster, Kind::Broker, &broker_id.to_string()).await {
-        // Who asks may see the rules, and not the settings.
+        // The caller may be authorized to describe ACLs but not configs.
         Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => return Ok(Settings::default()),
         described => described?,
     };

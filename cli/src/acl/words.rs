@@ -1,10 +1,10 @@
-//! Users, operations and resources as people write them: `alice`, `produce`, `topic:orders-*`.
+//! Parses and formats users, operations and resources in command-line syntax: `alice`, `produce`, `topic:orders-*`.
 
 use std::collections::BTreeSet;
 
 use crate::admin::acls::{CLUSTER_NAME, EVERYTHING, Operation, Pattern, Place, Resource};
 
-/// The kinds of resources, in the order in which they are told.
+/// The resource types, in the order in which error messages list them.
 const KINDS: [(&str, Resource); 5] = [
     ("topic", Resource::TOPIC),
     ("group", Resource::GROUP),
@@ -15,7 +15,7 @@ const KINDS: [(&str, Resource); 5] = [
 
 const USER: &str = "User:";
 
-/// What somebody is to do: an operation, or all that a producer or a consumer does.
+/// A single operation, or a role that covers all the operations of a producer or a consumer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Doing {
     One(Operation),
@@ -24,15 +24,12 @@ pub(crate) enum Doing {
 }
 
 impl Doing {
-    /// Whether it is more than one operation.
     pub(super) fn is_role(&self) -> bool {
         !matches!(self, Doing::One(_))
     }
 
-    /// What that is for such a resource.
-    ///
-    /// # Errors
-    /// When nobody can do that to it.
+    /// Returns the operations that this value stands for on the resource type, or an error if it does not apply to
+    /// that type.
     pub(super) fn operations(&self, resource: Resource) -> Result<BTreeSet<Operation>, String> {
         use Operation as O;
         let known = resource.operations();
@@ -55,16 +52,16 @@ impl Doing {
     }
 }
 
-/// Several of them, with commas between them.
+/// A comma-separated list of operations and roles.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Doings(pub(super) Vec<Doing>);
 
-/// For clap.
+/// The clap value parser for a list of operations and roles.
 pub(super) fn doings(text: &str) -> Result<Doings, String> {
     text.split(',').map(doing).collect::<Result<_, _>>().map(Doings)
 }
 
-/// For clap.
+/// The clap value parser for an operation or a role.
 pub(crate) fn doing(text: &str) -> Result<Doing, String> {
     match text {
         "produce" => Ok(Doing::Produce),
@@ -80,7 +77,7 @@ pub(crate) fn doing(text: &str) -> Result<Doing, String> {
     }
 }
 
-/// For clap: `kind:name`, `kind:beginning*`, `kind:*` or `cluster`.
+/// The clap value parser for a resource pattern: `type:name`, `type:prefix*`, `type:*` or `cluster`.
 pub(crate) fn place(text: &str) -> Result<Place, String> {
     if text == "cluster" {
         return Ok(Place { resource: Resource::CLUSTER, name: CLUSTER_NAME.into(), pattern: Pattern::LITERAL });
@@ -100,7 +97,7 @@ pub(crate) fn place(text: &str) -> Result<Place, String> {
     })
 }
 
-/// `alice` is `User:alice`. A name of another type is taken as it is.
+/// Adds the `User:` prefix unless it is already present.
 pub(crate) fn principal(text: &str) -> String {
     if text.starts_with(USER) { text.into() } else { format!("{USER}{text}") }
 }

@@ -1,4 +1,4 @@
-//! Access rules: who may do what. Read, added and removed; and told in the words that Kafka has for them.
+//! Describes, creates and deletes ACLs, and formats them as Kafka does.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use protocol::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use protocol::messages::describe_acls::DescribeAclsRequest;
 use security::escape;
 
-/// What a number of the wire is called, by that number.
+/// Names indexed by protocol code.
 type Names = &'static [&'static str];
 
 const RESOURCES: Names =
@@ -34,9 +34,9 @@ const OPERATIONS: Names = &[
 ];
 const PERMISSIONS: Names = &["UNKNOWN", "ANY", "DENY", "ALLOW"];
 
-/// The one name that the cluster has as a resource.
+/// The fixed name of the cluster resource.
 pub(crate) const CLUSTER_NAME: &str = "kafka-cluster";
-/// All names, all hosts; as `User:*` all users.
+/// The wildcard for resource names and hosts. `User:*` matches all users.
 pub(crate) const EVERYTHING: &str = "*";
 
 macro_rules! noun {
@@ -58,28 +58,28 @@ macro_rules! noun {
 }
 
 noun! {
-    /// A kind of thing that rules are about.
+    /// An ACL resource type.
     Resource RESOURCES: ANY 1, TOPIC 2, GROUP 3, CLUSTER 4, TRANSACTIONAL_ID 5, DELEGATION_TOKEN 6, USER 7
 }
 noun! {
-    /// How the name of a rule fits the name of a thing.
+    /// The pattern type, which determines how an ACL's name is matched against a resource name.
     Pattern PATTERNS: ANY 1, MATCH 2, LITERAL 3, PREFIXED 4
 }
 noun! {
-    /// What somebody does.
+    /// An ACL operation.
     Operation OPERATIONS: ANY 1, ALL 2, READ 3, WRITE 4, CREATE 5, DELETE 6, ALTER 7, DESCRIBE 8, CLUSTER_ACTION 9,
         DESCRIBE_CONFIGS 10, ALTER_CONFIGS 11, IDEMPOTENT_WRITE 12, CREATE_TOKENS 13, DESCRIBE_TOKENS 14,
         TWO_PHASE_COMMIT 15
 }
 noun! {
-    /// What a rule says to it.
+    /// An ACL permission type.
     Permission PERMISSIONS: ANY 1, DENY 2, ALLOW 3
 }
 
 macro_rules! spoken {
     ($($noun:ident $names:ident),*) => {
         $(impl $noun {
-            /// Written in any case, with underscores or without.
+            /// Parses a name, ignoring case and underscores.
             pub(crate) fn parse(text: &str) -> Option<$noun> {
                 let plain = |name: &str| name.replace('_', "").to_ascii_uppercase();
                 let found = $names.iter().position(|name| plain(name) == plain(text))?;
@@ -92,7 +92,7 @@ macro_rules! spoken {
 spoken!(Resource RESOURCES, Pattern PATTERNS, Operation OPERATIONS);
 
 impl Resource {
-    /// What can be done to it.
+    /// Returns the operations that are valid for this resource type.
     pub(crate) fn operations(self) -> &'static [Operation] {
         use Operation as O;
         match self {
@@ -117,7 +117,7 @@ impl Resource {
     }
 }
 
-/// What a rule is about.
+/// A resource pattern.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Place {
     pub(crate) resource: Resource,
@@ -133,7 +133,7 @@ impl fmt::Display for Place {
     }
 }
 
-/// Who may do what, or may not.
+/// An access control entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Entry {
     pub(crate) principal: String,
@@ -150,13 +150,13 @@ impl fmt::Display for Entry {
     }
 }
 
-/// A rule.
+/// An ACL binding.
 pub(crate) type Rule = (Place, Entry);
 
-/// Which rules; what is not said may be anything.
+/// An ACL filter. A `None` field matches anything.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Filter {
-    /// The pattern may be ANY or MATCH, too.
+    /// The pattern type may also be ANY or MATCH.
     pub(crate) place: Option<Place>,
     pub(crate) entry: Option<Entry>,
 }
@@ -173,10 +173,7 @@ fn on_wire(Filter { place, entry }: &Filter) -> DeleteAclsFilter {
     }
 }
 
-/// The rules that there are, sorted.
-///
-/// # Errors
-/// The broker's, with its words.
+/// Returns the ACLs that match the filter, sorted.
 pub(crate) async fn describe(connection: &Connection, filter: &Filter) -> Result<Vec<Rule>, ClientError> {
     let filter = on_wire(filter);
     let request = DescribeAclsRequest {
@@ -206,10 +203,10 @@ pub(crate) async fn describe(connection: &Connection, filter: &Filter) -> Result
     Ok(rules)
 }
 
-/// Adds rules. One that is there already stays.
+/// Creates ACLs. An ACL that already exists is left unchanged.
 ///
 /// # Errors
-/// The first that the broker refuses, with its words; the others are added.
+/// Returns the first error in the response. The ACLs that the broker accepted are still created.
 pub(crate) async fn create(connection: &Connection, rules: &[Rule]) -> Result<(), ClientError> {
     let creation = |(place, entry): &Rule| AclCreation {
         resource_type: place.resource.0,
@@ -225,10 +222,10 @@ pub(crate) async fn create(connection: &Connection, rules: &[Rule]) -> Result<()
     results.try_for_each(|result| ClientError::check("ACL", result.error_code, result.error_message))
 }
 
-/// Removes the rules that fit any of the filters; answers which those were, sorted.
+/// Deletes the ACLs that match any of the filters and returns them, sorted.
 ///
 /// # Errors
-/// The first of the broker's, with its words.
+/// Returns the first error in the response.
 pub(crate) async fn delete(connection: &Connection, filters: &[Filter]) -> Result<Vec<Rule>, ClientError> {
     let answer = connection.send(&DeleteAclsRequest { filters: filters.iter().map(on_wire).collect() }).await?;
     let mut removed = Vec::new();

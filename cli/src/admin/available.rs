@@ -1,4 +1,4 @@
-//! Queries that go on when part of the cluster is unavailable, and report which part that is.
+//! Queries that tolerate a partly unavailable cluster and report which parts are unavailable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,11 +9,11 @@ use protocol::messages::list_groups::{ListGroupsRequest, ListedGroup};
 
 use crate::quorum_watch;
 
-/// A failover leaves partitions without a reachable leader for a moment, so they are tried this often.
+/// Attempts per query. A failover briefly leaves partitions without a reachable leader.
 const ATTEMPTS: u32 = 3;
 const BACKOFF: Duration = Duration::from_millis(300);
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
-/// Names in one message.
+/// The maximum number of partition names in one message.
 const NAMES_MAX: usize = 10;
 
 /// The offsets that could be read. Partitions that do not exist are in neither field.
@@ -24,10 +24,10 @@ pub(crate) struct Offsets {
     pub(crate) unavailable: BTreeSet<TopicPartition>,
 }
 
-/// The offset that `start` means in each available partition.
+/// Resolves `start` to an offset in each available partition.
 ///
 /// # Errors
-/// When metadata cannot be read, or a leader returns an error that is not retriable.
+/// Fails if metadata cannot be read or a leader returns a non-retriable error.
 pub(crate) async fn offsets(
     cluster: &Cluster,
     partitions: &[TopicPartition],
@@ -85,7 +85,7 @@ async fn by_leader(
     Ok(grouped)
 }
 
-/// "partition t-1 is unavailable", for a message.
+/// Formats a message such as "partition t-1 is unavailable".
 pub(crate) fn unavailable(partitions: &BTreeSet<TopicPartition>) -> String {
     let mut names: Vec<String> = partitions.iter().take(NAMES_MAX).map(ToString::to_string).collect();
     if partitions.len() > NAMES_MAX {

@@ -1,4 +1,4 @@
-//! Settings of topics, brokers, groups and subscriptions to clients' metrics: read and changed.
+//! Describes and alters the configuration of topics, brokers, groups and client metrics subscriptions.
 
 use client::{ClientError, Cluster, Connection};
 use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult};
@@ -8,12 +8,12 @@ use protocol::messages::incremental_alter_configs::{
 use protocol::messages::list_config_resources::ListConfigResourcesRequest;
 use std::sync::Arc;
 
-/// Where a value comes from, as DescribeConfigs numbers it.
+/// The config source codes of DescribeConfigs.
 pub(crate) mod source {
     pub(crate) const TOPIC: i8 = 1;
     pub(crate) const DEFAULT: i8 = 5;
 
-    /// The name of a source.
+    /// Returns Kafka's name for a config source code.
     pub(crate) fn name(source: i8) -> &'static str {
         match source {
             1 => "DYNAMIC_TOPIC_CONFIG",
@@ -29,7 +29,7 @@ pub(crate) mod source {
     }
 }
 
-/// What has settings.
+/// A config resource type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Topic,
@@ -65,13 +65,11 @@ impl Kind {
     }
 }
 
-/// Settings are changed one by one: set to a value, or taken back.
+/// A config name and its new value. `None` deletes the config.
 pub(crate) type Change = (String, Option<String>);
 
-/// All settings of one resource. A broker's are asked for at that broker; its name is empty for all brokers'.
-///
-/// # Errors
-/// The broker's, with its words.
+/// Returns all configs of one resource, sorted by name. A broker's configs are requested from that broker. An empty
+/// broker name selects the cluster-wide defaults.
 pub(crate) async fn describe(cluster: &Cluster, kind: Kind, name: &str) -> Result<DescribeConfigsResult, ClientError> {
     let resource =
         DescribeConfigsResource { resource_type: kind.on_wire(), resource_name: name.into(), configuration_keys: None };
@@ -85,10 +83,7 @@ pub(crate) async fn describe(cluster: &Cluster, kind: Kind, name: &str) -> Resul
     Ok(result)
 }
 
-/// The names of those that have settings.
-///
-/// # Errors
-/// The broker's.
+/// Lists the names of the config resources of one type.
 pub(crate) async fn list(cluster: &Cluster, kind: Kind) -> Result<Vec<String>, ClientError> {
     let request = ListConfigResourcesRequest { resource_types: vec![kind.on_wire()] };
     let answer = cluster.any().await?.send(&request).await?;
@@ -96,10 +91,8 @@ pub(crate) async fn list(cluster: &Cluster, kind: Kind) -> Result<Vec<String>, C
     Ok(answer.config_resources.into_iter().map(|resource| resource.resource_name).collect())
 }
 
-/// Changes settings of one resource, all or none; with `validate_only` the broker only says whether it would.
-///
-/// # Errors
-/// The broker's, with its words.
+/// Alters the configs of one resource atomically. With `validate_only`, the broker validates the changes without
+/// applying them.
 pub(crate) async fn alter(
     cluster: &Cluster,
     kind: Kind,
@@ -123,8 +116,8 @@ pub(crate) async fn alter(
     Ok(())
 }
 
-/// One broker's settings are that broker's to know. Where there is no other, it is also the one that answered first: a wrong
-/// address that it tells its clients can be taken back that way, and no other.
+/// Requests for a broker's configs must go to that broker. A single-broker cluster falls back to the bootstrap
+/// connection, which is the only way to correct a wrong advertised address.
 async fn connection(cluster: &Cluster, kind: Kind, name: &str) -> Result<Arc<Connection>, ClientError> {
     match (kind, name.parse()) {
         (Kind::Broker | Kind::BrokerLogger, Ok(id)) => match cluster.broker(id).await {

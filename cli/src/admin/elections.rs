@@ -1,4 +1,4 @@
-//! Leaders of partitions, elected on an operator's word.
+//! Partition leader elections triggered by an operator.
 
 use std::collections::BTreeMap;
 
@@ -8,20 +8,17 @@ use protocol::messages::elect_leaders::{ElectLeadersResponse, TopicPartitions};
 
 use super::TIMEOUT_MS;
 
-/// Who is to lead.
+/// The election type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// The first replica.
+    /// Elects the first replica in the assignment.
     Preferred,
-    /// Any replica that is alive, though it may lack records.
+    /// Elects any live replica, even one that is missing records.
     Unclean,
 }
 
-/// Elects leaders of some partitions, or of all that need one. Answers how it went for each; of all partitions, only for
-/// those that needed it.
-///
-/// # Errors
-/// [`ClientError`]; a partition's own error is in its place.
+/// Elects leaders for `places`, or for all partitions if `None`, and returns a result per partition. In the latter
+/// case, the result covers only the partitions that needed an election.
 pub(crate) async fn elect(
     cluster: &Cluster,
     kind: Kind,

@@ -1,4 +1,4 @@
-//! Where requests about the cluster as a whole go: to any of its brokers, or to its controller (KIP-919).
+//! The destination of cluster-level requests: any broker, or the active controller (KIP-919).
 
 use std::sync::Arc;
 
@@ -9,24 +9,21 @@ use protocol::messages::DescribeClusterRequest;
 use protocol::messages::describe_cluster::DescribeClusterResponse;
 use security::ClientSecurity;
 
-/// As DescribeCluster numbers what it is to name.
+/// The endpoint type codes of DescribeCluster.
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-/// One node that takes requests about the cluster.
+/// A connection to a node that accepts cluster-level requests.
 pub(crate) struct Endpoint {
     pub(super) connection: Arc<Connection>,
     client_id: String,
     security: Arc<ClientSecurity>,
-    /// The nodes that there are, ids ascending: brokers, or controllers when it was one of these that was asked.
+    /// The cluster's nodes, sorted by ID: brokers for a broker endpoint, controllers for a controller endpoint.
     pub(crate) cluster: DescribeClusterResponse,
 }
 
 impl Endpoint {
-    /// The first broker of a comma-separated list that answers. Brokers pass on what only the controller decides.
-    ///
-    /// # Errors
-    /// [`ClientError`].
+    /// Connects to the first bootstrap broker that responds. Brokers forward controller requests.
     pub(crate) async fn broker(
         target: &Target,
         client_id: &str,
@@ -37,10 +34,10 @@ impl Endpoint {
         Ok(Endpoint { connection, client_id: client_id.into(), security: Arc::clone(&target.security), cluster })
     }
 
-    /// The controller, found by way of the first node of a comma-separated list of controllers that answers.
+    /// Connects to the active controller, which is discovered through the first bootstrap controller that responds.
     ///
     /// # Errors
-    /// [`ClientError`]: `MISMATCHED_ENDPOINT_TYPE` when what answers there is a broker's listener.
+    /// `MISMATCHED_ENDPOINT_TYPE` if the address is a broker listener.
     pub(crate) async fn controller(target: &Target, client_id: &str) -> Result<Endpoint, ClientError> {
         let security = &target.security;
         let connection = first(target, client_id).await?;
@@ -56,15 +53,14 @@ impl Endpoint {
         Ok(Endpoint { connection, client_id: client_id.into(), security, cluster })
     }
 
-    /// Whether it is a controller that was asked for.
     pub(crate) fn is_controller(&self) -> bool {
         self.cluster.endpoint_type == CONTROLLERS
     }
 
-    /// A connection to one of the nodes.
+    /// Connects to the node with this ID.
     ///
     /// # Errors
-    /// [`ClientError`]: `BROKER_ID_NOT_REGISTERED` when there is none with this id.
+    /// `BROKER_ID_NOT_REGISTERED` if there is no such node.
     pub(crate) async fn node(&self, id: i32) -> Result<Connection, ClientError> {
         match self.cluster.brokers.iter().find(|node| node.broker_id == id) {
             Some(node) => {
@@ -79,15 +75,10 @@ impl Endpoint {
         }
     }
 
-    /// The connection to it.
     pub(crate) fn connection(&self) -> &Connection {
         &self.connection
     }
 
-    /// Asks it.
-    ///
-    /// # Errors
-    /// [`ClientError`].
     pub(crate) async fn send<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
         self.connection.send(request).await
     }

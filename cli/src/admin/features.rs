@@ -1,4 +1,4 @@
-//! Features with levels that a whole cluster agrees on (KIP-584).
+//! Cluster-wide feature levels (KIP-584).
 
 use client::ClientError;
 use protocol::messages::api_versions::ApiVersionsResponse;
@@ -8,19 +8,16 @@ use protocol::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
 use super::TIMEOUT_MS;
 use super::endpoint::Endpoint;
 
-/// How far a change may go.
+/// The upgrade type of a feature update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Direction {
     Up,
-    /// If no metadata is lost.
+    /// A downgrade that is allowed only if no metadata is lost.
     SafelyDown,
     Down,
 }
 
-/// What a node supports and what is finalized: of one node, or of whichever answers.
-///
-/// # Errors
-/// [`ClientError`].
+/// Returns the supported and finalized features of the given node, or of the endpoint's node if `node_id` is `None`.
 pub(crate) async fn describe(endpoint: &Endpoint, node_id: Option<i32>) -> Result<ApiVersionsResponse, ClientError> {
     let request = ApiVersionsRequest {
         client_software_name: "ottla".into(),
@@ -34,10 +31,7 @@ pub(crate) async fn describe(endpoint: &Endpoint, node_id: Option<i32>) -> Resul
     Ok(answer)
 }
 
-/// Sets the levels of features, all or none; with `validate_only` the cluster only says whether it would.
-///
-/// # Errors
-/// The cluster's, with its words.
+/// Updates feature levels atomically. With `validate_only`, the cluster validates the update without applying it.
 pub(crate) async fn update(
     endpoint: &Endpoint,
     levels: &[(String, i16)],

@@ -1,4 +1,4 @@
-//! Consumer groups of either protocol: listed, described, moved and deleted.
+//! Lists, describes and deletes consumer groups of either protocol, and alters their offsets.
 
 use std::collections::BTreeMap;
 
@@ -12,44 +12,43 @@ use protocol::messages::list_groups::{ListGroupsRequest, ListedGroup};
 use protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use protocol::messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 
-/// The state of a group that does not exist, from brokers that have no error for it.
+/// The state reported for a nonexistent group by brokers that do not return an error for it.
 const DEAD: &str = "Dead";
-/// What members of a consumer group say they are.
+/// The protocol type of consumer groups.
 const CONSUMER: &str = "consumer";
-/// A member of a group of the consumer protocol that still speaks the classic one.
+/// The member type of a classic protocol member in a consumer protocol group.
 const CLASSIC_MEMBER: i8 = 0;
-/// The same that does not; with neither, the broker does not tell.
+/// The member type of a consumer protocol member. Any other value means that the type is unknown.
 const CONSUMER_MEMBER: i8 = 1;
-/// The last version of OffsetCommit that names topics instead of giving their ids.
+/// The last OffsetCommit version that identifies topics by name instead of ID.
 const LAST_NAME_VERSION: i16 = 9;
 
-/// Partitions by the name of their topic.
+/// Partition indexes by topic name.
 pub(crate) type Assigned = BTreeMap<String, Vec<i32>>;
 
-/// A group and who is in it.
+/// A group and its members.
 #[derive(Debug)]
 pub(crate) struct Group {
     pub(crate) id: String,
     pub(crate) state: String,
     pub(crate) protocol_type: String,
-    /// How partitions are dealt.
+    /// The partition assignment strategy.
     pub(crate) assignor: String,
-    /// Where its coordinator listens, `host:port`.
+    /// The coordinator's address, as `host:port`.
     pub(crate) coordinator: String,
-    /// By member id.
+    /// Sorted by member ID.
     pub(crate) members: Vec<Member>,
-    /// Only of a group of the consumer protocol (KIP-848).
+    /// Set only for consumer protocol groups (KIP-848).
     pub(crate) epochs: Option<Epochs>,
 }
 
-/// How often a group has changed, and which of its changes the partitions are dealt for.
+/// The group epoch, and the epoch for which the target assignment was computed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Epochs {
     pub(crate) group: i32,
     pub(crate) assignment: i32,
 }
 
-/// A member of a group.
 #[derive(Debug)]
 pub(crate) struct Member {
     pub(crate) id: String,
@@ -57,21 +56,21 @@ pub(crate) struct Member {
     pub(crate) client_id: String,
     pub(crate) host: String,
     pub(crate) assigned: Assigned,
-    /// Only of a group of the consumer protocol.
+    /// Set only in consumer protocol groups.
     pub(crate) target: Option<Target>,
 }
 
-/// Where a member of the consumer protocol is, and where it is to go.
+/// A member's epoch and target assignment.
 #[derive(Debug)]
 pub(crate) struct Target {
     pub(crate) member_epoch: i32,
     pub(crate) assigned: Assigned,
-    /// Whether it speaks the consumer protocol itself, if the broker tells.
+    /// Whether the member uses the consumer protocol, if the broker reports it.
     pub(crate) is_upgraded: Option<bool>,
 }
 
 impl Member {
-    /// Every partition it reads, by name.
+    /// Returns the member's assigned partitions, ordered by topic name.
     pub(crate) fn partitions(&self) -> impl Iterator<Item = TopicPartition> + '_ {
         let of_topic = |(topic, partitions): (&'_ String, &'_ Vec<i32>)| {
             let topic: std::sync::Arc<str> = topic.as_str().into();
@@ -81,7 +80,7 @@ impl Member {
     }
 }
 
-/// Asks the coordinator of a group, again while it is busy or another broker has become it.
+/// Sends a request to the group's coordinator, retrying while the coordinator is loading or has moved.
 async fn ask<T>(
     cluster: &Cluster,
     id: &str,
@@ -91,20 +90,17 @@ async fn ask<T>(
     loop {
         let coordinator = cluster.coordinator(id).await?;
         match question(&coordinator).await {
-            // Of a lost connection nobody knows what has become.
+            // Connection failures are not retried, because the outcome of the request is unknown.
             Err(failure) if failure.code().is_some() => retries.after(failure).await?,
             answer => return answer,
         }
     }
 }
 
-/// All groups of all brokers, by name.
-///
-/// # Errors
-/// The first broker's.
+/// Lists the groups of all brokers, sorted by name. Fails on the first broker error.
 pub(crate) async fn list(cluster: &Cluster) -> Result<Vec<ListedGroup>, ClientError> {
     let mut groups = Vec::new();
-    // Each broker knows the groups it coordinates.
+    // Each broker lists only the groups that it coordinates.
     for connection in cluster.brokers().await? {
         let answer = connection.send(&ListGroupsRequest::default()).await?;
         ClientError::check(format!("the groups of {}", connection.address()), answer.error_code, None)?;
@@ -114,25 +110,25 @@ pub(crate) async fn list(cluster: &Cluster) -> Result<Vec<ListedGroup>, ClientEr
     Ok(groups)
 }
 
-/// Whether a listed group is one of consumers: of the classic kind, or of one that says so itself.
+/// Returns whether the protocol type is `consumer` or empty.
 pub(crate) fn is_of_consumers(group: &ListedGroup) -> bool {
     group.protocol_type == "consumer" || group.protocol_type.is_empty()
 }
 
-/// One group, of whichever protocol.
+/// Describes a group of either protocol.
 ///
 /// # Errors
-/// GROUP_ID_NOT_FOUND when there is none of this name.
+/// `GROUP_ID_NOT_FOUND` if the group does not exist.
 pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<Group, ClientError> {
     let either = async |coordinator: &Connection| {
         let is_not_there = |error: &ClientError| error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND);
         let refused = match describe_consumer(coordinator, id).await {
-            // It is a classic group, or none; or the broker knows no others.
+            // The group is a classic group or does not exist, or the broker supports only classic groups.
             Err(error) if is_not_there(&error) || is_unsupported(&error) => error,
             found => return found,
         };
         match describe_classic(coordinator, id).await {
-            // The first answer has the better words.
+            // The first error has the more helpful message.
             Err(error) if is_not_there(&error) && is_not_there(&refused) => Err(refused),
             found => found,
         }
@@ -230,7 +226,7 @@ fn classic_member(member: DescribedGroupMember) -> Result<Member, ClientError> {
 /// Deletes a group.
 ///
 /// # Errors
-/// NON_EMPTY_GROUP while it has members, GROUP_ID_NOT_FOUND.
+/// `NON_EMPTY_GROUP` if the group has members, or `GROUP_ID_NOT_FOUND`.
 pub(crate) async fn delete(cluster: &Cluster, id: &str) -> Result<(), ClientError> {
     let request = DeleteGroupsRequest { groups_names: vec![id.into()] };
     let delete = async |coordinator: &Connection| {
@@ -241,10 +237,7 @@ pub(crate) async fn delete(cluster: &Cluster, id: &str) -> Result<(), ClientErro
     ask(cluster, id, delete).await
 }
 
-/// Sets the offsets of a group that has no members.
-///
-/// # Errors
-/// The first partition's.
+/// Commits offsets for a group that has no members. Fails with the first partition error.
 pub(crate) async fn commit(
     cluster: &Cluster,
     id: &str,
@@ -282,10 +275,7 @@ pub(crate) async fn commit(
     ask(cluster, id, commit).await
 }
 
-/// Forgets offsets of a group. Answers how it went for each partition.
-///
-/// # Errors
-/// The group's own.
+/// Deletes committed offsets and returns a result per partition. A group-level error fails the whole call.
 pub(crate) async fn forget(
     cluster: &Cluster,
     id: &str,

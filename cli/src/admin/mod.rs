@@ -1,5 +1,4 @@
-//! What can be asked of a cluster and done to it: the work behind the native verbs and behind Kafka's tools, which
-//! differ in what they print.
+//! Admin operations shared by the native subcommands and the Kafka-compatible tools, which differ in their output.
 
 pub(crate) mod acls;
 pub(crate) mod available;
@@ -20,5 +19,5 @@ pub(crate) mod tokens;
 pub(crate) mod topics;
 pub(crate) mod transactions;
 
-/// How long the broker may take to create or delete, ms.
+/// The broker-side timeout of admin requests, in milliseconds.
 const TIMEOUT_MS: i32 = 20_000;

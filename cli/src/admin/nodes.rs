@@ -1,4 +1,4 @@
-//! The brokers of a cluster, what they speak, and what they keep where.
+//! Broker queries and operations: cluster membership, API versions and log directories.
 
 use std::sync::Arc;
 
@@ -10,10 +10,7 @@ use protocol::messages::{ApiVersionsRequest, UnregisterBrokerRequest};
 
 use super::endpoint::Endpoint;
 
-/// The cluster and its brokers, by id.
-///
-/// # Errors
-/// [`ClientError`].
+/// Describes the cluster, with its brokers sorted by ID.
 pub(crate) async fn describe(cluster: &Cluster) -> Result<DescribeClusterResponse, ClientError> {
     let mut answer = cluster.any().await?.send(&DescribeClusterRequest::default()).await?;
     ClientError::check("the cluster", answer.error_code, answer.error_message.take())?;
@@ -21,7 +18,7 @@ pub(crate) async fn describe(cluster: &Cluster) -> Result<DescribeClusterRespons
     Ok(answer)
 }
 
-/// A broker that accepts connections, with its id. The one at `preferred` is tried first.
+/// Returns the ID of a reachable broker and a connection to it. The broker at the address `preferred` is tried first.
 pub(crate) async fn reachable(cluster: &Cluster, preferred: &str) -> Option<(i32, Arc<Connection>)> {
     let mut ids = cluster.broker_ids();
     ids.sort_by_key(|id| cluster.address(*id).as_deref() != Some(preferred));
@@ -33,10 +30,7 @@ pub(crate) async fn reachable(cluster: &Cluster, preferred: &str) -> Option<(i32
     None
 }
 
-/// What one broker speaks.
-///
-/// # Errors
-/// [`ClientError`].
+/// Returns the API versions that a broker supports.
 pub(crate) async fn versions(cluster: &Cluster, broker: i32) -> Result<ApiVersionsResponse, ClientError> {
     let request = ApiVersionsRequest {
         client_software_name: "ottla".into(),
@@ -47,19 +41,16 @@ pub(crate) async fn versions(cluster: &Cluster, broker: i32) -> Result<ApiVersio
     Ok(answer)
 }
 
-/// Makes the cluster forget a broker that is not coming back.
+/// Unregisters a broker that has been removed permanently.
 ///
 /// # Errors
-/// The cluster's, with its words; [`ClientError::Unsupported`] when it cannot forget brokers.
+/// [`ClientError::Unsupported`] if the cluster does not support UnregisterBroker.
 pub(crate) async fn unregister(endpoint: &Endpoint, broker_id: i32) -> Result<(), ClientError> {
     let answer = endpoint.send(&UnregisterBrokerRequest { broker_id }).await?;
     ClientError::check(format!("broker {broker_id}"), answer.error_code, answer.error_message)
 }
 
-/// What one broker keeps in its log directories: of these topics, or of all.
-///
-/// # Errors
-/// [`ClientError`].
+/// Describes a broker's log directories for the given topics, or for all topics if `None`.
 pub(crate) async fn log_dirs(
     cluster: &Cluster,
     broker: i32,

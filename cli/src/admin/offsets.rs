@@ -1,30 +1,30 @@
-//! Offsets by moment, with every meaning that ListOffsets gives to a number.
+//! Offset lookup by timestamp, including the special timestamps of ListOffsets.
 
 use std::collections::BTreeMap;
 
 use client::{ClientError, Cluster, TopicPartition};
 use protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
-/// The next record that is written.
+/// The offset of the next record to be written.
 pub(crate) const LATEST: i64 = -1;
-/// The first record there is.
+/// The log start offset.
 pub(crate) const EARLIEST: i64 = -2;
 /// The record with the largest timestamp (KIP-734).
 pub(crate) const MAX_TIMESTAMP: i64 = -3;
-/// The first record on local disks (KIP-405).
+/// The first record on local storage (KIP-405).
 pub(crate) const EARLIEST_LOCAL: i64 = -4;
 /// The last record on tiered storage (KIP-1005).
 pub(crate) const LATEST_TIERED: i64 = -5;
-/// The first record that tiered storage has still to get (KIP-1023).
+/// The first record that has not been uploaded to tiered storage yet (KIP-1023).
 pub(crate) const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
-/// What one partition answered: an offset, −1 for none, or its error.
+/// The offset or error of each partition. An offset of -1 means that no record matched.
 pub(crate) type Found = BTreeMap<TopicPartition, Result<i64, ClientError>>;
 
-/// The offset at a moment, ms since 1970-01-01 UTC or one of the constants above.
+/// Looks up each partition's offset for `timestamp`, which is in epoch milliseconds or one of the constants above.
 ///
 /// # Errors
-/// [`ClientError`] when a leader cannot be asked.
+/// Fails if a request to a leader fails.
 pub(crate) async fn at(
     cluster: &Cluster,
     places: impl IntoIterator<Item = TopicPartition>,

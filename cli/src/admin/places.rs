@@ -1,11 +1,11 @@
-//! Partitions as the command line names them: `topic`, or `topic:0,1`.
+//! Parses partition arguments of the form `topic` or `topic:0,1`.
 
 use client::{Cluster, TopicPartition};
 
 use super::topics;
 use crate::failure::Failure;
 
-/// A topic as it was written, with its partitions if some were.
+/// Splits an argument into the topic and its optional partition list.
 pub(crate) fn parse(text: &str) -> Result<(&str, Option<Vec<i32>>), Failure> {
     let Some((topic, list)) = text.split_once(':') else { return Ok((text, None)) };
     if list.contains(':') || list.is_empty() {
@@ -19,10 +19,10 @@ pub(crate) fn parse(text: &str) -> Result<(&str, Option<Vec<i32>>), Failure> {
     Ok((topic, Some(list.split(',').map(number).collect::<Result<_, _>>()?)))
 }
 
-/// Every partition that is meant.
+/// Expands the arguments into a sorted list of distinct partitions.
 ///
 /// # Errors
-/// When a topic that stands alone does not exist.
+/// Fails if an argument is malformed, or if a topic given without partitions does not exist.
 pub(crate) async fn find<'a>(
     cluster: &Cluster,
     texts: impl Iterator<Item = &'a str>,

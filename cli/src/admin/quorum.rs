@@ -1,4 +1,4 @@
-//! The quorum that keeps the cluster's metadata.
+//! Describes the metadata quorum.
 
 use std::collections::BTreeMap;
 
@@ -9,39 +9,34 @@ pub(crate) use protocol::messages::describe_quorum::{Node, PartitionData, Replic
 
 use super::endpoint::Endpoint;
 
-/// Kafka's name of the log.
+/// Kafka's topic name for the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
-/// Where the quorum stands.
+/// The state of the quorum.
 #[derive(Debug)]
 pub(crate) struct Described {
     pub(crate) state: PartitionData,
-    /// Where its voters are reached, as far as the cluster says so.
+    /// The voters' endpoints, if the cluster reports them.
     pub(crate) nodes: Vec<Node>,
 }
 
 impl Described {
-    /// For how long the leader has not heard the other members, milliseconds, as far as it says so.
+    /// Returns the milliseconds since the leader last heard from each other member, where reported.
     pub(crate) fn silences(&self) -> BTreeMap<i32, i64> {
         condition::silences(&self.state)
     }
 
-    /// The leader's own row.
+    /// Returns the leader's entry in the voter list.
     pub(crate) fn leader(&self) -> Option<&ReplicaState> {
         self.state.current_voters.iter().find(|voter| voter.replica_id == self.state.leader_id)
     }
 }
 
-/// # Errors
-/// [`ClientError`].
 pub(crate) async fn describe(endpoint: &Endpoint) -> Result<Described, ClientError> {
     describe_at(&endpoint.connection).await
 }
 
-/// The same, of the cluster at the other end.
-///
-/// # Errors
-/// [`ClientError`].
+/// Describes the quorum over an existing connection.
 pub(crate) async fn describe_at(connection: &Connection) -> Result<Described, ClientError> {
     let partitions = vec![RequestedPartitionData { partition_index: 0 }];
     let topic = RequestedTopicData { topic_name: METADATA_TOPIC.into(), partitions };

@@ -1,4 +1,4 @@
-//! Quotas of users, client ids and addresses: read and changed (KIP-546).
+//! Describes and alters the quotas of users, client IDs and IP addresses (KIP-546).
 
 use std::collections::BTreeMap;
 
@@ -8,20 +8,18 @@ use protocol::messages::alter_client_quotas::{
 };
 use protocol::messages::describe_client_quotas::{ComponentData, DescribeClientQuotasRequest};
 
-/// Whose quotas: the type of an entity as the wire names it, and its name; empty for the default.
+/// A component of a quota entity: the protocol's entity type, and a name that is empty for the default entity.
 pub(crate) type Part<'a> = (&'static str, &'a str);
 
 /// Quotas of one entity.
 pub(crate) struct Described {
-    /// Type and name; no name for the default.
+    /// Entity names by type. `None` is the default entity.
     pub(crate) entity: BTreeMap<String, Option<String>>,
     pub(crate) values: BTreeMap<String, f64>,
 }
 
-/// The quotas of entities of exactly these types, each of that name, or of any when it has none; without types of all.
-///
-/// # Errors
-/// The broker's, with its words.
+/// Describes the quotas of entities that have exactly the types in `wanted`. A name of `None` matches any name. An
+/// empty `wanted` matches all entities.
 pub(crate) async fn describe(
     cluster: &Cluster,
     wanted: &[(&'static str, Option<&str>)],
@@ -45,10 +43,7 @@ pub(crate) async fn describe(
     Ok(described.collect())
 }
 
-/// Sets quotas of one entity, and takes away those without a value; all or none.
-///
-/// # Errors
-/// The broker's, with its words.
+/// Alters the quotas of one entity atomically. A value of `None` removes the quota.
 pub(crate) async fn alter(
     cluster: &Cluster,
     entity: &[Part<'_>],

@@ -1,4 +1,4 @@
-//! Partitions on their way to other brokers.
+//! Starts, cancels and lists partition reassignments.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +14,7 @@ use protocol::messages::{AlterPartitionReassignmentsRequest, ListPartitionReassi
 use super::TIMEOUT_MS;
 use super::endpoint::Endpoint;
 
-/// Starts moves, or cancels them where the replicas are `None`. Answers how it went for each partition.
-///
-/// # Errors
-/// [`ClientError`]; a partition's own error is in its place.
+/// Starts reassignments, or cancels them where the replicas are `None`. Returns a result per partition.
 pub(crate) async fn alter(
     endpoint: &Endpoint,
     moves: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
@@ -46,10 +43,7 @@ pub(crate) async fn alter(
     Ok(results)
 }
 
-/// What is on the move: of these partitions, or of all.
-///
-/// # Errors
-/// [`ClientError`].
+/// Lists the ongoing reassignments of the given partitions, or of all partitions if `None`.
 pub(crate) async fn list(
     endpoint: &Endpoint,
     places: Option<&[TopicPartition]>,
@@ -57,10 +51,7 @@ pub(crate) async fn list(
     list_from(&endpoint.connection, places).await
 }
 
-/// The same, by a broker that is known.
-///
-/// # Errors
-/// [`ClientError`].
+/// Like [`list`], but over an existing connection.
 pub(crate) async fn list_from(
     connection: &Connection,
     places: Option<&[TopicPartition]>,

@@ -1,4 +1,4 @@
-//! Records dropped from the front of partitions.
+//! Deletes records from the start of partitions.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +7,14 @@ use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRe
 
 use super::TIMEOUT_MS;
 
-/// Stands for everything there is.
+/// The offset that deletes all records.
 pub(crate) const ALL: i64 = -1;
 
-/// Drops what is before an offset, or [`ALL`]. Answers the first offset that is left, for each.
+/// Deletes the records before each offset, or [`ALL`] records. Returns the new low watermark or the error of each
+/// partition.
 ///
 /// # Errors
-/// [`ClientError`] when a leader cannot be asked; a partition's own error is in its place.
+/// Fails if a request to a leader fails.
 pub(crate) async fn delete(
     cluster: &Cluster,
     before: &BTreeMap<TopicPartition, i64>,

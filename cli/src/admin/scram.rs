@@ -1,4 +1,5 @@
-//! The passwords of users, as SCRAM has them: made, removed and listed. A broker never gets to see one (KIP-554).
+//! Sets, deletes and lists SCRAM credentials (KIP-554). Passwords are salted and hashed locally and never sent to the
+//! broker.
 
 use bytes::Bytes;
 use client::{ClientError, Connection};
@@ -11,21 +12,21 @@ use security::{Mechanism, Secret, salted_password};
 
 use crate::failure::Failure;
 
-/// How often a password goes through the hash when nobody says it, as Kafka has it; and no less is allowed.
+/// The default and minimum PBKDF2 iteration count, as in Kafka.
 pub(crate) const ITERATIONS: u32 = 4096;
 const SALT_BYTES: usize = 24;
 
-/// A user's credentials: of which mechanism, and how often the password went through the hash.
+/// The mechanism and iteration count of each of a user's credentials.
 pub(crate) type Credentials = Vec<(Mechanism, i32)>;
 
-/// A password that is to be the user's.
+/// A credential to set.
 pub(crate) struct Password {
     pub(crate) mechanism: Mechanism,
     pub(crate) password: Secret,
     pub(crate) iterations: u32,
 }
 
-/// As the wire numbers it; only those of SCRAM have a number.
+/// Returns the protocol code of a SCRAM mechanism, or 0 for any other mechanism.
 fn number(mechanism: Mechanism) -> i8 {
     match mechanism {
         Mechanism::ScramSha256 => 1,
@@ -34,15 +35,12 @@ fn number(mechanism: Mechanism) -> i8 {
     }
 }
 
-/// What a name means that settings have for a credential, as `SCRAM-SHA-256`.
+/// Parses a SCRAM mechanism name such as `SCRAM-SHA-256`.
 pub(crate) fn mechanism(name: &str) -> Option<Mechanism> {
     name.parse().ok().filter(|mechanism| number(*mechanism) > 0)
 }
 
-/// Gives a user these passwords, and takes away those of other mechanisms.
-///
-/// # Errors
-/// The broker's, with its words.
+/// Sets the user's credentials in `passwords` and deletes those for the mechanisms in `removed`.
 pub(crate) async fn alter(
     connection: &Connection,
     user: &str,
@@ -71,10 +69,8 @@ pub(crate) async fn alter(
     Ok(())
 }
 
-/// The credentials of these users, or of all who have some; by name. Of a user who has none, the error says so.
-///
-/// # Errors
-/// The broker's, with its words.
+/// Describes the credentials of the given users, or of all users if `None`, sorted by name. A user without credentials
+/// gets an error entry.
 pub(crate) async fn describe(
     connection: &Connection,
     users: Option<&[&str]>,
@@ -96,7 +92,7 @@ pub(crate) async fn describe(
     Ok(described)
 }
 
-/// Whether an error only says that a user has no credentials.
+/// Returns whether the error only means that the user has no credentials.
 pub(crate) fn is_absence(error: &ClientError) -> bool {
     error.code() == Some(ErrorCode::RESOURCE_NOT_FOUND)
 }

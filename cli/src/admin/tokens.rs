@@ -1,4 +1,4 @@
-//! Delegation tokens: made, listed, and their ends put off or brought forward (KIP-48).
+//! Creates, describes, renews and expires delegation tokens (KIP-48).
 
 use bytes::Bytes;
 use client::{ClientError, Connection};
@@ -6,10 +6,10 @@ use protocol::messages::create_delegation_token::{CreatableRenewers, CreateDeleg
 use protocol::messages::describe_delegation_token::{DescribeDelegationTokenOwner, DescribeDelegationTokenRequest};
 use protocol::messages::{ExpireDelegationTokenRequest, RenewDelegationTokenRequest};
 
-/// Type and name.
+/// A principal's type and name.
 pub(crate) type Principal<'a> = (&'a str, &'a str);
 
-/// A token as the broker tells it. Principals are written as `User:alice`, times in ms since 1970.
+/// A delegation token. Principals have the form `User:alice`, and times are in epoch milliseconds.
 pub(crate) struct Token {
     pub(crate) id: String,
     pub(crate) hmac: Bytes,
@@ -21,13 +21,10 @@ pub(crate) struct Token {
     pub(crate) max_ms: i64,
 }
 
-/// What all these requests are about, for errors.
+/// The subject of error messages.
 const WHAT: &str = "the delegation token";
 
-/// Makes a token for whoever asks, or for `owner`. A life of −1 is as long as the broker allows.
-///
-/// # Errors
-/// The broker's.
+/// Creates a token for `owner`, or for the caller if `None`. A lifetime of -1 selects the broker's maximum.
 pub(crate) async fn create(
     connection: &Connection,
     owner: Option<Principal<'_>>,
@@ -58,10 +55,7 @@ pub(crate) async fn create(
     })
 }
 
-/// Puts off the end; −1 is for as long as the broker does by itself. Answers when it is, ms since 1970.
-///
-/// # Errors
-/// The broker's.
+/// Renews a token and returns its expiry time in epoch milliseconds. A period of -1 selects the broker's default.
 pub(crate) async fn renew(connection: &Connection, hmac: Vec<u8>, period_ms: i64) -> Result<i64, ClientError> {
     let request = RenewDelegationTokenRequest { hmac: hmac.into(), renew_period_ms: period_ms };
     let answer = connection.send(&request).await?;
@@ -69,10 +63,7 @@ pub(crate) async fn renew(connection: &Connection, hmac: Vec<u8>, period_ms: i64
     Ok(answer.expiry_timestamp_ms)
 }
 
-/// Sets the end; −1 is at once. Answers when it is, ms since 1970.
-///
-/// # Errors
-/// The broker's.
+/// Changes a token's expiry time and returns it in epoch milliseconds. A period of -1 expires the token immediately.
 pub(crate) async fn expire(connection: &Connection, hmac: Vec<u8>, period_ms: i64) -> Result<i64, ClientError> {
     let request = ExpireDelegationTokenRequest { hmac: hmac.into(), expiry_time_period_ms: period_ms };
     let answer = connection.send(&request).await?;
@@ -80,10 +71,7 @@ pub(crate) async fn expire(connection: &Connection, hmac: Vec<u8>, period_ms: i6
     Ok(answer.expiry_timestamp_ms)
 }
 
-/// The tokens of these owners, or all that whoever asks may see.
-///
-/// # Errors
-/// The broker's.
+/// Describes the tokens of the given owners, or all tokens visible to the caller if `None`.
 pub(crate) async fn describe(
     connection: &Connection,
     owners: Option<&[Principal<'_>]>,

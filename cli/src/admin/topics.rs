@@ -1,4 +1,4 @@
-//! Topics: made, listed, described, grown and deleted.
+//! Creates, lists, describes and deletes topics, and adds partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,12 +17,12 @@ use protocol::{ErrorCode, Uuid};
 
 use super::TIMEOUT_MS;
 
-/// Leaves the number to the broker (KIP-464).
+/// Selects the broker's default partition count or replication factor (KIP-464).
 pub(crate) const BROKERS_DEFAULT: i16 = -1;
-/// Partitions in one answer.
+/// The maximum number of partitions per DescribeTopicPartitions response.
 const PAGE_PARTITIONS: i32 = 2000;
 
-/// A topic in a list.
+/// An entry in the topic list.
 #[derive(Clone, Debug)]
 pub(crate) struct TopicName {
     pub(crate) name: String,
@@ -30,7 +30,7 @@ pub(crate) struct TopicName {
     pub(crate) is_internal: bool,
 }
 
-/// All topics, by name.
+/// Lists all topics, sorted by name.
 pub(crate) async fn list(cluster: &Cluster) -> Result<Vec<TopicName>, ClientError> {
     let mut names = Vec::new();
     for topic in cluster.topics(None).await? {
@@ -41,10 +41,7 @@ pub(crate) async fn list(cluster: &Cluster) -> Result<Vec<TopicName>, ClientErro
     Ok(names)
 }
 
-/// Makes one topic; with `validate_only` the broker only says whether it would.
-///
-/// # Errors
-/// The broker's, with its words.
+/// Creates a topic. With `validate_only`, the broker only validates the request.
 pub(crate) async fn create(
     cluster: &Cluster,
     topic: CreatableTopic,
@@ -58,7 +55,7 @@ pub(crate) async fn create(
     Ok(result)
 }
 
-/// Deletes topics. Answers how it went for each, by name.
+/// Deletes topics and returns each name with its result.
 pub(crate) async fn delete(
     cluster: &Cluster,
     names: &[String],
@@ -80,11 +77,8 @@ pub(crate) async fn delete(
     Ok(answer.responses.into_iter().map(result).collect())
 }
 
-/// Gives a topic more partitions; `count` is how many there are to be in all. `replicas` says where the new ones go. With
-/// `validate_only` the broker only says whether it would.
-///
-/// # Errors
-/// The broker's, with its words.
+/// Increases a topic's partition count to `count`. `replicas` assigns the new partitions to brokers. With
+/// `validate_only`, the broker only validates the request.
 pub(crate) async fn grow(
     cluster: &Cluster,
     name: &str,
@@ -107,10 +101,7 @@ pub(crate) async fn grow(
     Ok(())
 }
 
-/// Topics with their partitions and who leads them, by name.
-///
-/// # Errors
-/// The first topic's.
+/// Describes topics and their partitions, sorted by name. Fails with the first topic error.
 pub(crate) async fn describe(
     cluster: &Cluster,
     names: &[String],
@@ -145,15 +136,12 @@ pub(crate) async fn describe(
     Ok(topics)
 }
 
-/// All partitions of a topic.
-///
-/// # Errors
-/// When it does not exist.
+/// Returns all partitions of a topic. Fails if the topic does not exist.
 pub(crate) async fn partitions(cluster: &Cluster, name: &str) -> Result<Vec<TopicPartition>, ClientError> {
     Ok(cluster.topic(name).await?.all_partitions().collect())
 }
 
-/// The end of each partition; what does not exist or has no leader is left out.
+/// Returns the end offset of each partition, omitting partitions that do not exist or have no leader.
 pub(crate) async fn ends(
     cluster: &Cluster,
     places: &[TopicPartition],

@@ -1,5 +1,4 @@
-//! Transactions, as their coordinators and the partitions with their records know them; and how those are ended that hang
-//! (KIP-664).
+//! Queries transaction state from coordinators and partition leaders, and aborts hanging transactions (KIP-664).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,19 +18,18 @@ pub(crate) use protocol::messages::describe_producers::ProducerState;
 pub(crate) use protocol::messages::describe_transactions::TransactionState as Described;
 pub(crate) use protocol::messages::list_transactions::TransactionState as Listed;
 
-/// What is listed that has lasted for any time.
+/// The duration filter that matches all transactions.
 pub(crate) const ANY_DURATION: i64 = -1;
-/// The first versions that can be told how long a transaction must have lasted, and what its id must look like.
+/// The first ListTransactions versions that support the duration filter and the ID pattern filter.
 const FIRST_DURATION_VERSION: i16 = 1;
 const FIRST_PATTERN_VERSION: i16 = 2;
-/// What an id's next producer may take for a transaction when nobody has said so: that long may a request of Kafka's tools
-/// take.
+/// The transaction timeout used when fencing a producer. Equal to the request timeout of Kafka's tools.
 const TERMINATED_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What is known of each partition's producers.
+/// The producer states or the error of each partition.
 pub(crate) type Producers = BTreeMap<TopicPartition, Result<Vec<ProducerState>, ClientError>>;
 
-/// What one partition has open.
+/// Identifies an open transaction in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Open {
     pub(crate) producer_id: i64,
@@ -39,16 +37,16 @@ pub(crate) struct Open {
     pub(crate) coordinator_epoch: i32,
 }
 
-/// The transactional ids that pass a filter, with the brokers that coordinate them: by broker, then by id.
+/// Lists the matching transactions with their coordinator IDs, sorted by coordinator and then by transactional ID.
 ///
 /// # Errors
-/// The first broker's; [`ClientError::Unsupported`] when it cannot filter so.
+/// Fails on the first broker error, or with [`ClientError::Unsupported`] if a broker does not support the filter.
 pub(crate) async fn list(
     cluster: &Cluster,
     filter: &ListTransactionsRequest,
 ) -> Result<Vec<(i32, Listed)>, ClientError> {
     let mut found = Vec::new();
-    // Each broker knows the transactions it coordinates.
+    // Each broker lists only the transactions that it coordinates.
     for broker in nodes::describe(cluster).await?.brokers {
         let mut listed = list_at(cluster, broker.broker_id, filter).await?.transaction_states;
         listed.sort_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
@@ -69,7 +67,6 @@ async fn list_at(
         check_filter(&connection, filter, version)?;
         let answer = connection.send_version(filter, version).await?;
         match ClientError::check(format!("the transactions of broker {broker}"), answer.error_code, None) {
-            // It still reads what it coordinates.
             Err(loading) if answer.error_code == ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => {
                 retries.after(loading).await?
             }
@@ -78,7 +75,7 @@ async fn list_at(
     }
 }
 
-/// An older version would leave the filter out, and list what was not asked for.
+/// Rejects a filter that `version` cannot encode. It would be dropped silently and the response would be unfiltered.
 fn check_filter(connection: &Connection, filter: &ListTransactionsRequest, version: i16) -> Result<(), ClientError> {
     let api = if filter.duration_filter >= 0 && version < FIRST_DURATION_VERSION {
         "ListTransactions by duration"
@@ -90,10 +87,10 @@ fn check_filter(connection: &Connection, filter: &ListTransactionsRequest, versi
     Err(ClientError::Unsupported { address: connection.address().to_owned(), api })
 }
 
-/// One transactional id, and the broker that coordinates it.
+/// Describes a transactional ID and returns its coordinator's ID too.
 ///
 /// # Errors
-/// TRANSACTIONAL_ID_NOT_FOUND when there is none of this name.
+/// `TRANSACTIONAL_ID_NOT_FOUND` if the ID does not exist.
 pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<(i32, Described), ClientError> {
     let request = DescribeTransactionsRequest { transactional_ids: vec![id.to_owned()] };
     let mut retries = Retries::default();
@@ -104,16 +101,16 @@ pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<(i32, Descri
         let described = answer.transaction_states.into_iter().next().ok_or_else(silent)?;
         match ClientError::check(format!("transactional id {id}"), described.error_code, None) {
             Ok(()) => return Ok((coordinator, described)),
-            // It still reads its log, or another broker has become the coordinator.
+            // Retry if the coordinator is loading or has moved.
             Err(failure) => retries.after(failure).await?,
         }
     }
 }
 
-/// The producers that partitions remember: as their leaders do, or one broker.
+/// Returns the active producers or the error of each partition, as reported by `broker`, or by the leaders if `None`.
 ///
 /// # Errors
-/// [`ClientError`] when a broker cannot be asked; a partition's own error is in its place.
+/// Fails if a request to a broker fails.
 pub(crate) async fn producers(
     cluster: &Cluster,
     places: &[TopicPartition],
@@ -155,10 +152,7 @@ pub(crate) async fn producers(
     Ok(found)
 }
 
-/// The same of one partition.
-///
-/// # Errors
-/// As [`producers`], and the partition's own.
+/// Like [`producers`], but for one partition, whose error fails the call.
 pub(crate) async fn producers_of(
     cluster: &Cluster,
     place: &TopicPartition,
@@ -168,10 +162,11 @@ pub(crate) async fn producers_of(
     found.remove(place).unwrap_or_else(|| Err(silent(format!("the response for {place}"))))
 }
 
-/// Ends in one partition what a producer has open there, without asking the coordinator: its leader writes the marker.
+/// Aborts a producer's open transaction in one partition by having the leader write the marker, bypassing the
+/// coordinator.
 ///
 /// # Errors
-/// INVALID_PRODUCER_EPOCH and TRANSACTION_COORDINATOR_FENCED when the partition knows newer ones.
+/// `INVALID_PRODUCER_EPOCH` or `TRANSACTION_COORDINATOR_FENCED` if the partition has seen a newer epoch.
 pub(crate) async fn abort(cluster: &Cluster, place: &TopicPartition, open: Open) -> Result<(), ClientError> {
     let topic = WritableTxnMarkerTopic { name: place.topic.to_string(), partition_indexes: vec![place.partition] };
     let marker = WritableTxnMarker {
@@ -190,15 +185,13 @@ pub(crate) async fn abort(cluster: &Cluster, place: &TopicPartition, open: Open)
     ClientError::check(format!("the marker in {place}"), partition.error_code, None)
 }
 
-/// Aborts what a transactional id has open, and shuts out its producer: the coordinator takes this one for its next.
-///
-/// # Errors
-/// [`ClientError`], after retries.
+/// Aborts the open transaction of a transactional ID and fences its producer, by initializing a new producer with that
+/// ID.
 pub(crate) async fn terminate(cluster: &Cluster, id: &str) -> Result<(), ClientError> {
     TransactionalProducer::new(cluster, Codec::None, id, TERMINATED_TIMEOUT).await.map(drop)
 }
 
-/// An answer that leaves out what was asked for.
+/// Builds the error for a response that omits the requested entry.
 fn silent(what: String) -> ClientError {
     ClientError::Corrupt { what, reason: "the requested entry is missing".into() }
 }

@@ -1,5 +1,5 @@
-//! The addresses that brokers send clients to: the first connection works, and then nothing does, when they cannot be
-//! reached from where the client is.
+//! Checks the brokers' advertised addresses. If a client cannot reach them, bootstrapping succeeds but all later
+//! requests fail.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -17,17 +17,17 @@ use super::report::Finding;
 use super::{entry, health};
 use crate::CLIENT_ID;
 
-/// Brokers that are visited one after another.
+/// The maximum number of brokers to check. They are checked sequentially.
 const BROKERS_MAX: usize = 64;
-/// What an administrator of a broker can do about an address that does not work here.
+/// The remedy for an advertised address that this client cannot reach.
 const ADVERTISE: &str = "set advertised.listeners (KAFKA_ADVERTISED_LISTENERS) on that broker to an address that clients can reach; \
      if it is unset, Ottla advertises the address that each client connected to";
 
-/// The same where several brokers give the same address.
+/// The remedy when several brokers advertise the same address.
 const ADVERTISE_EACH: &str = "replication also uses this address, so it cannot work; set advertised.listeners (KAFKA_ADVERTISED_LISTENERS) \
      on each broker to its own host name, and add a second listener for local clients, as in docker/compose.yaml";
 
-/// What a cluster says of itself.
+/// Fetches the cluster's metadata from `address`.
 pub(super) async fn metadata(
     address: &str,
     security: &Arc<ClientSecurity>,
@@ -51,16 +51,16 @@ pub(super) async fn metadata(
     Err(Finding::fail("metadata", format!("{address}: {what}"), cure))
 }
 
-/// A broker that can be used from here.
+/// A broker that this client has connected to successfully.
 pub(super) struct Visited {
     pub(super) node_id: i32,
     pub(super) connection: Connection,
 }
 
-/// How we came to the first broker: where it was, and how it let us in.
+/// The bootstrap broker's IP address, and the security settings used to connect to it.
 type Door<'a> = (IpAddr, &'a Arc<ClientSecurity>);
 
-/// Visits each broker at the address that it gives to clients.
+/// Connects to each broker at its advertised address.
 pub(super) async fn visit(
     metadata: &MetadataResponse,
     door: Door<'_>,
@@ -164,7 +164,7 @@ async fn visit_one(
     }
 }
 
-/// Whether an address of this machine was given by a broker on another.
+/// Returns whether a remote broker advertised a loopback address.
 fn is_elsewhere(reached: &Reached, door: IpAddr) -> bool {
     !door.is_loopback() && reached.addresses.iter().all(|address| address.ip().is_loopback())
 }

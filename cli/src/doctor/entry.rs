@@ -1,4 +1,4 @@
-//! Whether a broker lets us in: its certificate and ours, then the login.
+//! Checks the TLS handshake and SASL authentication.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,8 @@ use crate::failure::login_cure;
 const TLS: &str = "tls";
 const LOGIN: &str = "login";
 
-/// Tries; answers whether it came in, too. Nothing is found where neither TLS nor a login is wanted.
+/// Connects to `address` and returns the findings and whether the connection succeeded. There are no findings if
+/// neither TLS nor SASL is configured.
 pub(super) async fn enter(address: &str, security: &Arc<ClientSecurity>, limit: Duration) -> (Vec<Finding>, bool) {
     if security.tls.is_none() && security.login.is_none() {
         return (Vec::new(), true);
@@ -54,10 +55,10 @@ pub(super) async fn enter(address: &str, security: &Arc<ClientSecurity>, limit: 
     }
 }
 
-/// What to do when one side does not trust the other.
+/// Returns the remedy for a TLS or SASL failure.
 pub(super) fn cure(error: &ClientError) -> String {
     match error {
-        // The reason says what to do, too.
+        // The reason already includes the remedy.
         ClientError::Tls { reason, .. } => reason.clone(),
         other => login_cure(other).unwrap_or("check the broker log").into(),
     }

@@ -1,8 +1,8 @@
-//! Whether a port speaks Kafka, and if not, what.
+//! Detects which protocol a port uses.
 //!
-//! Kafka's frames begin with a length, so a client that is on a wrong port waits for, or refuses, a frame of gigabytes:
-//! the bytes `HTTP` are 1.2 GB, a TLS record is 369 MB. Here the first bytes are read for what they are. A server that
-//! says nothing is asked again, in TLS and in HTTP: some wait for the end of a line that never comes.
+//! Kafka frames start with a length, so a client on the wrong port waits for, or rejects, a huge frame: the bytes
+//! `HTTP` decode as 1.2 GB, and a TLS record header as 369 MB. This module classifies the first bytes instead. A
+//! server that does not respond is probed again with TLS and HTTP, because some servers wait for the end of a line.
 
 use std::fmt;
 use std::io;
@@ -22,35 +22,35 @@ use tokio::time::timeout;
 use super::reach::connect;
 use crate::CLIENT_ID;
 
-/// The longest answer to ApiVersions that is believed; Kafka's has about a kilobyte.
+/// The largest plausible ApiVersions response. Kafka's is about a kilobyte.
 const ANSWER_MAX_BYTES: usize = 1 << 20;
-/// How much of a strange answer is shown.
+/// The number of bytes shown from an unrecognized response.
 const SHOWN_BYTES: usize = 24;
-/// Every Kafka since 0.10 answers it, and in this layout.
+/// The ApiVersions version that every Kafka release since 0.10 supports.
 const VERSION: i16 = 0;
-/// Comes back in the answer, and is unlikely to by chance.
+/// Echoed in the response, and unlikely to appear there by chance.
 const CORRELATION_ID: i32 = 0x0771_a001;
 
-/// What every HTTP server answers.
+/// A request that any HTTP server responds to.
 const HTTP_HELLO: &[u8] = b"GET / HTTP/1.0\r\n\r\n";
 
-/// What a port speaks.
+/// The protocol detected on a port.
 pub(super) enum Language {
     Kafka {
         apis: usize,
     },
     Tls,
     Http,
-    /// It closed the connection without a word.
+    /// The server closed the connection without responding.
     Closed,
-    /// It said nothing for so long.
+    /// The server did not respond within this time.
     Silent(Duration),
-    /// The first bytes of something else.
+    /// The first bytes of an unrecognized response.
     Other(Vec<u8>),
 }
 
-/// Finds out, within a few times `limit`. Where TLS is expected it is asked for first, since a broker that gets anything
-/// else there writes a line into its log.
+/// Detects the protocol using a few probes, each bounded by `limit`. If TLS is expected, it is probed first, because a
+/// broker logs non-TLS traffic on a TLS listener.
 pub(super) async fn language(mut stream: TcpStream, peer: SocketAddr, expects_tls: bool, limit: Duration) -> Language {
     if expects_tls {
         if let Ok(Ok(answer)) = timeout(limit, ask(stream, &tls_hello())).await
@@ -87,7 +87,7 @@ pub(super) async fn language(mut stream: TcpStream, peer: SocketAddr, expects_tl
     heard
 }
 
-/// Says `hello` and hears the answer: until its end if it is a frame, else what comes at once.
+/// Sends `hello` and reads the response: the whole frame if it looks like a Kafka frame, otherwise the first bytes.
 async fn ask(mut stream: TcpStream, hello: &[u8]) -> io::Result<Vec<u8>> {
     stream.write_all(hello).await?;
     let mut heard = Vec::new();
@@ -108,7 +108,7 @@ async fn ask(mut stream: TcpStream, hello: &[u8]) -> io::Result<Vec<u8>> {
     }
 }
 
-/// The size that a frame announces, if it is one that an answer to ApiVersions could have.
+/// Returns the frame's length prefix if it is plausible for an ApiVersions response.
 fn frame_size(heard: &[u8]) -> Option<usize> {
     let size = usize::try_from(i32::from_be_bytes(*heard.first_chunk()?)).ok()?;
     (size_of::<i32>()..=ANSWER_MAX_BYTES).contains(&size).then_some(size)
@@ -141,23 +141,22 @@ fn versions(heard: &[u8]) -> Option<ApiVersionsResponse> {
     ApiVersionsResponse::decode(&mut decoder, VERSION).ok()
 }
 
-/// A handshake, or an alert that there will be none.
+/// Matches the header of a TLS handshake or alert record.
 fn is_tls(heard: &[u8]) -> bool {
     matches!(heard, [0x15 | 0x16, 0x03, ..])
 }
 
-/// The least that a TLS server takes for a client's hello. Whether it likes what is offered does not matter: an alert is
-/// an answer too.
+/// Builds a minimal ClientHello. The server need not accept it, because an alert also identifies TLS.
 fn tls_hello() -> Vec<u8> {
     const SUITES: [u8; 10] = [0x13, 0x01, 0xc0, 0x2f, 0xc0, 0x30, 0xc0, 0x2b, 0x00, 0x9c];
     let mut hello = vec![0x03, 0x03];
-    // The random number; nothing is to be kept secret here.
+    // The client random. It can be constant because no secrets are exchanged.
     hello.extend([0x55; 32]);
-    // No session.
+    // An empty session ID.
     hello.push(0);
     hello.extend([0, SUITES.len() as u8]);
     hello.extend(SUITES);
-    // One way to compress: not at all.
+    // Only the null compression method.
     hello.extend([1, 0]);
     let mut record = vec![0x16, 0x03, 0x01, 0, hello.len() as u8 + 4];
     record.extend([0x01, 0, 0, hello.len() as u8]);

@@ -1,4 +1,4 @@
-//! What the cluster says of its members and its groups.
+//! Checks cluster membership, fault tolerance and consumer lag.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,28 +16,28 @@ use crate::admin::available;
 use crate::condition::{Members, listed_controllers, min_isrs};
 use crate::quorum_watch::RESIGN_TIME;
 
-/// Groups whose lag is asked for; each takes a few requests.
+/// The maximum number of groups to check for lag. Each takes several requests.
 const GROUPS_MAX: usize = 200;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const CLUSTER: &str = "cluster";
 
-/// Who leads the cluster and who is missing, and the members that the findings are about.
+/// Reports the active controller and any missing nodes, and returns the membership too.
 pub(super) async fn members(connection: &Connection, limit: Duration) -> (Vec<Finding>, Option<Members>) {
     let ill = |what: String| vec![Finding::warn(CLUSTER, what, "check the broker log")];
     match timeout(limit, Members::ask(connection)).await {
         Ok(Ok(members)) => {
             (condition::members(&members.cluster.brokers, members.controller, &members.silences), Some(members))
         }
-        // One that is too old to say it.
+        // The broker is too old to support DescribeCluster.
         Ok(Err(ClientError::Unsupported { .. })) => Default::default(),
         Ok(Err(error)) => (ill(error.to_string()), None),
         Err(_) => (ill(format!("timed out after {} ms", limit.as_millis())), None),
     }
 }
 
-/// Those of the `unreachable` brokers that are down, as opposed to misconfigured: the controller has fenced them, or the
-/// quorum is lost. The cluster needs a moment to notice a failure, so this waits for it.
+/// Returns the `unreachable` brokers that are down rather than misconfigured: either the controller has fenced them or
+/// the quorum is lost. Polls for a while, because failure detection takes time.
 pub(super) async fn down(connection: &Connection, unreachable: &[i32], limit: Duration) -> Vec<i32> {
     let mut down = Vec::new();
     if unreachable.is_empty() {
@@ -57,7 +57,7 @@ pub(super) async fn down(connection: &Connection, unreachable: &[i32], limit: Du
     down
 }
 
-/// The state of the quorum, and what the failure of each node would lose or stop. Nothing for a single node.
+/// Reports the state of the quorum and the impact of each node's failure. Returns no findings for a single node.
 pub(super) async fn resilience(broker: &Visited, members: &Members, metadata: &MetadataResponse) -> Vec<Finding> {
     let (connection, voters) = (&broker.connection, &members.voters[..]);
     let listed = listed_controllers(connection, broker.node_id).await;
@@ -76,7 +76,7 @@ pub(super) async fn resilience(broker: &Visited, members: &Members, metadata: &M
     findings
 }
 
-/// How far groups are behind; `worrying` records and more are warned of.
+/// Checks consumer lag, and warns about groups with a lag of at least `worrying` records.
 pub(super) async fn groups(cluster: &Cluster, worrying: i64, limit: Duration) -> Vec<Finding> {
     const CHECK: &str = "groups";
     let cure = "the group coordinator may still be loading; check its broker's log";

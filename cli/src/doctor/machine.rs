@@ -1,4 +1,4 @@
-//! Memory and disk: what ends a broker that is otherwise well.
+//! Checks memory limits and disk space, which can stop an otherwise healthy broker.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,10 +13,10 @@ use tokio::time::timeout;
 use super::brokers::Visited;
 use super::report::Finding;
 
-/// A v1 cgroup without a limit says a number close to `i64::MAX`.
+/// A v1 cgroup without a limit reports a value close to `i64::MAX`.
 const UNLIMITED: u64 = 1 << 60;
 
-/// The memory limit of the container that this process is in. `root` is `/`.
+/// Reports the cgroup memory limit of this process and any OOM kills. `root` is the filesystem root.
 pub(super) fn memory(root: &Path) -> Finding {
     const CHECK: &str = "memory";
     let groups = control_groups(root);
@@ -40,7 +40,7 @@ struct ControlGroup {
     limit: &'static str,
 }
 
-/// The cgroup of this process and those around it, v2 and v1, as far as they can be seen.
+/// Returns the visible v1 and v2 cgroups of this process, including their ancestors.
 fn control_groups(root: &Path) -> Vec<ControlGroup> {
     let membership = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     let mount = root.join("sys/fs/cgroup");
@@ -69,7 +69,7 @@ fn oom_kills(directory: &Path) -> Option<u64> {
     events.lines().find_map(|line| line.strip_prefix("oom_kill "))?.trim().parse().ok()
 }
 
-/// The log directories of a broker: whether they work, and how full their volumes are.
+/// Checks that a broker's log directories are online and how full their volumes are.
 pub(super) async fn disk(broker: &Visited, limit: Duration) -> Vec<Finding> {
     let request = DescribeLogDirsRequest { topics: Some(Vec::new()) };
     let whose = format!("broker {}", broker.node_id);
