@@ -1,4 +1,4 @@
-//! Leaves out the comments of what browsers load: they are for whoever changes it, and a seventh of the bytes.
+//! Strips comments from the console's assets. They make up a seventh of the bytes, and browsers do not need them.
 
 use std::path::Path;
 use std::{env, fs, io};
@@ -14,12 +14,13 @@ fn main() -> io::Result<()> {
     Ok(())
 }
 
-/// The text without lines that are nothing but comments. None of ours are lines of a text in a script.
+/// Removes lines that contain only a comment. Assumes that no multi-line string in a script has a line that looks like
+/// one.
 fn without_comments(text: &str) -> String {
     let (mut kept, mut is_inside) = (String::with_capacity(text.len()), false);
     for line in text.lines() {
         let words = line.trim();
-        // A type may stand before what it is of.
+        // A type annotation comment may be followed by code on the same line.
         let begins = words.starts_with("/*") && words.find("*/").is_none_or(|end| end + 2 == words.len());
         if !(is_inside || begins || words.starts_with("//")) {
             kept.push_str(line);

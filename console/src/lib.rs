@@ -1,27 +1,28 @@
-//! THE CONSOLE: its page, and what that loads. Files in the program; the broker serves them, and the routes that they ask.
+//! The web console's page and static assets, embedded in the binary. The broker serves them and the API routes that
+//! they call.
 
-/// The text of a file, as `build.rs` leaves it.
+/// Includes an asset as preprocessed by `build.rs`.
 macro_rules! asset {
     ($name:literal) => {
         include_str!(concat!(env!("OUT_DIR"), "/", $name))
     };
 }
 
-/// A file of the console.
+/// A static file of the console.
 #[derive(Clone, Copy, Debug)]
 pub struct Asset {
-    /// Its path, relative to the page.
+    /// The URL path, relative to the page.
     pub path: &'static str,
-    /// The header `Content-Type`.
+    /// The value of the `Content-Type` header.
     pub content_type: &'static str,
-    /// What is in it.
+    /// The file's content.
     pub text: &'static str,
 }
 
-/// The page itself.
+/// The HTML page.
 pub const PAGE: Asset = Asset { path: "", content_type: "text/html; charset=utf-8", text: asset!("index.html") };
 
-/// What the page loads.
+/// The scripts and style sheet that the page loads.
 pub const ASSETS: &[Asset] = &[
     script("console/app.js", asset!("app.js")),
     script("console/dom.js", asset!("dom.js")),
@@ -65,7 +66,7 @@ const fn script(path: &'static str, text: &'static str) -> Asset {
 mod tests {
     use super::*;
 
-    /// Of all that a browser loads, bytes.
+    /// Size budget for everything that the browser loads.
     const MAX_BYTES: usize = 150_000;
 
     #[test]

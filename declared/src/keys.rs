@@ -2,10 +2,10 @@
 
 use crate::yaml::{Node, Value};
 
-/// The line of a mistake, and one sentence about it.
+/// An error: the line number and a one-sentence message.
 pub(crate) type Mistake = (usize, String);
 
-/// Keys of Strimzi's resources and where they belong, to explain one that is indented wrongly.
+/// The section in which each key of a Strimzi resource belongs, used to explain wrongly indented keys.
 pub(crate) type Homes = &'static [(&'static str, &'static [&'static str])];
 
 /// The known name that `name` is probably a misspelling of, ignoring case.
@@ -18,7 +18,7 @@ pub fn nearest<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
     close.min().map(|(_, known)| known)
 }
 
-/// Explains a key that is none of `known`.
+/// Builds the error message for a key that is not in `known`.
 pub(crate) fn unknown(key: &str, known: &[&str], homes: Homes) -> String {
     let home = homes.iter().find(|(_, keys)| keys.contains(&key));
     let hint = match (home, nearest(key, known)) {
@@ -30,7 +30,7 @@ pub(crate) fn unknown(key: &str, known: &[&str], homes: Homes) -> String {
     format!("{key}: unknown key (expected {}){hint}", known.join(", "))
 }
 
-/// The entries of a map; none for null.
+/// Returns the entries of a map. Null counts as an empty map.
 pub(crate) fn entries(node: &Node) -> Result<&[(String, Node)], Mistake> {
     match &node.value {
         Value::Null => Ok(&[]),

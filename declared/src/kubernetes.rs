@@ -37,10 +37,10 @@ pub(crate) struct Resource {
 }
 
 impl Resource {
-    /// Whether `node` is an object of this kind. Objects of other kinds or other operators are not.
+    /// Whether `node` is an object of this kind. Returns false for other kinds and for other operators' objects.
     ///
     /// # Errors
-    /// When it is one, or is evidently meant to be, and anything outside its `spec` is wrong.
+    /// The object is of this kind, or is evidently meant to be, and is invalid outside its `spec`.
     pub(crate) fn matches(&self, node: &Node) -> Result<bool, Mistake> {
         let (kind, api_version) = (scalar(node, "kind"), scalar(node, "apiVersion"));
         let (group, version) =
@@ -96,7 +96,8 @@ impl Resource {
         Ok(())
     }
 
-    /// The items of `node`, if it is a list of objects such as `kubectl get` prints, nested in `depth` others.
+    /// Returns the items if `node` is a list of objects, as `kubectl get` prints. `depth` is the number of enclosing
+    /// lists.
     pub(crate) fn items<'n>(&self, node: &'n Node, depth: usize) -> Result<Option<&'n [Node]>, Mistake> {
         let Some(of) = scalar(node, "kind").and_then(|kind| kind.strip_suffix("List")) else { return Ok(None) };
         let may_hold_ours = of.is_empty() || of == self.kind;
@@ -113,7 +114,7 @@ impl Resource {
     }
 }
 
-/// `metadata.name`, or nothing.
+/// Returns `metadata.name`, or an empty string.
 pub(crate) fn name_of(node: &Node) -> &str {
     get(node, "metadata").and_then(|metadata| scalar(metadata, "name")).unwrap_or_default()
 }

@@ -1,10 +1,11 @@
-//! What people say in files: topics, with what has to happen so that one is as declared, users, and properties.
+//! Parses declarative files (topics, users and Java properties) and plans the changes that make a topic match its
+//! declaration.
 //!
-//! The tool (`ottla topic apply`) and the broker (`ottla.topics.file`) read the same files and mean the same by them.
-//! `sources.rs` finds the files, `text.rs` handles encodings and line endings, `yaml.rs` parses them, `topics.rs` and
-//! `users.rs` extract the declarations, `keys.rs` and `kubernetes.rs` reject misspelt and misplaced keys, `values.rs`
-//! normalizes topic settings, and `plan.rs` compares a topic with the existing one. `providers.rs` resolves Kafka's config
-//! provider references. Nothing here connects to a cluster.
+//! The CLI (`ottla topic apply`) and the broker (`ottla.topics.file`) share this crate, so they interpret a file
+//! identically. `sources.rs` finds the files, `text.rs` handles encodings and line endings, `yaml.rs` parses them,
+//! `topics.rs` and `users.rs` extract the declarations, `keys.rs` and `kubernetes.rs` reject misspelt and misplaced
+//! keys, `values.rs` normalizes topic settings, and `plan.rs` compares a topic with the existing one. `providers.rs`
+//! resolves Kafka's config provider references. Nothing here connects to a cluster.
 
 mod keys;
 mod kubernetes;

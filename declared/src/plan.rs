@@ -1,4 +1,4 @@
-//! What has to happen so that a topic is as declared. Pure: no cluster, no clock.
+//! Computes the changes that make a topic match its declaration. Uses no I/O and no clock.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,45 +8,45 @@ use serde::Serialize;
 use crate::topics::Declared;
 use crate::values;
 
-/// A topic as it is.
+/// The current state of a topic.
 #[derive(Debug)]
 pub struct Existing {
     /// At least 1.
     pub partitions: i32,
-    /// Of its first partition.
+    /// The replica count of the first partition.
     pub replicas: i16,
-    /// What is set for this topic alone; a value that the broker keeps secret is none.
+    /// Topic-level config overrides. The value is `None` if the broker hides it as sensitive.
     pub config: BTreeMap<String, Option<String>>,
 }
 
-/// What has to happen.
+/// The action required to make a topic match its declaration.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Plan {
-    /// It is not there.
+    /// The topic does not exist.
     Create,
-    /// In the order in which it is done; at least one.
+    /// The changes in the order in which to apply them. Never empty.
     Change(Vec<Change>),
-    /// It is as declared.
+    /// The topic already matches.
     Nothing,
-    /// It cannot be done, and why.
+    /// The declaration cannot be applied, for the given reason.
     Refuse(String),
 }
 
-/// One difference.
+/// One difference between the topic and its declaration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Change {
     /// `partitions`, or the name of a setting.
     pub what: String,
-    /// None when it was not set.
+    /// `None` if the setting was not set.
     pub from: Option<String>,
-    /// None goes back to the broker's default.
+    /// `None` resets the setting to the broker's default.
     pub to: Option<String>,
 }
 
-/// The name of the change that is none of a setting.
+/// The value of `Change::what` for a change of the partition count.
 pub const PARTITIONS: &str = "partitions";
 
-/// Compares what is declared with what is there.
+/// Compares a declaration with the existing topic, if any.
 pub fn plan(declared: &Declared, existing: Option<&Existing>) -> Plan {
     let Some(existing) = existing else { return Plan::Create };
     let mut changes = Vec::new();

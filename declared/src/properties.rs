@@ -1,32 +1,32 @@
-//! Java's .properties files, as `java.util.Properties` reads them.
+//! Parses Java `.properties` files with the syntax of `java.util.Properties`.
 
 use crate::text;
 
-/// One assignment of a file.
+/// One key-value pair.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Property {
-    /// Without its escapes.
+    /// The key, unescaped.
     pub key: String,
-    /// The same; empty when there is none.
+    /// The value, unescaped. Empty if absent.
     pub value: String,
-    /// The line where it begins, from 1.
+    /// The 1-based line on which the property starts.
     pub line: usize,
-    /// Whether it has only letters whose encoding is known. Others are read as Windows-1252.
+    /// Whether the property is valid UTF-8. If not, it was decoded as Windows-1252.
     pub is_utf8: bool,
 }
 
-/// An assignment as it is written, its lines joined.
+/// A logical line: continuation lines are joined, but escapes are not yet processed.
 struct Line {
     number: usize,
     text: String,
     is_utf8: bool,
 }
 
-/// Reads a file in UTF-8 or UTF-16. Java takes every file for Latin-1, which turns letters of UTF-8 into others; bytes
-/// that are no UTF-8 are read as it reads them.
+/// Parses a UTF-8 or UTF-16 file. Java decodes every file as Latin-1, which garbles UTF-8; here, that decoding is only
+/// the fallback for invalid UTF-8.
 ///
 /// # Errors
-/// The line and the reason, for a broken `\u` escape.
+/// A malformed `\u` escape. The message includes the line number.
 pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, String> {
     logical_lines(&text::to_utf8(bytes)).into_iter().map(property).collect()
 }
@@ -35,9 +35,9 @@ fn is_space(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\u{c}')
 }
 
-/// Ends of lines are those of Unix, Windows and old Macs.
+/// Splits at LF, CRLF and CR.
 fn natural_lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
-    // Of the two characters that end a line in Windows, the second ends none.
+    // The LF of a CRLF does not end another line.
     let is_end = move |at: usize| bytes[at] == b'\r' || (bytes[at] == b'\n' && (at == 0 || bytes[at - 1] != b'\r'));
     let ends = (0..bytes.len()).filter(move |at| is_end(*at)).chain([bytes.len()]);
     let mut start = 0;
@@ -48,13 +48,13 @@ fn natural_lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Lines without comments and blanks, those that end in an odd number of backslashes joined with the next.
+/// Drops comments and blank lines, and joins each line that ends in an odd number of backslashes with the next.
 fn logical_lines(bytes: &[u8]) -> Vec<Line> {
     let mut lines = Vec::new();
     let mut open: Option<Line> = None;
     for (index, natural) in natural_lines(bytes).enumerate() {
         let (natural, is_utf8) = text::decode_any(natural);
-        // A file that was put together of several has byte-order marks in its middle.
+        // Concatenated files can have byte-order marks in the middle.
         let natural = natural.trim_start_matches(|c| is_space(c) || c == '\u{feff}');
         if open.is_none() && (natural.is_empty() || natural.starts_with(['#', '!'])) {
             continue;
@@ -113,7 +113,7 @@ fn unescape(text: &str) -> Option<String> {
         };
         units.extend_from_slice(c.encode_utf16(&mut buffer));
     }
-    // Escapes name UTF-16 units: a character outside the basic plane is two of them.
+    // Escapes are UTF-16 code units, so a character outside the BMP is a surrogate pair.
     Some(String::from_utf16_lossy(&units))
 }
 

@@ -16,9 +16,9 @@ pub const PROVIDERS: &str = "config.providers";
 const FILE_MAX_BYTES: u64 = 1 << 20;
 const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
 const CLASSES: &str = "FileConfigProvider, DirectoryConfigProvider and EnvVarConfigProvider";
-/// What Strimzi used before Kafka had a provider for environment variables.
+/// The class that Strimzi used before Kafka had a provider for environment variables.
 const STRIMZI_ENVIRONMENT: &str = "io.strimzi.kafka.EnvVarConfigProvider";
-/// Names that examples give to providers. A reference to one is a mistake even if no provider is configured.
+/// Conventional provider names. An unresolvable reference to one is an error even if no provider is configured.
 const USUAL_NAMES: [&str; 4] = ["file", "dir", "directory", "env"];
 
 enum Provider {
@@ -41,9 +41,9 @@ pub struct Providers<'a> {
 /// A value whose references were replaced.
 #[derive(Default)]
 pub struct Resolved {
-    /// The value.
+    /// The text after substitution.
     pub value: String,
-    /// The first reference that stood for nothing but white space.
+    /// The first reference that resolved to only whitespace.
     pub blank_reference: Option<String>,
     /// The environment variables that were read.
     pub variables: Vec<String>,
@@ -67,10 +67,10 @@ impl<'a> Providers<'a> {
         Ok(providers)
     }
 
-    /// Replaces the references in `value`; `None` if it has none. What a reference stands for is not resolved again.
+    /// Replaces the references in `value`, or returns `None` if it has none. Substituted text is not resolved again.
     ///
     /// # Errors
-    /// The first reference that cannot be resolved, and why.
+    /// The first reference that cannot be resolved, with the reason.
     pub fn resolve(&self, value: &str) -> Result<Option<Resolved>, String> {
         let (mut resolved, mut rest) = (Resolved::default(), value);
         let mut has_references = false;
@@ -105,7 +105,8 @@ impl<'a> Providers<'a> {
         Ok(has_references.then_some(resolved))
     }
 
-    /// Other text in `${...}`, such as a shell's `${HOME:-/}` or part of a password, is left as it is.
+    /// Whether `name` refers to a provider. Other text in `${...}`, such as a shell's `${HOME:-/}` or part of a
+    /// password, is left unchanged.
     fn is_reference(&self, name: &str) -> bool {
         let is_plain = name.len() > 1 && name.starts_with(|c: char| c.is_ascii_lowercase());
         let is_name = is_plain && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
@@ -125,7 +126,7 @@ fn list(text: &str) -> impl Iterator<Item = &str> {
 }
 
 impl Provider {
-    /// `settings` and the error's first word are keys without the `config.providers.NAME.` prefix.
+    /// The keys of `settings`, and the key that starts an error message, omit the `config.providers.NAME.` prefix.
     fn new(settings: &BTreeMap<&str, &str>) -> Result<Provider, String> {
         let Some(class) = settings.get("class").copied().filter(|class| !class.is_empty()) else {
             return Err(format!(
@@ -141,7 +142,7 @@ impl Provider {
             Some("FileConfigProvider") => (Provider::File(allowed()?), paths),
             Some("DirectoryConfigProvider") => (Provider::Directory(allowed()?), paths),
             Some("EnvVarConfigProvider") => {
-                // Checked alone first, so that `a)|(b` cannot escape the anchors.
+                // Compile the pattern by itself first, so that `a)|(b` cannot escape the anchors.
                 let whole = |text: &&str| Regex::new(text).and_then(|_| Regex::new(&format!("^(?:{text})$")));
                 let allowlist = settings.get(pattern).map(whole).transpose();
                 (Provider::Environment(allowlist.map_err(|error| format!("{pattern}: {error}"))?), pattern)
@@ -200,7 +201,8 @@ impl AllowedPaths {
         Ok(AllowedPaths((!text.is_empty()).then(|| existing.collect())))
     }
 
-    /// The path to open. Links and `..` are resolved before the comparison, so neither leads outside.
+    /// Returns the path to open. Symlinks and `..` are resolved before the comparison, so neither can escape the
+    /// allowed paths.
     fn check(&self, path: &str) -> Result<PathBuf, String> {
         if path.is_empty() {
             return Err("this provider requires a path and a key, as in ${NAME:path:key}".into());

@@ -1,4 +1,4 @@
-//! Where declarations come from: a file, a directory, a stream.
+//! Reads declaration text from a file, a directory or a stream, within a size limit.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -7,19 +7,19 @@ use std::{error, fmt};
 
 use crate::text;
 
-/// What a directory is searched for, not below it.
+/// The file extensions read from a directory. Subdirectories are not searched.
 const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
 
-/// A text and the name under which to speak of it.
+/// The text of one input, and its name for messages.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Source {
-    /// The path, or what the reader of a stream calls it.
+    /// The path, or the name that the caller gave to a stream.
     pub name: String,
-    /// All of it.
+    /// The decoded content.
     pub text: String,
 }
 
-/// What cannot be read, and why, in one sentence.
+/// A one-sentence message naming the input that cannot be read and the cause.
 #[derive(Debug, PartialEq, Eq)]
 pub struct SourceError(String);
 
@@ -31,10 +31,10 @@ impl fmt::Display for SourceError {
 
 impl error::Error for SourceError {}
 
-/// Reads a file, or the files of a directory in the order of their names; `bytes_max` is for all of them together.
+/// Reads a file, or the files of a directory in name order. `bytes_max` limits their combined size.
 ///
 /// # Errors
-/// When one cannot be read, or there is none: a list that is not whole may not be what was meant.
+/// A file cannot be read, or the directory has none. Applying a partial list might not be what the user intended.
 pub fn read_path(path: &Path, bytes_max: u64) -> Result<Vec<Source>, SourceError> {
     let paths = if path.is_dir() { files(path)? } else { vec![path.to_owned()] };
     let mut left = bytes_max;
@@ -49,15 +49,15 @@ pub fn read_path(path: &Path, bytes_max: u64) -> Result<Vec<Source>, SourceError
     Ok(sources)
 }
 
-/// Reads a stream to its end, and calls it `name`.
+/// Reads a stream to its end, using `name` in messages.
 ///
 /// # Errors
-/// The reader's; when it has more than `bytes_max`, or is no text that [`text::decode`] knows.
+/// The read fails, the stream exceeds `bytes_max`, or [`text::decode`] does not support its encoding.
 pub fn read_stream(name: &str, from: impl Read, bytes_max: u64) -> Result<Source, SourceError> {
     read(name, from, bytes_max).map(|(source, _)| source)
 }
 
-/// Answers how many bytes it had, too.
+/// Also returns the number of bytes read.
 fn read(name: &str, from: impl Read, bytes_max: u64) -> Result<(Source, u64), SourceError> {
     let problem = |what: &dyn fmt::Display| SourceError(format!("{name}: {what}"));
     let Some(bytes) = read_small(from, bytes_max).map_err(|error| problem(&error))? else {
@@ -67,21 +67,18 @@ fn read(name: &str, from: impl Read, bytes_max: u64) -> Result<(Source, u64), So
     Ok((Source { name: name.into(), text }, bytes.len() as u64))
 }
 
-/// All that there is to read, or `None` when that is more than `bytes_max`. Devices and pipes do not say how much they
-/// have, so no more is read than that.
-///
-/// # Errors
-/// The reader's.
+/// Reads to the end, or returns `None` if there are more than `bytes_max` bytes. The limit is enforced while reading,
+/// because devices and pipes do not report a size.
 pub fn read_small(from: impl Read, bytes_max: u64) -> io::Result<Option<Vec<u8>>> {
     let mut bytes = Vec::new();
     from.take(bytes_max.saturating_add(1)).read_to_end(&mut bytes)?;
     Ok((bytes.len() as u64 <= bytes_max).then_some(bytes))
 }
 
-/// The bytes of a file that has at most `bytes_max`.
+/// Reads a file of at most `bytes_max` bytes.
 ///
 /// # Errors
-/// The cause, without the path.
+/// The message gives the cause but not the path.
 pub fn read_file(path: &Path, bytes_max: u64) -> Result<Vec<u8>, String> {
     let bytes = File::open(path).and_then(|file| read_small(file, bytes_max)).map_err(|error| error.to_string())?;
     bytes.ok_or_else(|| format!("is larger than {bytes_max} bytes"))
@@ -93,7 +90,7 @@ fn files(directory: &Path) -> Result<Vec<PathBuf>, SourceError> {
     for entry in fs::read_dir(directory).map_err(problem)? {
         let path = entry.map_err(problem)?.path();
         let is_ours = path.extension().and_then(|ending| ending.to_str()).is_some_and(|e| ENDINGS.contains(&e));
-        // A mounted ConfigMap has links to files; is_file follows them.
+        // A mounted ConfigMap consists of symlinks, which `is_file` follows.
         if is_ours && path.is_file() {
             files.push(path);
         }

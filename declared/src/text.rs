@@ -1,24 +1,24 @@
-//! Bytes of a file as text: in UTF-8, or in UTF-16 as Windows' editors and shells save it.
+//! Decodes files as UTF-8, or as the UTF-16 that Windows editors and shells write.
 
 use std::borrow::Cow;
 
-/// What is wrong with a file that is neither.
+/// The error for any other encoding.
 const NO_TEXT: &str = "neither UTF-8 nor UTF-16: save it as UTF-8";
-/// What Windows-1252 has where Latin-1 has control characters, from byte 0x80 to 0x9f.
+/// The Windows-1252 characters for bytes 0x80 to 0x9f, which are control characters in Latin-1.
 const WINDOWS_1252: [char; 32] = [
     '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}', '\u{90}', '‘', '’',
     '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
 ];
 
-/// Turns two bytes into a unit of UTF-16.
+/// A byte order: converts two bytes to a UTF-16 code unit.
 type Order = fn([u8; 2]) -> u16;
 
-/// The text, without a byte-order mark.
+/// Decodes UTF-8 or UTF-16 and removes the byte-order mark.
 ///
 /// # Errors
-/// One sentence with the line, when it is another encoding: to guess which would turn letters into others.
+/// The file has another encoding. Guessing it could silently corrupt characters.
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
-    // The byte-order marks of UTF-32; the first begins like that of UTF-16.
+    // Reject UTF-32 first, because its little-endian byte-order mark starts like that of UTF-16.
     if bytes.starts_with(b"\xff\xfe\0\0") || bytes.starts_with(b"\0\0\xfe\xff") {
         return Err(NO_TEXT.to_string());
     }
@@ -42,25 +42,24 @@ pub fn is_utf16(bytes: &[u8]) -> bool {
     utf16(bytes).is_some()
 }
 
-/// The lines of a text, whether they end in LF, CRLF or CR. Concatenated files have byte-order marks at the start of
-/// later lines, which are dropped.
+/// Splits at LF, CRLF or CR. Strips byte-order marks from the start of each line, where concatenated files have them.
 pub fn lines(text: &str) -> impl Iterator<Item = &str> {
     let lines = text.lines().flat_map(|line| line.trim_end_matches('\r').split('\r'));
     lines.map(|line| line.trim_start_matches('\u{feff}'))
 }
 
-/// Whether a text has nothing visible. A crash can leave a file of zeros.
+/// Whether the text has no visible characters. This includes the zero-filled files that a crash can leave.
 pub fn is_blank(text: &str) -> bool {
     text.chars().all(|c| c.is_whitespace() || c.is_control() || matches!(c, '\u{feff}' | '\u{200b}'))
 }
 
-/// The value in a file that holds just one: the text without its last line ending and any blank lines after it.
+/// Strips the final line ending and any blank lines after it, for files that hold a single value.
 pub fn without_blank_end(text: &str) -> &str {
     let visible = text.trim_end().len();
     &text[..text[visible..].find(['\r', '\n']).map_or(text.len(), |end| visible + end)]
 }
 
-/// [`decode`] without errors: UTF-8, where the file says or shows that it is UTF-16; else its bytes as they are.
+/// A lenient [`decode`]: converts UTF-16 to UTF-8, and returns other content unchanged except for the byte-order mark.
 pub(crate) fn to_utf8(bytes: &[u8]) -> Cow<'_, [u8]> {
     match utf16(bytes) {
         Some((order, rest)) => Cow::Owned(String::from_utf16_lossy(&units(order, rest)).into_bytes()),
@@ -68,8 +67,7 @@ pub(crate) fn to_utf8(bytes: &[u8]) -> Cow<'_, [u8]> {
     }
 }
 
-/// Text of any bytes: what is no UTF-8 is read as Windows-1252, byte by byte, and what surrounds it stays as it is. Answers
-/// whether all was UTF-8, too.
+/// Decodes UTF-8, falling back to Windows-1252 for each invalid byte. Also returns whether the input was valid UTF-8.
 pub(crate) fn decode_any(bytes: &[u8]) -> (String, bool) {
     let (mut text, mut is_utf8) = (String::with_capacity(bytes.len()), true);
     for chunk in bytes.utf8_chunks() {
@@ -87,8 +85,9 @@ fn without_mark(bytes: &[u8]) -> &[u8] {
     bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes)
 }
 
-/// The order of bytes, and the bytes without a mark, if this is UTF-16. Without a mark it is known by its zeros: they are
-/// one half of each ASCII character and of each line end, always the same half. Zeros that got into another text are not.
+/// Detects UTF-16 and returns the byte order and the bytes after the byte-order mark. Without a mark, UTF-16 is
+/// recognized by its zero bytes: each ASCII character, including line endings, has one in the same half. Stray zeros
+/// in other text do not follow that pattern.
 fn utf16(bytes: &[u8]) -> Option<(Order, &[u8])> {
     match bytes {
         [0xff, 0xfe, rest @ ..] => return Some((u16::from_le_bytes, rest)),
@@ -99,7 +98,7 @@ fn utf16(bytes: &[u8]) -> Option<(Order, &[u8])> {
     let zeros = |half: usize| pairs.iter().filter(|pair: &&[u8; 2]| pair[half] == 0).count();
     let (first, second) = (zeros(0), zeros(1));
     let ends_lines = |end: [u8; 2]| pairs.contains(&end) || !bytes.contains(&b'\n');
-    // Other letters may be many, in comments; what is said between them is ASCII, and so is what comes first.
+    // Comments may contain many non-ASCII characters, but the settings and the first character are ASCII.
     let is_half = |zeros: usize, others: usize| zeros * 8 > pairs.len() && zeros > others * 8;
     if bytes.get(1) == Some(&0) && is_half(second, first) && ends_lines([b'\n', 0]) {
         Some((u16::from_le_bytes, bytes))
@@ -110,7 +109,7 @@ fn utf16(bytes: &[u8]) -> Option<(Order, &[u8])> {
     }
 }
 
-/// A last byte without its other half, which a tool of another encoding added, is left out.
+/// Drops an odd trailing byte, as appended by a tool that assumes another encoding.
 fn units(order: Order, bytes: &[u8]) -> Vec<u16> {
     bytes.as_chunks().0.iter().copied().map(order).collect()
 }

@@ -1,7 +1,7 @@
-//! Topics as files declare them: Strimzi's KafkaTopic, and a list of our own.
+//! Parses topic declarations: Strimzi's KafkaTopic resources and Ottla's own list format.
 //!
-//! Strimzi has dropped v1beta2, but the files are everywhere; both versions have the same `spec`. What a file says and
-//! we do not know is an error, because a misspelt key would otherwise be a setting that silently is not made.
+//! Strimzi has dropped v1beta2, but such files are still common, and both versions have the same `spec`. Unknown keys
+//! are errors, because a misspelt setting would otherwise be ignored silently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -21,21 +21,21 @@ const KAFKA_TOPIC: Resource = Resource {
         ("under spec", &["topicName", "partitions", "replicas", "config"]),
     ],
 };
-/// The keys of a topic in our own list.
+/// The keys of a topic in Ottla's list format.
 const OWN_KEYS: [&str; 4] = ["name", "partitions", "replicas", "config"];
 /// The keys that apply to a whole list, in the spellings that are worth suggesting.
 const LIST_KEYS: [&str; 5] = ["topics", "partitions", "replicas", "numPartitions", "replicationFactor"];
 /// Keys beside `topics` that describe the file and cannot be settings.
 const DESCRIPTIVE_KEYS: [&str; 5] = ["version", "apiVersion", "description", "comment", "$schema"];
-/// The annotations with which Strimzi leaves a topic alone, and the value that says so.
+/// The annotations, with their values, that make Strimzi skip a topic.
 const UNMANAGED: [(&str, bool); 2] = [("strimzi.io/managed", false), ("strimzi.io/pause-reconciliation", true)];
 
-/// Where something stands.
+/// A source location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place {
-    /// As the source is called.
+    /// The name of the source.
     pub file: String,
-    /// From 1.
+    /// 1-based.
     pub line: usize,
 }
 
@@ -45,45 +45,45 @@ impl fmt::Display for Place {
     }
 }
 
-/// A topic as it shall be.
+/// The desired state of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Declared {
-    /// Not empty; whether it is a legal name, the broker says.
+    /// Never empty. The broker checks whether the name is legal.
     pub name: String,
-    /// Where its settings begin.
+    /// The location of the topic's settings.
     pub place: Place,
-    /// None leaves the number to the broker, or as it is.
+    /// `None` uses the broker's default, or keeps the existing count.
     pub partitions: Option<i32>,
-    /// None leaves the number to the broker, or as it is.
+    /// `None` uses the broker's default, or keeps the existing replication factor.
     pub replicas: Option<i16>,
-    /// All that is set for the topic; what is not here has the broker's default.
+    /// The complete set of config overrides. Settings not listed get the broker's default.
     pub config: BTreeMap<String, String>,
 }
 
-/// What a document turned out to be.
+/// The result of parsing one declaration.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Found {
-    /// A topic, the first of its name.
+    /// The first declaration of a topic.
     Topic(Declared),
-    /// Something else, and why it is left alone.
+    /// An object that is ignored.
     Skipped {
         /// Kind, name and reason.
         what: String,
-        /// Where it begins.
+        /// The location of the object.
         place: Place,
     },
-    /// Something that was meant as a topic.
+    /// An invalid topic declaration.
     Bad {
-        /// Kind and name, as far as it has them.
+        /// The kind and name, as far as they are known.
         what: String,
-        /// Where the mistake is.
+        /// The location of the error.
         place: Place,
-        /// One sentence.
+        /// A one-sentence message.
         reason: String,
     },
 }
 
-/// Everything that the sources declare, in their order. Of two topics of one name the second is bad.
+/// Returns the declarations of all sources in order. A repeated topic name yields `Found::Bad`.
 pub fn read(sources: &[Source]) -> Vec<Found> {
     let mut first = BTreeMap::new();
     let mut found: Vec<Found> = sources.iter().flat_map(|source| read_file(&source.name, &source.text)).collect();
@@ -102,7 +102,7 @@ pub fn read(sources: &[Source]) -> Vec<Found> {
     found
 }
 
-/// Everything that a file declares. A file that is no YAML is one bad thing.
+/// Returns the declarations of one file. Invalid YAML yields a single `Found::Bad`.
 fn read_file(file: &str, text: &str) -> Vec<Found> {
     let reader = Reader { file };
     match yaml::documents(text) {
@@ -147,7 +147,7 @@ impl Reader<'_> {
                 others.chain(self.list(node)).collect()
             }
             Value::Map(entries) => {
-                // The values of a Helm chart, or of one that has that chart in it.
+                // Helm values, of the chart itself or of a parent chart.
                 let charts = std::iter::once(node).chain(entries.iter().map(|(_, chart)| chart));
                 let mut provisionings = charts.filter_map(|chart| get(chart, "provisioning"));
                 match provisionings.find(|provisioning| get(provisioning, "topics").is_some()) {
@@ -170,7 +170,7 @@ impl Reader<'_> {
         }
     }
 
-    /// An object of Kubernetes.
+    /// Parses a Kubernetes object.
     fn object(&self, node: &Node, depth: usize) -> Vec<Found> {
         let name = name_of(node);
         let what = format!("{} {name}", scalar(node, "kind").unwrap_or_default()).trim_end().to_string();
@@ -204,7 +204,7 @@ impl Reader<'_> {
         vec![self.topic(spec, name, "topicName").map_or_else(|mistake| self.mistake(&what, mistake), Found::Topic)]
     }
 
-    /// The `provisioning` of a Helm chart. Its other keys are the chart's, unless they look like ours.
+    /// Parses the `provisioning` section of Helm values. Other keys are ignored unless they resemble topic keys.
     fn provisioning(&self, node: &Node) -> Vec<Found> {
         let is_stray = |(key, _): &&(String, Node)| {
             key != "topics" && shared(key).is_none() && (as_ours(key) == "config" || nearest(key, &LIST_KEYS).is_some())
@@ -215,8 +215,8 @@ impl Reader<'_> {
         }
     }
 
-    /// What `topics` of a map lists, by name in some files. Numbers that stand beside it are for topics that have none of
-    /// their own.
+    /// Parses `topics`, which is a list or a map by name. Partition and replica counts beside it are defaults for its
+    /// topics.
     fn list(&self, holder: &Node) -> Vec<Found> {
         let mut found: Vec<Found> = match get(holder, "topics").map(|topics| &topics.value) {
             None | Some(Value::Null) => Vec::new(),
@@ -247,7 +247,7 @@ impl Reader<'_> {
         for item in items {
             let has = |meant| keys::entries(item).unwrap_or_default().iter().any(|(key, _)| as_ours(key) == meant);
             let is_stray_config = has("config") && keys::entries(item).is_ok_and(|entries| entries.len() == 1);
-            // A dash too many splits the settings from their topic, which would then be reset to the defaults.
+            // An extra dash separates the config from its topic, whose settings would then be reset to the defaults.
             match found.last_mut() {
                 Some(last @ Found::Topic(_)) if is_stray_config => {
                     *last = self.bad(
@@ -262,7 +262,7 @@ impl Reader<'_> {
         found
     }
 
-    /// Topics by name. A key that lost its indentation looks like one more topic.
+    /// Parses a map of topics by name. Rejects a key that lost its indentation and so looks like another topic.
     fn own_map(&self, topics: &[(String, Node)]) -> Vec<Found> {
         let mut found = Vec::with_capacity(topics.len());
         for (name, node) in topics {
@@ -278,7 +278,7 @@ impl Reader<'_> {
         found
     }
 
-    /// An item of our own list: a name alone, or a map, which may have its `name` elsewhere.
+    /// Parses an item of Ottla's list format: a bare name or a map. `name` is used if the map has no name.
     fn own(&self, node: &Node, name: &str) -> Found {
         let name = match &node.value {
             Value::Text(name) => name.as_str(),
@@ -358,7 +358,8 @@ impl Reader<'_> {
     }
 }
 
-/// A list is the setting's value with commas, as in `cleanup.policy: [compact, delete]`; null is no setting.
+/// Parses topic settings. A list, as in `cleanup.policy: [compact, delete]`, is joined with commas. Null values are
+/// skipped.
 fn config(settings: &[(String, Node)]) -> Result<BTreeMap<String, String>, Mistake> {
     let mut config = BTreeMap::new();
     for (key, node) in settings {
@@ -381,12 +382,13 @@ fn config(settings: &[(String, Node)]) -> Result<BTreeMap<String, String>, Mista
     Ok(config)
 }
 
-/// Explains a key that cannot stand beside `topics`.
+/// Builds the error for a key that is not allowed beside `topics`.
 fn beside_topics(key: &str, node: &Node) -> Mistake {
     (node.key_line, keys::unknown(key, &LIST_KEYS, &[("in a topic of the list", &["name", "config", "configs"])]))
 }
 
-/// A key of our own list, which Bitnami's chart, Terraform, the libraries of clients and many a script call in other ways.
+/// Maps the key spellings used by Bitnami's chart, Terraform, client libraries and scripts to those of Ottla's list
+/// format.
 fn as_ours(key: &str) -> &str {
     let plain: String = key.chars().filter(char::is_ascii_alphabetic).map(|c| c.to_ascii_lowercase()).collect();
     match plain.as_str() {
@@ -398,7 +400,7 @@ fn as_ours(key: &str) -> &str {
     }
 }
 
-/// A number for all topics of a list.
+/// A default that applies to all topics of a list.
 #[derive(Clone, Copy)]
 enum Shared {
     Partitions,

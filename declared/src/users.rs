@@ -1,6 +1,6 @@
-//! Users as files declare them: Strimzi's KafkaUser, and the Secrets that have their passwords.
+//! Parses user declarations: Strimzi's KafkaUser resources and the Secrets that hold their passwords.
 //!
-//! What a file says and we do not know is an error: a misspelt key would otherwise be a rule that silently is not made.
+//! Unknown keys are errors, because a misspelt key would otherwise drop an ACL silently.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -32,36 +32,36 @@ const QUOTAS: [&str; 4] =
 const SECRET_KEYS: [&str; 7] = ["apiVersion", "kind", "metadata", "type", "immutable", "data", "stringData"];
 const LIST_DEPTH_MAX: usize = 4;
 
-/// A user as it shall be.
+/// The desired state of a user.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeclaredUser {
-    /// Of the object; how the broker calls the user depends on the login.
+    /// The object's name. The principal name also depends on `login`.
     pub name: String,
-    /// Where it begins.
+    /// The location of the object.
     pub place: Place,
-    /// How the user logs in.
+    /// The authentication method.
     pub login: DeclaredLogin,
-    /// What the user may do and may not; none when the file does not say it.
+    /// The user's ACLs. `None` if the file has no `authorization` section.
     pub rules: Option<Vec<DeclaredRule>>,
-    /// By Kafka's names; none when the file does not say it.
+    /// Quotas by their Kafka names. `None` if the file has no `quotas` section.
     pub quotas: Option<BTreeMap<&'static str, f64>>,
 }
 
-/// How a user logs in.
+/// How a user authenticates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeclaredLogin {
-    /// By SCRAM-SHA-512, with a password that somebody makes.
+    /// SCRAM-SHA-512 with a generated password.
     Password,
-    /// The same, with one that is in a secret of Kubernetes.
+    /// SCRAM-SHA-512 with a password from a Kubernetes Secret.
     PasswordOfSecret {
-        /// Its name.
+        /// The Secret's name.
         secret: String,
-        /// What it says, when it stands in the files, too.
+        /// The password, if the Secret is among the sources.
         password: Option<SecretText>,
     },
-    /// With a certificate whose subject is `CN=` and the name.
+    /// A client certificate with the subject `CN=<name>`.
     Certificate,
-    /// In a way that the file does not say.
+    /// The file specifies no authentication.
     Elsewhere,
 }
 
@@ -80,29 +80,29 @@ impl fmt::Debug for SecretText {
     }
 }
 
-/// A rule. Its words are Strimzi's.
+/// An ACL rule, in Strimzi's vocabulary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeclaredRule {
-    /// Where it stands.
+    /// The location of the rule.
     pub place: Place,
-    /// topic, group, cluster or transactionalId.
+    /// The resource type: topic, group, cluster or transactionalId.
     pub kind: String,
-    /// Nothing for the cluster.
+    /// The resource name. Empty for the cluster.
     pub name: String,
-    /// Whether the name is only a beginning.
+    /// Whether `name` is a prefix pattern.
     pub is_prefix: bool,
     /// Read, Write and so on.
     pub operations: Vec<String>,
-    /// `*` is all.
+    /// The client host, or `*` for any.
     pub host: String,
-    /// Whether it forbids.
+    /// Whether this is a deny rule.
     pub denies: bool,
 }
 
-/// What a document turned out to be: a user, or why there is none.
+/// A parsed user, or the location and message of an error.
 pub type FoundUser = Result<DeclaredUser, (Place, String)>;
 
-/// Every user that the sources declare, in their order; other objects of Kubernetes are passed over.
+/// Returns the users of all sources in order. Other Kubernetes objects are skipped.
 pub fn read_users(sources: &[Source]) -> Vec<FoundUser> {
     let read: Vec<_> = sources.iter().map(|source| (&source.name, yaml::documents(&source.text))).collect();
     let documents = read.iter().filter_map(|(_, documents)| documents.as_ref().ok()).flatten();
@@ -131,7 +131,7 @@ pub fn read_users(sources: &[Source]) -> Vec<FoundUser> {
     found
 }
 
-/// The Secrets that stand in a document.
+/// Collects the Secrets in a document, including those in lists.
 fn collect_secrets<'n>(node: &'n Node, depth: usize, secrets: &mut Vec<&'n Node>) {
     match (scalar(node, "kind"), get(node, "items").map(|items| &items.value)) {
         (Some("Secret"), _) => secrets.push(node),
@@ -144,7 +144,7 @@ fn collect_secrets<'n>(node: &'n Node, depth: usize, secrets: &mut Vec<&'n Node>
 
 struct Reader<'f> {
     file: &'f str,
-    /// Of all files.
+    /// The Secrets of all files.
     secrets: &'f [&'f Node],
 }
 

@@ -1,30 +1,31 @@
-//! What a value means, however it is written: YAML, Helm and people write 604800000 as `604_800_000`, `6.048e+08` and `7d`.
+//! Normalizes topic config values. YAML, Helm and users may write 604800000 as `604_800_000`, `6.048e+08` or `7d`.
 //!
-//! Brokers take one way of writing and answer another, so that texts cannot be compared: what was applied once would be
-//! applied again for ever.
+//! A broker may report a value in a different notation than it was set in. Comparing raw text would therefore reapply
+//! the same change forever.
 
 use std::collections::BTreeSet;
 
-/// Digits that the longest whole number of Kafka has, and some to spare for zeros that an exponent takes away again.
+/// Enough digits for an `i64`, plus spare ones for zeros that a negative exponent removes.
 const DIGITS_MAX: usize = 36;
 
-/// What a setting's values are, by its name.
+/// The type of a setting's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Flag,
     Whole,
-    /// Whole, and written with a unit at times.
+    /// An integer with an optional size unit.
     Bytes,
-    /// The same.
+    /// An integer with an optional time unit.
     Time,
     Ratio,
-    /// Their order means nothing.
+    /// An unordered, comma-separated list.
     Words,
     Text,
 }
 
 impl Kind {
-    /// Names end as their values are meant, with few exceptions; so this holds for settings of later releases too.
+    /// Infers the type from the name's suffix, with a few exceptions, so that settings of later Kafka releases work
+    /// too.
     fn of(name: &str) -> Kind {
         match name {
             "cleanup.policy" | "follower.replication.throttled.replicas" | "leader.replication.throttled.replicas" => {
@@ -44,10 +45,11 @@ impl Kind {
     }
 }
 
-/// The value of a setting as a broker takes it. What makes no sense stays as it is: the broker has the words for it.
+/// Converts a value to the notation that brokers accept. An unparsable value is passed through for the broker to
+/// reject.
 ///
 /// # Errors
-/// One sentence, when it can be understood in two ways.
+/// The value has an ambiguous unit.
 pub fn canonical(name: &str, text: &str) -> Result<String, String> {
     let text = text.trim();
     let number = |number: Option<i64>| number.map(|number| number.to_string());
@@ -63,7 +65,7 @@ pub fn canonical(name: &str, text: &str) -> Result<String, String> {
     Ok(value.unwrap_or_else(|| text.into()))
 }
 
-/// Whether two values of a setting mean the same.
+/// Whether two values of a setting are equivalent.
 pub(crate) fn are_same(name: &str, one: &str, other: &str) -> bool {
     if Kind::of(name) == Kind::Words {
         return words(one).collect::<BTreeSet<_>>() == words(other).collect();
@@ -75,7 +77,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|word| !word.is_empty())
 }
 
-/// What YAML 1.1, and with it much of Kubernetes, takes for a boolean.
+/// Parses a boolean as YAML 1.1, and therefore much of Kubernetes, does.
 pub(crate) fn flag(text: &str) -> Option<bool> {
     match text.trim().to_ascii_lowercase().as_str() {
         "true" | "yes" | "on" => Some(true),
@@ -84,8 +86,8 @@ pub(crate) fn flag(text: &str) -> Option<bool> {
     }
 }
 
-/// A whole number, also with an exponent, underscores, zeros in front or behind the point, or in base 16 or 8 (`0o17`).
-/// `017` is 17, as it is to YAML 1.2 and to Kafka.
+/// Parses an integer. Accepts exponents, underscores, leading zeros, zeros after the decimal point, hexadecimal and
+/// octal (`0o17`). `017` is 17, as in YAML 1.2 and Kafka.
 pub(crate) fn whole(text: &str) -> Option<i64> {
     let text = plain(text)?;
     let (is_negative, digits) = match text.strip_prefix('-') {
@@ -115,12 +117,12 @@ pub(crate) fn whole(text: &str) -> Option<i64> {
     }
     let magnitude = if digits.is_empty() { 0 } else { digits.parse::<i128>().ok()? };
     let number = if is_negative { -magnitude } else { magnitude };
-    // Helm makes a floating number of the largest one, Kafka's "for ever", and rounds it up.
+    // Helm converts `i64::MAX`, Kafka's value for "forever", to a float, which rounds it up.
     let is_rounded_up = text.contains(['e', 'E']) && number as f64 == i64::MAX as f64;
     i64::try_from(number).ok().or(is_rounded_up.then_some(i64::MAX))
 }
 
-/// Without underscores between digits; nothing when it has none where a number begins.
+/// Removes underscores. Returns `None` if the text does not start like a number.
 fn plain(text: &str) -> Option<String> {
     let text = text.trim();
     text.starts_with(|first: char| first.is_ascii_digit() || "+-.".contains(first)).then(|| text.replace('_', ""))
@@ -130,7 +132,7 @@ fn ratio(text: &str) -> Option<f64> {
     plain(text)?.parse().ok().filter(|ratio: &f64| ratio.is_finite())
 }
 
-/// `64Mi`, `64MiB`, `1.5 GiB`.
+/// Parses a size such as `64Mi`, `64MiB` or `1.5 GiB`.
 fn bytes(text: &str) -> Result<Option<i64>, String> {
     const UNITS: [(char, u32); 4] = [('k', 10), ('m', 20), ('g', 30), ('t', 40)];
     let (number, unit) = split_unit(text);
@@ -151,7 +153,7 @@ fn bytes(text: &str) -> Result<Option<i64>, String> {
     }
 }
 
-/// `7d`, `12h`, `30m`, `45s`, `500ms`, `7 days`, and several of them, as in `1h30m`.
+/// Parses a duration such as `7d`, `12h`, `30m`, `45s`, `500ms`, `7 days` or `1h30m`.
 fn time_ms(text: &str) -> Option<i64> {
     let (mut rest, mut sum) = (text.trim(), 0_i64);
     loop {
@@ -180,7 +182,7 @@ fn split_unit(text: &str) -> (&str, &str) {
     (number.trim(), &text[number.len()..])
 }
 
-/// So many units, when that is whole.
+/// Returns `number * unit` if the product is an integer.
 fn times(number: &str, unit: i64) -> Option<i64> {
     if let Some(number) = whole(number) {
         return number.checked_mul(unit);
@@ -213,7 +215,7 @@ mod tests {
         for (text, number) in extremes {
             assert_eq!(whole(text), Some(number), "{text}");
         }
-        // What Helm makes of 9223372036854775807.
+        // Helm's renderings of 9223372036854775807.
         assert_eq!(whole("9.223372036854775807e+18"), Some(i64::MAX));
         assert_eq!(whole("9.223372036854776e+18"), Some(i64::MAX));
         for text in [
@@ -256,7 +258,7 @@ mod tests {
             ("cleanup.policy", "", ""),
             ("compression.type", "zstd ", "zstd"),
             ("message.format.version", "3.0", "3.0"),
-            // The broker says what is wrong with these.
+            // These are passed through for the broker to reject.
             ("retention.ms", "soon", "soon"),
             ("segment.bytes", "1.0000001Ki", "1.0000001Ki"),
             ("preallocate", "perhaps", "perhaps"),

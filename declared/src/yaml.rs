@@ -1,29 +1,30 @@
-//! YAML, and JSON with it, as a small tree that knows its lines.
+//! Parses YAML, and therefore JSON, into a small tree with line numbers.
 //!
-//! Scalars stay the text they were written as: what a topic's setting is, the broker decides, and 604800000 must not
-//! become 6.048e8 on the way.
+//! Scalars keep their original text. The broker decides the type of a setting, and 604800000 must not become 6.048e8
+//! on the way.
 
 use std::collections::{HashMap, HashSet};
 
 use saphyr_parser::{Event, Parser, ScalarStyle, Span};
 
-/// How deep lists and maps may stand in one another.
+/// The maximum nesting depth of lists and maps.
 const DEPTH_MAX: usize = 64;
-/// Nodes in one file, with each use of an anchor counted whole: a few lines of anchors can unfold to billions.
+/// The maximum number of nodes per file, counting aliases as expanded. A few lines of anchors can expand to billions
+/// of nodes.
 const NODES_MAX: usize = 200_000;
-/// So many bytes of a text that an anchor repeats count as one more node.
+/// When an alias is expanded, this many bytes of text count as one extra node.
 const NODE_BYTES: usize = 64;
-/// The key whose value, a map or a list of maps, fills in what the map around it does not say itself.
+/// YAML's merge key. Its value, a map or a list of maps, supplies the keys that the enclosing map lacks.
 const MERGE: &str = "<<";
 
-/// A value and where it begins.
+/// A value and its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Node {
-    /// From 1.
+    /// 1-based.
     pub(crate) line: usize,
     /// The line of its key in a map; otherwise `line`.
     pub(crate) key_line: usize,
-    /// Whether it has an anchor, and so may be there only to be referred to.
+    /// Whether the node has an anchor, and so may exist only as the target of aliases.
     pub(crate) is_anchored: bool,
     pub(crate) value: Value,
 }
@@ -39,26 +40,26 @@ pub(crate) enum Value {
     Null,
     Text(String),
     List(Vec<Node>),
-    /// In the order of the file; no key is there twice.
+    /// Entries in file order, with unique keys.
     Map(Vec<(String, Node)>),
 }
 
-/// Why a file cannot be read.
+/// A parse error.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Unreadable {
-    /// From 1.
+    /// 1-based.
     pub(crate) line: usize,
     pub(crate) reason: String,
 }
 
-/// The documents of a file.
+/// Parses the documents of a file.
 ///
 /// # Errors
-/// When it is not YAML, when a map has a key twice, and when it is deeper or larger than any list of topics.
+/// The text is not valid YAML, a map has a duplicate key, or the depth or node limit is exceeded.
 pub(crate) fn documents(text: &str) -> Result<Vec<Node>, Unreadable> {
     // Concatenated files have byte-order marks in the middle.
     let text = &text.replace("\n\u{feff}", "\n");
-    // YAML's escapes name characters, JSON's the units of UTF-16, of which some characters have two.
+    // JSON escapes may be UTF-16 surrogate pairs, which YAML does not allow. Retry with the pairs joined.
     read(text).or_else(|error| joined_pairs(text).map_or(Err(error), |text| read(&text)))
 }
 
@@ -89,7 +90,7 @@ fn read(text: &str) -> Result<Vec<Node>, Unreadable> {
     Ok(builder.documents)
 }
 
-/// The text with each `\ud83d\ude00` as `\U0001f600`; nothing when there is none.
+/// Rewrites surrogate pairs such as `\ud83d\ude00` as `\U0001f600`. Returns `None` if there are none.
 fn joined_pairs(text: &str) -> Option<String> {
     const UNIT: usize = r"\u0000".len();
     let unit = |place: usize| {
@@ -109,7 +110,7 @@ fn joined_pairs(text: &str) -> Option<String> {
                 place += 2 * UNIT;
                 done = place;
             }
-            // What is escaped begins no escape.
+            // Skip the escaped character, which cannot start another escape.
             _ => place += 1 + text[place + 1..].chars().next().map_or(0, char::len_utf8),
         }
     }
@@ -129,19 +130,19 @@ struct Builder {
     nodes: usize,
 }
 
-/// A list or a map of which not all has come.
+/// A list or map that is still being parsed.
 struct Open {
     anchor: usize,
     node: Node,
-    /// Of the entry whose value comes next.
+    /// The key whose value comes next.
     key: Option<String>,
     key_line: usize,
-    /// Those of a map so far.
+    /// The map's keys so far.
     keys: HashSet<String>,
 }
 
 impl Open {
-    /// The node, with what other maps have for it. Of two that have a key the first counts.
+    /// Finishes the node and applies its merge key. If several merged maps have the same key, the first wins.
     fn whole(mut self) -> Result<Node, Unreadable> {
         let Value::Map(entries) = &mut self.node.value else { return Ok(self.node) };
         let Some(place) = entries.iter().position(|(key, _)| key == MERGE) else { return Ok(self.node) };
@@ -214,7 +215,7 @@ impl Builder {
         }
     }
 
-    /// Puts a whole node where it belongs.
+    /// Adds a complete node to its parent, or as a new document.
     fn add(&mut self, mut node: Node, anchor: usize) -> Result<(), Unreadable> {
         if anchor != 0 {
             node.is_anchored = true;
@@ -240,7 +241,7 @@ impl Builder {
     }
 }
 
-/// The levels of lists and maps in a node. Each alias of an alias can add to them without any nesting in the text.
+/// Returns the nesting depth of a node. Chained aliases can increase it without any nesting in the text.
 fn depth(node: &Node) -> usize {
     match &node.value {
         Value::Null | Value::Text(_) => 0,
@@ -249,7 +250,7 @@ fn depth(node: &Node) -> usize {
     }
 }
 
-/// How many nodes a use of an anchor adds.
+/// Returns the number of nodes that an alias to `node` adds.
 fn count(node: &Node) -> usize {
     1 + match &node.value {
         Value::Null => 0,

@@ -1,28 +1,28 @@
-//! A set of characters, as a class stands for one.
+//! The set of characters that a character class matches.
 
 use std::fmt::Write;
 
-/// From a capital to its small letter in ASCII.
+/// The distance from an uppercase ASCII letter to its lowercase form.
 const DISTANCE: u8 = b'a' - b'A';
-/// The last character there is.
+/// The highest Unicode code point.
 const LAST: u32 = 0x10_ffff;
 const FIRST_BEYOND_ASCII: u32 = 0x80;
-/// What case folding has beyond ASCII for letters of ASCII: the Kelvin sign and the long s.
+/// The non-ASCII characters that case-fold to ASCII letters: the Kelvin sign and the long s.
 const FOLDS_INTO_ASCII: [(u32, char); 2] = [(0x212a, 'k'), (0x17f, 's')];
-/// A class can repeat `\pL` thousands of times. With this many ranges, more than an expression can spell out, duplicates
-/// are removed.
+/// A class can repeat `\pL` thousands of times. Duplicate ranges are removed above this count, which exceeds the
+/// number of distinct ranges that a pattern can spell out.
 const REPEATED_RANGES_MAX: usize = 100_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct CharSet {
-    /// A bit for each.
+    /// One bit per ASCII character.
     ascii: u128,
-    /// First and last, in any order.
+    /// Inclusive non-ASCII ranges, unsorted.
     beyond: Vec<(u32, u32)>,
 }
 
 impl CharSet {
-    /// The characters of ASCII that a question is answered with yes for, and all others or none of them.
+    /// Creates a set of the ASCII characters that satisfy `is_in`, plus all non-ASCII characters if `has_others`.
     pub(super) fn new(is_in: impl Fn(u8) -> bool, has_others: bool) -> CharSet {
         let ascii = (0..0x80).filter(|byte| is_in(*byte)).fold(0u128, |bits, byte| bits | 1 << byte);
         let beyond = if has_others { vec![(FIRST_BEYOND_ASCII, LAST)] } else { Vec::new() };
@@ -46,7 +46,7 @@ impl CharSet {
         }
     }
 
-    /// With what differs in case only. Beyond ASCII that is looked at for single characters, not for ranges.
+    /// Adds case variants. Outside ASCII, only single characters are folded, not ranges.
     pub(super) fn folded(mut self) -> CharSet {
         for (beyond, letter) in FOLDS_INTO_ASCII {
             if self.beyond.iter().any(|(first, last)| (*first..=*last).contains(&beyond)) {
@@ -63,14 +63,14 @@ impl CharSet {
         self.folded_in_ascii()
     }
 
-    /// With the other case of each letter of ASCII.
+    /// Adds the other case of each ASCII letter.
     pub(super) fn folded_in_ascii(mut self) -> CharSet {
         let upper = (b'A'..=b'Z').fold(0u128, |bits, letter| bits | 1 << letter);
         self.ascii |= (self.ascii & upper) << DISTANCE | (self.ascii & upper << DISTANCE) >> DISTANCE;
         self
     }
 
-    /// All others.
+    /// Returns the complement.
     pub(super) fn negated(mut self) -> CharSet {
         self.beyond.sort_unstable();
         let mut others = Vec::with_capacity(self.beyond.len() + 1);
@@ -87,7 +87,7 @@ impl CharSet {
         CharSet { ascii: !self.ascii, beyond: others }
     }
 
-    /// Writes the set as a class that `regex-lite` reads.
+    /// Writes the set as a class in `regex-lite` syntax.
     pub(super) fn write(&self, out: &mut String) {
         let start = out.len();
         out.push('[');
@@ -99,7 +99,7 @@ impl CharSet {
             rest &= u128::MAX.checked_shl(first + count).unwrap_or(0);
         }
         for (first, last) in &self.beyond {
-            // A text has no halves of surrogate pairs, and a range can neither begin nor end with one.
+            // Surrogates never occur in a string and are not valid range bounds.
             let first = if (0xd800..0xe000).contains(first) { 0xe000 } else { *first };
             let last = if (0xd800..0xe000).contains(last) { 0xd7ff } else { *last };
             if first <= last {
@@ -107,7 +107,7 @@ impl CharSet {
             }
         }
         if out.len() == start + 1 {
-            // There is no empty class: this is what matches nothing.
+            // An empty class is a syntax error, so write an expression that never matches.
             out.truncate(start);
             out.push_str(r"(?:\z\A.)");
         } else {
@@ -117,7 +117,7 @@ impl CharSet {
 }
 
 fn write_range(out: &mut String, first: u32, last: u32) {
-    // Writing into a string does not fail.
+    // Writing to a `String` cannot fail.
     let _ =
         if first == last { write!(out, r"\x{{{first:x}}}") } else { write!(out, r"\x{{{first:x}}}-\x{{{last:x}}}") };
 }

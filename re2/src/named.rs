@@ -1,11 +1,11 @@
-//! Classes of characters that have a name.
+//! Named character classes.
 //!
-//! Topics are named in ASCII, for which this is exact. Of what is beyond, every character counts as a letter of every
-//! script: the tables of Unicode would be larger than all the rest.
+//! The classes are exact for ASCII, which covers all topic names. Every non-ASCII character counts as a letter of
+//! every script, because the Unicode tables would be larger than the rest of the crate.
 
 use super::char_set::CharSet;
 
-/// Scripts without characters in ASCII, as RE2/J knows them.
+/// The scripts known to RE2/J that contain no ASCII characters.
 const SCRIPTS: &str = "Arabic Armenian Avestan Balinese Bamum Batak Bengali Bopomofo Brahmi Braille Buginese Buhid \
     Canadian_Aboriginal Carian Cham Cherokee Coptic Cuneiform Cypriot Cyrillic Deseret Devanagari Egyptian_Hieroglyphs \
     Ethiopic Georgian Glagolitic Gothic Greek Gujarati Gurmukhi Han Hangul Hanunoo Hebrew Hiragana Imperial_Aramaic \
@@ -27,7 +27,7 @@ pub(super) fn perl(letter: char) -> Option<CharSet> {
     })
 }
 
-/// What stands between `[:` and `:]`.
+/// Looks up a POSIX class by the name between `[:` and `:]`.
 pub(super) fn posix(name: &str) -> Option<CharSet> {
     let is_in: fn(u8) -> bool = match name {
         "alnum" => |byte| byte.is_ascii_alphanumeric(),
@@ -49,7 +49,7 @@ pub(super) fn posix(name: &str) -> Option<CharSet> {
     Some(CharSet::new(is_in, false))
 }
 
-/// General categories and scripts of Unicode.
+/// Looks up a Unicode general category or script.
 pub(super) fn unicode(name: &str) -> Option<CharSet> {
     let is_punctuation = |byte: u8| byte.is_ascii_punctuation() && !SYMBOLS.contains(&byte);
     let some = |bytes: &'static [u8]| CharSet::new(|byte| bytes.contains(&byte), false);

@@ -1,4 +1,4 @@
-//! What RE2/J 1.8 makes of the same expressions.
+//! The expected results are those of RE2/J 1.8.
 
 use super::*;
 
@@ -120,7 +120,7 @@ fn beyond_ascii_everything_is_a_letter() {
     assert!(!matches(r"\w+|\pN+|\PL+|[[:alpha:]]+", "\u{e9}"));
 }
 
-/// Whoever subscribes chooses the expression, and the topics may be many.
+/// The client chooses the pattern, and it may be matched against many topics.
 #[test]
 fn an_expression_has_its_limits() {
     for pattern in ["(a{1000}){1000}", &"a".repeat(100_000), &"(".repeat(10_000), &"[[:".repeat(20_000)] {

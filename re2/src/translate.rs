@@ -1,15 +1,14 @@
-//! From RE2's syntax to the part of it that `regex-lite` reads.
+//! Translates RE2 syntax to the subset that `regex-lite` supports.
 //!
-//! Both put an expression together in the same way, so it is enough to go through it piece by piece and write each
-//! anew. What follows for a piece from where it stands (the flags that are on, whether there is something to repeat) is
-//! kept along the way.
+//! Both syntaxes have the same structure, so a single pass rewrites the pattern token by token. The translator tracks
+//! the context that a token depends on: the active flags and whether there is an operand to repeat.
 
 use std::collections::BTreeSet;
 
 use super::char_set::CharSet;
 use super::named;
 
-/// Why an expression is refused, in RE2's words.
+/// An error message, worded as in RE2.
 type Refusal = &'static str;
 
 const INVALID_RANGE: Refusal = "invalid character class range";
@@ -25,12 +24,12 @@ const NOTHING_TO_REPEAT: Refusal = "missing argument to repetition operator";
 const TRAILING_BACKSLASH: Refusal = "trailing backslash at end of expression";
 const NAMED_TWICE: Refusal = "duplicate capture group name";
 
-/// The most that a piece may be repeated.
+/// The maximum repetition count.
 const COUNT_MAX: u32 = 1000;
-/// Digits of a count that is looked at at all.
+/// The maximum number of digits in a repetition count.
 const COUNT_DIGITS_MAX: usize = 8;
 
-/// What `(?ims)` switches on. Whether a repetition is greedy makes no difference to whether a whole text matches.
+/// The flags set by `(?ims)`. Greediness is not tracked, because it does not affect whether the entire text matches.
 #[derive(Clone, Copy, Default)]
 struct Flags {
     ignores_case: bool,
@@ -38,22 +37,22 @@ struct Flags {
     dot_is_newline: bool,
 }
 
-/// The last piece of an expression or a group.
+/// The last operand in the current expression or group.
 #[derive(Clone, Copy)]
 enum Last {
-    /// There is none that could be repeated.
+    /// There is no operand to repeat.
     Nothing,
-    /// It begins here in what is written.
+    /// An operand that starts at this output position.
     Piece(usize),
-    /// The same, with a repetition behind it.
+    /// An operand that starts at this output position and already has a repetition operator.
     Repeated(usize),
 }
 
-/// A group that is open.
+/// An open group.
 struct Group {
-    /// Where it begins in what is written.
+    /// The group's start position in the output.
     start: usize,
-    /// What is on after it.
+    /// The flags to restore when the group closes.
     flags: Flags,
 }
 
@@ -64,16 +63,16 @@ struct Translator<'a> {
     groups: Vec<Group>,
     names: BTreeSet<&'a str>,
     last: Last,
-    /// Whether the piece before is a repetition, with nothing in between.
+    /// Whether the immediately preceding token is a repetition operator.
     follows_repetition: bool,
-    /// Whether `:]` may still come: it is not to be looked for from every `[:` on.
+    /// Whether the remaining input may contain `:]`. Avoids rescanning it for every `[:`.
     has_name_end: bool,
 }
 
-/// The same expression for `regex-lite`. Whether its parts fit into the limits is left to that.
+/// Translates a pattern for `regex-lite`, which enforces the limits on compiled size and nesting.
 ///
 /// # Errors
-/// What is wrong with it, or that the result is longer than `max_bytes`.
+/// The pattern is invalid, or the translation is longer than `max_bytes`.
 pub(super) fn translate(pattern: &str, max_bytes: usize) -> Result<String, Refusal> {
     let mut translator = Translator {
         rest: pattern,
@@ -108,14 +107,14 @@ impl<'a> Translator<'a> {
         rest.is_some()
     }
 
-    /// Takes what stands before `end`, and `end`.
+    /// Consumes the input through `end` and returns the text before it.
     fn take_until(&mut self, end: &str) -> Option<&'a str> {
         let (before, after) = self.rest.split_once(end)?;
         self.rest = after;
         Some(before)
     }
 
-    /// Writes one piece. Returns whether it counts as a repetition.
+    /// Translates one token. Returns whether it counts as a repetition operator.
     fn piece(&mut self, next: char) -> Result<bool, Refusal> {
         match next {
             '(' => self.open()?,
@@ -143,7 +142,7 @@ impl<'a> Translator<'a> {
                 }
                 None => {
                     self.literal('{');
-                    // RE2/J takes it for a repetition all the same, and refuses one behind it.
+                    // RE2/J still treats a literal brace as a repetition and rejects a repetition after it.
                     return Ok(true);
                 }
             },
@@ -171,7 +170,7 @@ impl<'a> Translator<'a> {
         }
     }
 
-    /// What a class, or a part of one, stands for where the flags are as they are.
+    /// Applies the current case flag, and then negation, to a class or class item.
     fn named(&self, set: CharSet, is_negated: bool) -> CharSet {
         let set = if self.flags.ignores_case { set.folded() } else { set };
         if is_negated { set.negated() } else { set }
@@ -185,7 +184,7 @@ impl<'a> Translator<'a> {
         let start = match self.last {
             Last::Nothing => return Err(NOTHING_TO_REPEAT),
             Last::Piece(start) => start,
-            // Flags may stand between two repetitions. What is written has nothing there.
+            // Flags may separate two repetitions. The output omits the flags, so it needs a group instead.
             Last::Repeated(start) => {
                 self.out.insert_str(start, "(?:");
                 self.out.push(')');
@@ -197,7 +196,7 @@ impl<'a> Translator<'a> {
         Ok(())
     }
 
-    /// What follows `{`, if that is a count: `{2}`, `{2,}`, `{2,3}`. If not, the brace stands for itself.
+    /// Parses a count such as `{2}`, `{2,}` or `{2,3}` after `{`. Returns `None` if the brace is a literal.
     fn count(&mut self) -> Result<Option<String>, Refusal> {
         let end = self.rest.find(|next: char| !next.is_ascii_digit() && next != ',').unwrap_or(self.rest.len());
         let (inside, after) = self.rest.split_at(end);
@@ -222,7 +221,7 @@ impl<'a> Translator<'a> {
         Ok(Some(format!("{{{inside}}}")))
     }
 
-    /// What follows `(`: a group, or flags for the rest of the one that is open.
+    /// Parses what follows `(`: the start of a group, or flags for the rest of the enclosing group.
     fn open(&mut self) -> Result<(), Refusal> {
         let mut within = self.flags;
         if self.take_if("?P<") || self.take_if("?<") {
@@ -248,7 +247,7 @@ impl<'a> Translator<'a> {
         Ok(())
     }
 
-    /// What follows `(?`, up to `)` or, where a group begins, `:`.
+    /// Parses the flags after `(?`. Also returns whether they end in `:`, which opens a group, rather than `)`.
     fn flags(&mut self) -> Result<(Flags, bool), Refusal> {
         let mut flags = self.flags;
         let (mut is_on, mut is_complete) = (true, true);
@@ -276,7 +275,7 @@ impl<'a> Translator<'a> {
         Ok(())
     }
 
-    /// What follows a backslash outside of a class.
+    /// Translates an escape sequence outside a class.
     fn escaped(&mut self) -> Result<(), Refusal> {
         if self.take_if("Q") {
             let quoted = self.take_until(r"\E").unwrap_or_else(|| std::mem::take(&mut self.rest));
@@ -299,7 +298,7 @@ impl<'a> Translator<'a> {
         Ok(())
     }
 
-    /// `\d` and the like, and `\pL`, of which the backslash has been taken. `None` if it is something else.
+    /// Parses a class escape such as `\d` or `\pL` after the backslash. Returns `None` for any other escape.
     fn escaped_class(&mut self) -> Result<Option<CharSet>, Refusal> {
         let Some(letter) = self.rest.chars().next() else { return Ok(None) };
         let is_negated = letter.is_ascii_uppercase();
@@ -324,11 +323,11 @@ impl<'a> Translator<'a> {
         Ok(Some(if is_negated != plain.is_some() { set.negated() } else { set }))
     }
 
-    /// A single character that is escaped, of which the backslash has been taken.
+    /// Parses a single-character escape after the backslash.
     fn escaped_character(&mut self) -> Result<u32, Refusal> {
         let next = self.take().ok_or(TRAILING_BACKSLASH)?;
         Ok(match next {
-            // A single digit is the text of a group, which cannot be had in linear time.
+            // A single digit is a backreference, which cannot be matched in linear time.
             '1'..='7' if !self.rest.starts_with(|digit: char| digit.is_digit(8)) => return Err(INVALID_ESCAPE),
             '0'..='7' => {
                 let mut code = next.to_digit(8).unwrap_or(0);
@@ -351,7 +350,7 @@ impl<'a> Translator<'a> {
         })
     }
 
-    /// Two digits, or as many as stand in braces.
+    /// Parses two hex digits, or any number of them in braces.
     fn hexadecimal(&mut self) -> Option<u32> {
         let digits = if self.take_if("{") {
             self.take_until("}")?
@@ -366,7 +365,7 @@ impl<'a> Translator<'a> {
         code.ok().filter(|code| is_hexadecimal && *code <= u32::from(char::MAX))
     }
 
-    /// What follows `[`.
+    /// Parses a character class after `[`.
     fn class(&mut self) -> Result<CharSet, Refusal> {
         let is_negated = self.take_if("^");
         let mut all = CharSet::default();
@@ -399,7 +398,7 @@ impl<'a> Translator<'a> {
     fn part_with_name(&mut self) -> Result<Option<CharSet>, Refusal> {
         let before = self.rest;
         if self.has_name_end && self.take_if("[:") {
-            // Its colon may begin and end the name.
+            // In `[:]`, the same colon both opens and closes the name.
             if self.rest.starts_with(']') {
                 return Err(INVALID_RANGE);
             }

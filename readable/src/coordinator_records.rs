@@ -1,4 +1,4 @@
-//! The records that coordinators keep in `__consumer_offsets` and `__transaction_state`, as JSON.
+//! Decodes the records of `__consumer_offsets` and `__transaction_state` to JSON.
 
 use std::ops::RangeInclusive;
 
@@ -10,34 +10,34 @@ use protocol::internal::{
 
 use super::record_json::{json, json_opened};
 
-/// The types of keys in `__consumer_offsets` that classic groups make.
+/// The key types that classic groups write to `__consumer_offsets`.
 const LEGACY_OFFSET: i16 = 0;
 const OFFSET: i16 = 1;
 const GROUP: i16 = 2;
 
-/// Whose records.
+/// The coordinator that wrote a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Coordinator {
-    /// Of `__consumer_offsets`.
+    /// The group coordinator (`__consumer_offsets`).
     Group,
-    /// Of `__transaction_state`.
+    /// The transaction coordinator (`__transaction_state`).
     Transaction,
 }
 
-/// A key and perhaps a value, with what stands in front of each.
+/// A decoded record, with the type and version that prefix its key and value.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Printed {
-    /// What kind of record it is, in a word.
+    /// The name of the record type.
     pub name: &'static str,
-    /// The same as a number.
+    /// The numeric record type.
     pub key_type: i16,
-    /// As JSON.
+    /// The key as JSON.
     pub key: String,
-    /// Its version, and itself as JSON.
+    /// The value's version and JSON. `None` for a tombstone.
     pub value: Option<(i16, String)>,
 }
 
-/// What a kind of record is made of.
+/// The decoders and supported value versions of a record type.
 struct Kind {
     name: &'static str,
     key: Json,
@@ -55,7 +55,7 @@ impl Kind {
 }
 
 impl Coordinator {
-    /// Whose records a topic has; nothing if it is a topic of users.
+    /// Returns the coordinator that owns a topic, or `None` for other topics.
     pub fn of_topic(name: &str) -> Option<Coordinator> {
         match name {
             "__consumer_offsets" => Some(Coordinator::Group),
@@ -78,11 +78,11 @@ impl Coordinator {
         Some(found)
     }
 
-    /// The record, or nothing if its type is not known here. With `opens`, what members of a group said to each other
-    /// is opened too.
+    /// Decodes a record, or returns `None` if its type is unknown. With `opens`, the embedded subscriptions and
+    /// assignments of group members are decoded too.
     ///
     /// # Errors
-    /// In Kafka's words.
+    /// The record is malformed. The messages match Kafka's.
     pub fn read(self, key: &Bytes, value: Option<&Bytes>, opens: bool) -> Result<Option<Printed>, String> {
         let key_type = internal::version_of(key).ok_or("Could not read version from key's buffer.")?;
         let Some(kind) = self.kind(key_type) else { return Ok(None) };
@@ -104,7 +104,7 @@ impl Coordinator {
     }
 }
 
-/// What groups of the consumer protocol make (KIP-848).
+/// The record types of consumer protocol groups (KIP-848).
 fn consumer_group_kind(key_type: i16) -> Option<Kind> {
     use internal::*;
     Some(match key_type {
@@ -130,7 +130,7 @@ impl Printed {
         [LEGACY_OFFSET, OFFSET].contains(&self.key_type)
     }
 
-    /// As the message formatters of the console consumer print it, which end no line.
+    /// Formats the record as the console consumer's message formatters do, without a trailing newline.
     pub fn formatted(&self) -> String {
         let value = match &self.value {
             None => "null".to_string(),

@@ -1,18 +1,18 @@
-//! Records as lines of CSV (RFC 4180), which spreadsheets open.
+//! Exports records as CSV (RFC 4180) for spreadsheets, with protection against formula injection.
 //!
-//! Spreadsheets take a text for a formula that begins with `=`, `+`, `-` or `@`. Where lists are separated by `;`, which is so
-//! in half of Europe, they overlook our quotes and begin new cells inside of texts. So an apostrophe stands before these
-//! characters, and before an apostrophe, at the beginning of a text and behind each `;`, tab and end of line: who takes one away
-//! at each of these places, if there is one, has what was written.
+//! Spreadsheets treat text that starts with `=`, `+`, `-` or `@` as a formula. In locales whose list separator is `;`,
+//! as in much of Europe, they also ignore the quotes and start new cells inside a field. These characters, and the
+//! apostrophe itself, are therefore prefixed with an apostrophe at the start of a field and after each `;`, tab or
+//! line break. Removing one apostrophe at each such position restores the original text.
 
 use std::io::{self, Write};
 
 use crate::{hex, text};
 
-/// What stands in the columns. Before it is the mark by which spreadsheets know UTF-8.
+/// The header row, preceded by the byte-order mark by which spreadsheets detect UTF-8.
 pub const HEAD: &str = "\u{feff}partition,offset,timestamp_ms,key_format,key,value_format,value,headers\r\n";
 
-/// Behind these some spreadsheet begins a new cell, whatever quotes there are.
+/// Some spreadsheets start a new cell after these bytes, regardless of quotes.
 const CELL_ENDS: [u8; 4] = *b";\t\r\n";
 /// How many bytes are converted to hexadecimal at a time.
 const HEX_PIECE_BYTES: usize = 4096;
@@ -20,33 +20,33 @@ const HEX_PIECE_BYTES: usize = 4096;
 /// A key or a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cell<'a> {
-    /// There is none.
+    /// A null key or value.
     Null,
-    /// As it was written: a text, or else two digits a byte.
+    /// Raw bytes, written as text if possible and otherwise as hexadecimal.
     Bytes(&'a [u8]),
-    /// As its schema reads it.
+    /// JSON decoded with the record's schema.
     Json(&'a str),
 }
 
 /// One record.
 #[derive(Clone, Debug)]
 pub struct Row<'a, H> {
-    /// Its partition.
+    /// The record's partition.
     pub partition: i32,
-    /// Its offset.
+    /// The record's offset.
     pub offset: i64,
-    /// Milliseconds since 1970; −1 if it has none.
+    /// Milliseconds since the Unix epoch, or -1 if the record has no timestamp.
     pub timestamp_ms: i64,
-    /// Its key.
+    /// The record's key.
     pub key: Cell<'a>,
-    /// Its value.
+    /// The record's value.
     pub value: Cell<'a>,
-    /// Names and values.
+    /// An iterator over header names and values.
     pub headers: H,
 }
 
 impl<'h, N: AsRef<str>, H: Iterator<Item = (N, Option<&'h [u8]>)>> Row<'_, H> {
-    /// As a line.
+    /// Formats the row as a CSV line.
     pub fn line(self) -> String {
         let mut line = Vec::new();
         // Writing to memory does not fail, and everything that is written is UTF-8.
@@ -54,10 +54,7 @@ impl<'h, N: AsRef<str>, H: Iterator<Item = (N, Option<&'h [u8]>)>> Row<'_, H> {
         String::from_utf8(line).unwrap_or_default()
     }
 
-    /// Writes the line without holding it in memory.
-    ///
-    /// # Errors
-    /// Those of `out`.
+    /// Writes the line without buffering it in memory.
     pub fn write_to(self, out: &mut impl Write) -> io::Result<()> {
         write!(out, "{},{},{},", self.partition, self.offset, self.timestamp_ms)?;
         for cell in [self.key, self.value] {

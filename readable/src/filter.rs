@@ -1,19 +1,19 @@
-//! Conditions as people type them: `$.customer.id == 17 && !(key contains "test")`.
+//! Parses record filters such as `$.customer.id == 17 && !(key contains "test")`.
 //!
-//! The syntax is that of filters in JSONPath (RFC 9535), with names for the parts of a record where it has `@`, and with
-//! `contains`. Whatever else stands there is refused, with the place: a condition that means something else than was meant finds
-//! nothing, and nobody learns why.
+//! The syntax is that of JSONPath filter expressions (RFC 9535), with names for the parts of a record instead of `@`,
+//! and an added `contains` operator. Anything else is rejected with its position, because a misinterpreted filter
+//! would match nothing without explanation.
 
 use std::fmt;
 
 use serde_json::{Number, Value};
 
-/// A longer one is refused.
+/// The maximum length of a filter.
 pub const FILTER_MAX_BYTES: usize = 4096;
-/// Of parentheses and negations, one in the other.
+/// The maximum nesting depth of parentheses and negations.
 const DEPTH_MAX: usize = 32;
 
-/// A condition that records fulfil or not.
+/// A parsed predicate on records.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Filter(pub(crate) Condition);
 
@@ -22,12 +22,12 @@ pub(crate) enum Condition {
     All(Vec<Condition>),
     Any(Vec<Condition>),
     Not(Box<Condition>),
-    /// Something stands there, and not null.
+    /// The path selects a non-null value.
     Exists(Place),
     Compares(Place, Operator, Value),
 }
 
-/// A part of a record, or something in its JSON.
+/// A part of a record, and an optional path into its JSON.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Place {
     pub(crate) part: PartName,
@@ -38,7 +38,7 @@ pub(crate) struct Place {
 pub(crate) enum PartName {
     Key,
     Value,
-    /// Of this name, or any.
+    /// The headers with this name, or all headers for `None`.
     Header(Option<String>),
 }
 
@@ -46,7 +46,7 @@ pub(crate) enum PartName {
 pub(crate) enum Step {
     Name(String),
     Index(usize),
-    /// Of an array or an object.
+    /// Every element of an array or member of an object.
     Each,
 }
 
@@ -60,10 +60,10 @@ pub(crate) enum Operator {
     Contains,
 }
 
-/// What is wrong with a condition, and where.
+/// A syntax error in a filter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FilterError {
-    /// From 1; of the first character that cannot stand there.
+    /// The 1-based position of the first invalid character.
     character: usize,
     expected: &'static str,
 }
@@ -77,10 +77,7 @@ impl fmt::Display for FilterError {
 impl std::error::Error for FilterError {}
 
 impl Filter {
-    /// Reads a condition.
-    ///
-    /// # Errors
-    /// [`FilterError`].
+    /// Parses a filter.
     pub fn parse(text: &str) -> Result<Filter, FilterError> {
         let mut parser = Parser { text, at: 0, depth: 0 };
         if text.len() > FILTER_MAX_BYTES {
@@ -95,7 +92,7 @@ impl Filter {
     }
 }
 
-/// A text, and how far it is read.
+/// A recursive descent parser. `at` is a byte position in `text`.
 struct Parser<'a> {
     text: &'a str,
     at: usize,
@@ -103,7 +100,7 @@ struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    /// What is still to be read, without the space before it.
+    /// Skips whitespace and returns the remaining input.
     fn rest(&mut self) -> &'a str {
         let rest = &self.text[self.at..];
         let trimmed = rest.trim_start();
@@ -115,14 +112,14 @@ impl<'a> Parser<'a> {
         FilterError { character: self.text[..self.at].chars().count() + 1, expected }
     }
 
-    /// Takes a sign, if it stands there.
+    /// Consumes `sign` if it comes next.
     fn takes(&mut self, sign: &str) -> bool {
         let is_there = self.rest().starts_with(sign);
         self.at += if is_there { sign.len() } else { 0 };
         is_there
     }
 
-    /// Takes a word, if it stands there, and not only as the beginning of another one.
+    /// Consumes `word` if it comes next and is not the prefix of a longer word.
     fn takes_word(&mut self, word: &str) -> bool {
         let behind = self.rest().strip_prefix(word);
         let is_there = behind.is_some_and(|behind| !behind.starts_with(is_of_name));
@@ -171,7 +168,7 @@ impl<'a> Parser<'a> {
         if self.takes("!=") {
             return Ok(Condition::Not(Box::new(Condition::Compares(place, Operator::Equal, self.literal()?))));
         }
-        // The longer signs first.
+        // Longer operators must be tried first.
         const SIGNS: [(&str, Operator); 5] = [
             ("==", Operator::Equal),
             ("<=", Operator::LessOrEqual),
@@ -221,7 +218,7 @@ impl<'a> Parser<'a> {
         Ok(Place { part, path })
     }
 
-    /// `.name`, `.*`, `['name']`, `[0]` or `[*]`, without space before it.
+    /// Parses `.name`, `.*`, `['name']`, `[0]` or `[*]`. Leading whitespace is not allowed.
     fn step(&mut self) -> Result<Option<Step>, FilterError> {
         let rest = &self.text[self.at..];
         if let Some(behind) = rest.strip_prefix('.') {
@@ -277,7 +274,7 @@ impl<'a> Parser<'a> {
         found
     }
 
-    /// A text in quotes of either kind, with the escapes of JSON.
+    /// Parses a single- or double-quoted string with JSON escapes.
     fn quoted(&mut self) -> Result<String, FilterError> {
         let mut characters = self.rest().char_indices();
         let Some((_, quote)) = characters.next() else { return Err(self.expected("a quoted string")) };
@@ -285,7 +282,7 @@ impl<'a> Parser<'a> {
         while let Some((place, character)) = characters.next() {
             match character {
                 '\\' => match characters.next() {
-                    // JSON knows no such escape.
+                    // `\'` is not a valid JSON escape.
                     Some((_, '\'')) => json.push('\''),
                     Some((_, escaped)) => json.extend(['\\', escaped]),
                     None => break,
@@ -306,7 +303,7 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// In what stands without quotes. There is no arithmetic, so that a hyphen is a hyphen.
+/// Whether a character is allowed in an unquoted name. Hyphens are, because filters have no arithmetic.
 fn is_of_name(character: char) -> bool {
     character.is_alphanumeric() || ['_', '-'].contains(&character)
 }

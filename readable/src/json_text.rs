@@ -1,4 +1,4 @@
-//! JSON that is too large to be parsed into a tree, which takes up to 80 times the memory of the text.
+//! Navigates JSON that is too large to parse into a tree, which takes up to 80 times the memory of the text.
 
 use serde::de::IgnoredAny;
 
@@ -23,7 +23,7 @@ pub(crate) fn validated(json: &[u8]) -> Option<&str> {
 
 /// An item of an array, or a member of an object.
 pub(crate) struct Child<'a> {
-    /// With its quotes and escapes.
+    /// The member name, including its quotes and escapes.
     name: Option<&'a str>,
     pub(crate) value: &'a str,
 }
@@ -34,11 +34,11 @@ impl Child<'_> {
     }
 }
 
-/// The children of a valid array or object without white space around it.
+/// Iterates over the children of an array or object, which must be valid JSON without surrounding whitespace.
 pub(crate) fn children(container: &str) -> impl Iterator<Item = Child<'_>> {
     let is_object = container.starts_with('{');
     let mut rest = container.get(1..).unwrap_or_default();
-    // Takes a value and the comma, colon or bracket after it.
+    // Consumes a value and the comma, colon or bracket after it.
     let mut take = move || {
         let mut values = serde_json::Deserializer::from_str(rest).into_iter::<IgnoredAny>();
         values.next()?.ok()?;

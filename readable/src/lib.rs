@@ -1,8 +1,7 @@
-//! Records as people read them and look for them.
+//! Record formatting and filtering, shared by the console and the CLI. Nothing here reads a topic.
 //!
-//! `filter.rs` reads conditions such as `$.customer.id == 17`, and `sought.rs` says whether a record fulfils one.
-//! `coordinator_records.rs` knows what coordinators keep in their topics, `csv.rs` writes records for spreadsheets. The console
-//! and the tools mean the same by all of these. Nothing here reads a topic.
+//! `filter.rs` parses filters such as `$.customer.id == 17`, and `sought.rs` evaluates them. `coordinator_records.rs`
+//! decodes the coordinators' internal topics, and `csv.rs` exports records for spreadsheets.
 
 mod coordinator_records;
 pub mod csv;
@@ -11,12 +10,13 @@ mod json_text;
 mod record_json;
 mod sought;
 
-/// Bytes as the text that they are. One with a null character is none: so begin numbers.
+/// Returns the bytes as a string if they are UTF-8 without NUL. Binary integers often start with NUL and are otherwise
+/// valid UTF-8.
 pub fn text(bytes: &[u8]) -> Option<&str> {
     std::str::from_utf8(bytes).ok().filter(|text| !text.contains('\0'))
 }
 
-/// Bytes in digits, two each.
+/// Encodes bytes as lowercase hexadecimal.
 pub fn hex(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let digits = |byte: &u8| [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]].map(char::from);

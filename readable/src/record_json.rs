@@ -1,5 +1,5 @@
-//! What is written inside records, as the JSON that Kafka's own converters make of it: fields in the order of the
-//! schema, bytes in base64, and of tagged fields only those that are there.
+//! Converts internal records to the same JSON as Kafka's generated converters: fields in schema order, bytes in
+//! base64, and tagged fields only if present.
 
 use bytes::Bytes;
 use protocol::Uuid;
@@ -9,27 +9,21 @@ use protocol::internal::{self, ConsumerProtocolAssignment, ConsumerProtocolSubsc
 use protocol::wire::{DecodeError, Decoder};
 use security::base64;
 
-/// What members of this kind of group tell each other has a schema of its own.
+/// The protocol type whose subscriptions and assignments have a known schema.
 const CONSUMER: &str = "consumer";
 
-/// The message in these bytes, its version in front, as JSON.
-///
-/// # Errors
-/// [`DecodeError`].
+/// Converts a version-prefixed message to JSON.
 pub(crate) fn json<V: Versioned>(bytes: &Bytes) -> Result<String, DecodeError> {
     write::<V>(bytes, false)
 }
 
-/// As [`json`]; what consumers say to each other within is opened too, as far as it can be read.
-///
-/// # Errors
-/// [`DecodeError`].
+/// Like [`json`], but also decodes embedded consumer subscriptions and assignments where they are valid.
 pub(crate) fn json_opened<V: Versioned>(bytes: &Bytes) -> Result<String, DecodeError> {
     write::<V>(bytes, true)
 }
 
 fn write<V: Versioned>(bytes: &Bytes, opens: bool) -> Result<String, DecodeError> {
-    // The typed reading bounds what the lengths may ask for; the walk below sees the same bytes.
+    // The typed decoder validates all lengths, so the walk below can trust them.
     internal::decode::<V>(bytes.clone())?;
     let mut decoder = Decoder::new(bytes.clone());
     let version = decoder.i16()?;
@@ -40,7 +34,7 @@ fn write<V: Versioned>(bytes: &Bytes, opens: bool) -> Result<String, DecodeError
     Ok(text)
 }
 
-/// The bytes of one message, from field to field.
+/// A field-by-field cursor over one message.
 struct Walk {
     decoder: Decoder,
     version: i16,
@@ -82,7 +76,7 @@ impl Walk {
 
     fn field(&mut self, field: &FieldInfo) -> Result<String, DecodeError> {
         let may_be_null = field.optional && self.version >= field.meta.nullable_since;
-        // A struct has no length to say it with. Of a tagged one 0 says it, of others -1.
+        // A nullable struct has a marker byte instead of a length. Null is 0 in a tagged field and -1 otherwise.
         if may_be_null && matches!(field.kind, Kind::Struct(_)) && self.decoder.i8()? <= 0 {
             return Ok("null".into());
         }
@@ -113,7 +107,7 @@ impl Walk {
                     }
                 }
             },
-            // Bytes, and what else is only a length and that many of them.
+            // Bytes, and other length-prefixed opaque types.
             Kind::Primitive(_) => match self.length(true)? {
                 None => out.push_str("null"),
                 Some(length) => {
@@ -146,7 +140,7 @@ impl Walk {
         Ok(usize::try_from(length).ok())
     }
 
-    /// What a member of a group of consumers said, or was assigned.
+    /// Decodes the subscription or assignment of a consumer group member.
     fn opened(&self, field: &str, bytes: &Bytes) -> Option<String> {
         if !self.opens || self.protocol_type.as_deref() != Some(CONSUMER) {
             return None;

@@ -1,4 +1,4 @@
-//! Whether a record fulfils a condition.
+//! Evaluates filters against records.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -10,32 +10,32 @@ use serde_json::{Number, Value};
 use crate::filter::{Condition, Filter, Operator, PartName, Place, Step};
 use crate::json_text;
 
-/// Steps of a path into a large text, each of which scans it. The parser of trees has the same limit.
+/// The maximum path length for large JSON, where each step scans the text. The tree parser has the same depth limit.
 const LARGE_STEPS_MAX: usize = 128;
 
 /// A key, a value, or the value of a header.
 #[derive(Debug)]
 pub struct Part<'a> {
     bytes: &'a [u8],
-    /// What its schema makes of it.
+    /// The JSON decoded with the part's schema, if any.
     decoded: Option<&'a str>,
     text: OnceCell<Cow<'a, str>>,
     /// Parsed on first use; `None` if it is not JSON, or too large for a tree.
     json: OnceCell<Option<Value>>,
 }
 
-/// A record that may be the one.
+/// A record to test against a filter.
 #[derive(Debug)]
 pub struct Sought<'a> {
-    /// None is null.
+    /// `None` for a null key.
     pub key: Option<Part<'a>>,
-    /// None is null.
+    /// `None` for a null value.
     pub value: Option<Part<'a>>,
-    /// In their order; a name may come twice.
+    /// The headers in record order. Names may repeat.
     pub headers: Vec<(Cow<'a, str>, Option<Part<'a>>)>,
 }
 
-/// What stands in a place.
+/// A value selected by a path.
 enum Seen<'s, 'a> {
     Part(&'s Part<'a>),
     Json(&'s Value),
@@ -44,7 +44,7 @@ enum Seen<'s, 'a> {
 }
 
 impl<'a> Part<'a> {
-    /// These bytes; `decoded` is the JSON that their schema makes of them.
+    /// `decoded` is the JSON obtained by decoding `bytes` with their schema.
     pub fn new(bytes: &'a [u8], decoded: Option<&'a str>) -> Part<'a> {
         Part { bytes, decoded, text: OnceCell::new(), json: OnceCell::new() }
     }
@@ -53,12 +53,12 @@ impl<'a> Part<'a> {
         self.text.get_or_init(|| String::from_utf8_lossy(self.bytes))
     }
 
-    /// Whether people would find `text` in it.
+    /// Whether the decoded JSON or the raw bytes contain `text`.
     pub fn contains(&self, text: &str) -> bool {
         self.decoded.is_some_and(|json| json.contains(text)) || self.text().contains(text)
     }
 
-    /// The text, without the quotes that serializers of JSON put around it.
+    /// Returns the text, without the quotes that JSON serializers put around a string.
     fn words(&self) -> &str {
         let written = self.decoded.unwrap_or_else(|| self.text());
         let quoted = if written.starts_with('"') { self.json() } else { None };
@@ -84,13 +84,13 @@ impl<'a> Part<'a> {
 }
 
 impl Sought<'_> {
-    /// Whether people would find `text` in its key, its value or a header's value.
+    /// Whether the key, the value or a header value contains `text`.
     pub fn contains(&self, text: &str) -> bool {
         let headers = self.headers.iter().filter_map(|(_, value)| value.as_ref());
         self.key.iter().chain(&self.value).chain(headers).any(|part| part.contains(text))
     }
 
-    /// Asks of whatever stands in a place.
+    /// Whether any value selected by `place` satisfies `is_so`.
     fn any(&self, place: &Place, is_so: &dyn Fn(Seen<'_, '_>) -> bool) -> bool {
         let of_part = |part: &Option<Part<'_>>| match part {
             None => place.path.is_empty() && is_so(Seen::Json(&Value::Null)),
@@ -117,7 +117,7 @@ fn any_in(json: &Value, path: &[Step], is_so: &dyn Fn(Seen<'_, '_>) -> bool) -> 
     }
 }
 
-/// [`any_in`] for valid JSON text, of which only parts that are small enough become trees.
+/// Like [`any_in`], but on valid JSON text. Only sufficiently small parts are parsed into trees.
 fn any_in_text(json: &str, path: &[Step], is_so: &dyn Fn(Seen<'_, '_>) -> bool) -> bool {
     if !json_text::is_large(json.as_bytes()) {
         return serde_json::from_str(json).is_ok_and(|json| any_in(&json, path, is_so));
@@ -133,7 +133,7 @@ fn any_in_text(json: &str, path: &[Step], is_so: &dyn Fn(Seen<'_, '_>) -> bool) 
 }
 
 impl Filter {
-    /// Whether the record is one of those that are looked for.
+    /// Whether the record satisfies the filter.
     pub fn matches(&self, record: &Sought<'_>) -> bool {
         self.0.holds(record)
     }
@@ -174,7 +174,7 @@ impl Seen<'_, '_> {
         }
     }
 
-    /// How it stands to a literal; nothing if they cannot be compared.
+    /// Compares the value with a literal. Returns `None` if they are not comparable.
     fn order(&self, literal: &Value) -> Option<Ordering> {
         match (self, literal) {
             (Seen::Json(json), _) => order(json, literal),
@@ -189,7 +189,7 @@ fn order(json: &Value, literal: &Value) -> Option<Ordering> {
     match (json, literal) {
         (Value::Number(a), Value::Number(b)) => order_of_numbers(a, b),
         (Value::String(a), Value::String(b)) => Some(a.cmp(b)),
-        // Protobuf's JSON has long numbers in quotes, and Avro's dates and times are numbers that are shown as text.
+        // Protobuf's JSON quotes 64-bit integers, and Avro dates and times are numbers that are displayed as text.
         (Value::String(a), Value::Number(b)) => {
             order_of_numbers(&a.parse().ok().or_else(|| stored_time(a).map(Number::from))?, b)
         }
@@ -197,8 +197,8 @@ fn order(json: &Value, literal: &Value) -> Option<Ordering> {
     }
 }
 
-/// Whole numbers exactly: ids are longer than a float can tell apart.
-/// The number behind an Avro date or time: days for a date, otherwise the unit of its 3, 6 or 9 fraction digits.
+/// Returns the number that encodes an Avro date or time: days for a date, otherwise the unit implied by its 3, 6 or 9
+/// fraction digits.
 fn stored_time(text: &str) -> Option<i64> {
     let Some((time, fraction)) = text.strip_suffix('Z').unwrap_or(text).split_once('.') else {
         return Some((text.parse::<NaiveDate>().ok()? - DateTime::UNIX_EPOCH.date_naive()).num_days());
