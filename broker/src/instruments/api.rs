@@ -1,4 +1,4 @@
-//! What is counted of each API: requests by version, errors in its answers, times, and who waits.
+//! Per-API statistics: requests by version, response error codes, latencies and delayed requests.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -9,17 +9,17 @@ use protocol::api::Message;
 
 use super::{Counter, Gauge, Histogram};
 
-/// The numbers of one API.
+/// The statistics of one API.
 pub(crate) struct ApiStats {
     first_version: i16,
     by_version: Box<[Counter]>,
-    /// By the order of [`ErrorCode::ALL`], so that no answer makes a new one.
+    /// Indexed like [`ErrorCode::ALL`], so that recording a response never creates a counter.
     by_error: Box<[Counter]>,
-    /// From the whole request to the whole answer.
+    /// Time from the complete request to the complete response.
     pub(crate) total: Histogram,
-    /// Until its effects were ordered.
+    /// Time until the request's effects were ordered.
     pub(crate) local: Histogram,
-    /// From then until what it waited for had happened.
+    /// Time spent waiting after the local phase.
     pub(crate) remote: Histogram,
     waiting: Gauge,
 }
@@ -37,7 +37,7 @@ impl ApiStats {
         })
     }
 
-    /// A request came.
+    /// Counts a received request.
     pub(crate) fn came(&self, version: i16) {
         let place = usize::try_from(version - self.first_version).ok();
         if let Some(counter) = place.and_then(|place| self.by_version.get(place)) {
@@ -45,7 +45,7 @@ impl ApiStats {
         }
     }
 
-    /// An answer leaves: each of its error codes counts, success too, as in Kafka.
+    /// Counts every error code in a response, including `NONE`, as Kafka does.
     pub(crate) fn answers(&self, answer: &impl Message) {
         answer.visit_errors(&mut |code| {
             let place = ErrorCode::ALL.binary_search(&code).unwrap_or(0);
@@ -53,30 +53,30 @@ impl ApiStats {
         });
     }
 
-    /// It is answered, or needs no answer.
+    /// Records a request that completed without waiting, with or without a response.
     pub(crate) fn answered(&self, local: Duration) {
         self.local.record_time(local);
         self.total.record_time(local);
     }
 
-    /// It waits for something, until the guard says that it is answered, or is dropped with its connection.
+    /// Counts a request as delayed until the returned guard is completed, or dropped with its connection.
     pub(crate) fn waits(self: &Arc<Self>, local: Duration) -> Waiting {
         self.local.record_time(local);
         self.waiting.add(1);
         Waiting(Arc::clone(self))
     }
 
-    /// Requests of each version so far.
+    /// Total requests by version.
     pub(crate) fn requests(&self) -> impl Iterator<Item = (i16, u64)> {
         (self.first_version..).zip(self.by_version.iter().map(Counter::get))
     }
 
-    /// Error codes in answers so far.
+    /// Total occurrences of each error code in responses.
     pub(crate) fn errors(&self) -> impl Iterator<Item = (ErrorCode, u64)> {
         ErrorCode::ALL.iter().copied().zip(self.by_error.iter().map(Counter::get))
     }
 
-    /// Requests that wait now.
+    /// The number of currently delayed requests.
     pub(crate) fn waiting(&self) -> i64 {
         self.waiting.get()
     }
@@ -86,11 +86,11 @@ impl ApiStats {
     }
 }
 
-/// A request that waits.
+/// Guard that counts one delayed request.
 pub(crate) struct Waiting(Arc<ApiStats>);
 
 impl Waiting {
-    /// It has what it waited for.
+    /// Records the latencies of the completed request.
     pub(crate) fn answered(self, total: Duration, remote: Duration) {
         self.0.remote.record_time(remote);
         self.0.total.record_time(total);
@@ -114,7 +114,7 @@ mod tests {
         let partition = |error_code| MetadataResponsePartition { error_code, ..Default::default() };
         let topic = |error_code, partitions| MetadataResponseTopic { error_code, partitions, ..Default::default() };
         let well = vec![partition(ErrorCode::NONE), partition(ErrorCode::LEADER_NOT_AVAILABLE)];
-        // A code that nobody has named is told as UNKNOWN_SERVER_ERROR, or labels would know no bounds.
+        // An unknown code is counted as UNKNOWN_SERVER_ERROR to bound label cardinality.
         let topics = vec![topic(ErrorCode::NONE, well), topic(ErrorCode(30_000), Vec::new())];
         let stats = ApiStats::new(&(0..=1));
         stats.answers(&MetadataResponse { topics, ..Default::default() });

@@ -1,4 +1,4 @@
-//! How long each client id's produce requests take: what producers measure themselves, seen from here.
+//! Produce latency by client ID: the broker-side counterpart of the producer's own latency metric.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -6,26 +6,26 @@ use std::time::Duration;
 
 use dashmap::DashMap;
 
-/// Client ids that are told apart; all others are counted as [`OTHERS`].
+/// Maximum number of distinct client IDs; the rest are counted as [`OTHERS`].
 const CLIENTS_MAX: usize = 256;
-/// Longer ids are cut, bytes: a label is no place for a novel.
+/// Longer client IDs are truncated to keep labels short.
 const ID_MAX_BYTES: usize = 128;
 const OTHERS: &str = "(others)";
 
 static CLIENTS: LazyLock<DashMap<String, Arc<ClientLatency>>> = LazyLock::new(|| DashMap::with_shard_amount(4));
 
-/// The produce requests of one client id.
+/// Produce latency of one client ID.
 #[derive(Debug, Default)]
 pub(crate) struct ClientLatency {
     count: AtomicU64,
     sum_us: AtomicU64,
-    /// Both at the last two turns of the window, the older first.
+    /// The count and sum at the last two window rotations, oldest first.
     count_before: [AtomicU64; 2],
     sum_us_before: [AtomicU64; 2],
 }
 
 impl ClientLatency {
-    /// Of `client_id`; found once for a connection and kept there.
+    /// Returns the entry for `client_id`. Each connection looks it up once and caches it.
     pub(crate) fn of(client_id: &str) -> Arc<ClientLatency> {
         let cut = client_id.floor_char_boundary(ID_MAX_BYTES);
         let id = &client_id[..cut];
@@ -36,13 +36,13 @@ impl ClientLatency {
         Arc::clone(&CLIENTS.entry(id.to_owned()).or_default())
     }
 
-    /// A request was answered.
+    /// Records the latency of a completed request.
     pub(crate) fn record(&self, total: Duration) {
         self.count.fetch_add(1, Ordering::Relaxed);
         self.sum_us.fetch_add(total.as_micros() as u64, Ordering::Relaxed);
     }
 
-    /// The mean of the window in milliseconds; not a number without a request.
+    /// The mean latency over the window in milliseconds, or NaN if there were no requests.
     fn mean_ms(&self) -> f64 {
         let since = |now: &AtomicU64, then: &AtomicU64| load(now).saturating_sub(load(then)) as f64;
         let (count, sum_us) = (since(&self.count, &self.count_before[0]), since(&self.sum_us, &self.sum_us_before[0]));
@@ -65,14 +65,14 @@ fn load(atomic: &AtomicU64) -> u64 {
     atomic.load(Ordering::Relaxed)
 }
 
-/// Turns every window, and forgets who is gone.
+/// Rotates every client's window and removes idle clients that have no connection.
 pub(crate) fn turn_clients() {
     CLIENTS.iter().for_each(|client| client.turn());
     // One reference is the map's; connections hold the others.
     CLIENTS.retain(|_, client| Arc::strong_count(client) > 1 || !client.is_idle());
 }
 
-/// Client ids with the mean time of their produce requests in milliseconds, sorted.
+/// Returns the mean produce latency in milliseconds of each client ID, sorted by ID.
 pub(crate) fn client_means_ms() -> Vec<(String, f64)> {
     let mut means: Vec<_> = CLIENTS.iter().map(|client| (client.key().clone(), client.mean_ms())).collect();
     means.sort_by(|a, b| a.0.cmp(&b.0));

@@ -1,29 +1,29 @@
-//! How much totals grew lately, found out when somebody asks: whoever counts does nothing for it.
+//! Recent growth of counters, computed on read so that incrementing a counter does no extra work.
 
 use std::sync::{Mutex, PoisonError};
 
-/// What grew in less time than this says little, milliseconds.
+/// The shortest interval over which growth is meaningful.
 const SPAN_MS: u64 = 15_000;
 
-/// Totals at one moment.
+/// A snapshot of the counters.
 #[derive(Clone, Copy, Debug)]
 struct Mark<const N: usize> {
     at_ms: u64,
     totals: [u64; N],
 }
 
-/// Totals as they were the last two times that somebody asked who came late enough after another.
+/// The last two snapshots of `N` counters. A read takes a snapshot if the newest is at least `SPAN_MS` old.
 #[derive(Debug)]
 pub(crate) struct Growth<const N: usize>(Mutex<[Mark<N>; 2]>);
 
 impl<const N: usize> Growth<N> {
-    /// Of totals that are 0 when the broker starts.
+    /// Assumes that the counters are 0 at broker startup.
     pub(crate) const fn new() -> Growth<N> {
         Growth(Mutex::new([Mark { at_ms: 0, totals: [0; N] }; 2]))
     }
 
-    /// From 15 to 30 seconds ago until now; from when somebody asked last if that is longer ago. `now_ms` is the time
-    /// since the broker started.
+    /// Returns the growth over the last 15 to 30 seconds, or since the previous read if that is older. `now_ms` is the
+    /// time since broker startup.
     pub(crate) fn until(&self, now_ms: u64, totals: [u64; N]) -> Grown<N> {
         let mut marks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if now_ms.saturating_sub(marks[1].at_ms) >= SPAN_MS {
@@ -31,7 +31,7 @@ impl<const N: usize> Growth<N> {
         }
         let since = marks[0];
         let seconds = now_ms.saturating_sub(since.at_ms).max(SPAN_MS) as f64 / 1e3;
-        // What is less than before began anew.
+        // A counter that decreased was reset; report no growth.
         Grown { seconds, by: std::array::from_fn(|i| totals[i].saturating_sub(since.totals[i])) }
     }
 }
@@ -42,7 +42,7 @@ impl<const N: usize> Default for Growth<N> {
     }
 }
 
-/// By how much totals grew, and in which time.
+/// The growth of each counter and the interval it covers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Grown<const N: usize> {
     seconds: f64,
@@ -66,10 +66,10 @@ mod tests {
         assert_eq!(rate(1_000, 30), 2.0, "the first moments are no stampede");
         assert_eq!(rate(20_000, 60), 3.0);
         assert_eq!(rate(30_000, 60), 2.0);
-        // From the 20th second on.
+        // Measured from second 20.
         assert_eq!(rate(40_000, 260), 10.0);
         assert_eq!(rate(44_000, 260), 200.0 / 24.0);
-        // Somebody who asks each hour.
+        // One read per hour.
         assert_eq!(rate(3_640_000, 3_860), 1.0);
         assert_eq!(rate(7_240_000, 3_860), 0.0);
         assert_eq!(rate(7_300_000, 60), 0.0, "it was counted anew");

@@ -1,16 +1,16 @@
-//! How often which value was seen, in a fixed number of buckets.
+//! A histogram with fixed logarithmic buckets.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Two buckets for each power of two, up to 2^28: of microseconds, four and a half minutes.
+/// Two buckets per power of two, up to 2^28 (4.5 minutes in microseconds).
 const BUCKETS: usize = 56;
 
-/// How often which value was seen, to a precision of a third. Values are whole numbers, such as microseconds.
+/// A histogram of integer values, such as microseconds, accurate to within a third.
 #[derive(Debug)]
 pub(crate) struct Histogram {
     buckets: [AtomicU64; BUCKETS],
     sum: AtomicU64,
-    /// The buckets as they were at the last two turns of the window, the older first.
+    /// The bucket counts at the last two window rotations, oldest first.
     before: [[AtomicU64; BUCKETS]; 2],
 }
 
@@ -32,18 +32,18 @@ impl Histogram {
         self.record(u64::try_from(time.as_micros()).unwrap_or(u64::MAX >> 8));
     }
 
-    /// Everything since the start.
+    /// Returns the counts since startup.
     pub(crate) fn counts(&self) -> Counts {
         Counts { counts: std::array::from_fn(|i| load(&self.buckets[i])), sum: load(&self.sum) }
     }
 
-    /// What was seen between one and two turns of the window ago and now; its sum is not known.
+    /// Returns the counts since the second-to-last window rotation. The sum is not tracked and is 0.
     pub(crate) fn recent(&self) -> Counts {
         let recent = |i: usize| load(&self.buckets[i]).saturating_sub(load(&self.before[0][i]));
         Counts { counts: std::array::from_fn(recent), sum: 0 }
     }
 
-    /// Turns the window.
+    /// Rotates the window.
     pub(crate) fn turn(&self) {
         for (i, bucket) in self.buckets.iter().enumerate() {
             self.before[0][i].store(load(&self.before[1][i]), Ordering::Relaxed);
@@ -62,20 +62,20 @@ fn bucket_of(value: u64) -> usize {
     (2 * power + upper_half as usize).min(BUCKETS - 1)
 }
 
-/// Where bucket `index` ends.
+/// The upper bound of bucket `index`.
 fn end_of(index: usize) -> f64 {
     let power = 2f64.powi((index / 2) as i32);
     if index.is_multiple_of(2) { power * 1.5 } else { power * 2.0 }
 }
 
-/// A histogram at one moment.
+/// A snapshot of a histogram.
 pub(crate) struct Counts {
     counts: [u64; BUCKETS],
     pub(crate) sum: u64,
 }
 
 impl Counts {
-    /// Both together.
+    /// Merges two snapshots.
     pub(crate) fn plus(self, other: Counts) -> Counts {
         Counts { counts: std::array::from_fn(|i| self.counts[i] + other.counts[i]), sum: self.sum + other.sum }
     }
@@ -84,12 +84,12 @@ impl Counts {
         self.counts.iter().sum()
     }
 
-    /// How many were below 2^`power`.
+    /// The number of values below 2^`power`.
     pub(crate) fn below_power(&self, power: usize) -> u64 {
         self.counts[..(2 * power).min(BUCKETS)].iter().sum()
     }
 
-    /// The value below which `share` of the values lie, interpolated within its bucket; not a number without any.
+    /// Returns the `share` quantile, interpolated within its bucket, or NaN if the histogram is empty.
     pub(crate) fn quantile(&self, share: f64) -> f64 {
         let total = self.total();
         if total == 0 {

@@ -1,4 +1,4 @@
-//! Connections by listener, and what goes over them.
+//! Connection, traffic and authentication counters per listener.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -7,49 +7,49 @@ use dashmap::DashMap;
 
 use super::{Counter, Growth};
 
-/// Kinds of client software that are told apart at a time, on each listener, as in Kafka; all others are [`OTHERS`].
+/// Maximum number of distinct client software entries per listener, as in Kafka; the rest are counted as [`OTHERS`].
 const SOFTWARE_MAX: usize = 100;
-/// Longer names and versions are cut, bytes.
+/// Longer names and versions are truncated.
 const NAME_MAX_BYTES: usize = 64;
 const OTHERS: &str = "others";
 
 static LISTENERS: LazyLock<DashMap<String, Arc<ListenerTraffic>>> = LazyLock::new(|| DashMap::with_shard_amount(4));
 
-/// What a client says that it is: name and version.
+/// The software name and version that a client reports.
 pub(crate) type Software = (String, String);
 
-/// Clients that showed who they are, or could not, since the start. Kafka counts TLS handshakes as it counts logins.
+/// Authentication outcomes since startup. As in Kafka, TLS handshakes count as authentications.
 #[derive(Debug, Default)]
 pub(crate) struct LoginCounts {
     pub(crate) succeeded: Counter,
     pub(crate) failed: Counter,
-    /// Of those that succeeded: clients too old to log in again.
+    /// Successful authentications by clients too old to support re-authentication.
     pub(crate) without_renewal: Counter,
-    /// Sessions that clients renewed.
+    /// Successful re-authentications.
     pub(crate) renewed: Counter,
     pub(crate) not_renewed: Counter,
-    /// Connections that were closed because their session was over.
+    /// Connections closed because their session expired.
     pub(crate) expired: Counter,
 }
 
-/// The connections of one listener, since the start.
+/// The counters of one listener since startup.
 #[derive(Debug, Default)]
 pub(crate) struct ListenerTraffic {
     pub(crate) opened: Counter,
     pub(crate) closed: Counter,
-    /// Requests that get an answer.
+    /// Requests that receive a response.
     pub(crate) requests: Counter,
     pub(crate) incoming_bytes: Counter,
     pub(crate) outgoing_bytes: Counter,
     pub(crate) logins: LoginCounts,
-    /// For whoever tells of it.
+    /// Rate state for the metrics exporter.
     pub(crate) growth: Growth<9>,
-    /// How many connections each has now.
+    /// Open connections by client software.
     software: Mutex<BTreeMap<Software, u64>>,
 }
 
 impl ListenerTraffic {
-    /// Of the listener called `name`; found once for a connection and kept there.
+    /// Returns the counters of the listener `name`. Each connection looks them up once and caches them.
     pub(crate) fn of(name: &str) -> Arc<ListenerTraffic> {
         if let Some(known) = LISTENERS.get(name) {
             return Arc::clone(&known);
@@ -57,7 +57,7 @@ impl ListenerTraffic {
         Arc::clone(&LISTENERS.entry(name.to_owned()).or_default())
     }
 
-    /// Connections now, by what their clients said that they are.
+    /// Returns the number of open connections by client software.
     pub(crate) fn software(&self) -> BTreeMap<Software, u64> {
         self.lock().clone()
     }
@@ -67,16 +67,16 @@ impl ListenerTraffic {
     }
 }
 
-/// A connection, counted while it lasts.
+/// Guard that counts a connection as open until dropped.
 #[derive(Debug)]
 pub(crate) struct Connected {
     listener: Arc<ListenerTraffic>,
-    /// As what its client is counted.
+    /// The software entry under which this connection is counted.
     software: OnceLock<Software>,
 }
 
 impl Connected {
-    /// To the listener called `listener`.
+    /// Counts a new connection on `listener`.
     pub(crate) fn to(listener: &str) -> Connected {
         let listener = ListenerTraffic::of(listener);
         listener.opened.add(1);
@@ -87,7 +87,7 @@ impl Connected {
         &self.listener
     }
 
-    /// The client says what it is. It does so once.
+    /// Records the client's software name and version. Only the first call has an effect.
     pub(crate) fn comes_from(&self, name: &str, version: &str) {
         let cut = |text: &str| text[..text.floor_char_boundary(NAME_MAX_BYTES)].to_owned();
         self.software.get_or_init(|| {

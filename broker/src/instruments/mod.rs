@@ -1,4 +1,4 @@
-//! What things are counted with: plain atomics, one relaxed addition on the hot path. `metrics/` reads them.
+//! Metric primitives: plain atomics that cost one relaxed addition on the hot path. `metrics/` exports them.
 
 mod api;
 mod clients;
@@ -18,7 +18,7 @@ pub(crate) use histogram::{Counts, Histogram};
 pub(crate) use listeners::{Connected, ListenerTraffic, LoginCounts};
 pub(crate) use replication::{FAILED_ISR_UPDATES, FetcherTraffic, REPAIRED_REPLICAS, REPLICATED_OUT_BYTES};
 
-/// Goes up.
+/// A monotonically increasing counter.
 #[derive(Debug, Default)]
 pub(crate) struct Counter(AtomicU64);
 
@@ -36,7 +36,7 @@ impl Counter {
     }
 }
 
-/// Goes up and down.
+/// A value that can increase and decrease.
 #[derive(Debug, Default)]
 pub(crate) struct Gauge(AtomicI64);
 

@@ -1,39 +1,39 @@
-//! What brokers copy from each other.
+//! Replication counters.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::{Counter, Growth};
 
-/// By the broker that is fetched from.
+/// Keyed by source broker ID.
 static FETCHERS: Mutex<BTreeMap<i32, Arc<FetcherTraffic>>> = Mutex::new(BTreeMap::new());
 
-/// Bytes of batches that followers were answered with.
+/// Record batch bytes sent to followers.
 pub(crate) static REPLICATED_OUT_BYTES: Counter = Counter::new();
 
-/// In-sync replicas that a leader wanted, and the controller did not grant.
+/// ISR changes that a leader proposed and the controller rejected.
 pub(crate) static FAILED_ISR_UPDATES: Counter = Counter::new();
 /// Damaged or lost replicas that were fetched again and have rejoined the ISR.
 pub(crate) static REPAIRED_REPLICAS: Counter = Counter::new();
 
-/// What was fetched from one broker, since the start.
+/// Replica fetch traffic from one source broker since startup.
 #[derive(Debug, Default)]
 pub(crate) struct FetcherTraffic {
-    /// Fetches that were answered.
+    /// Fetch requests that received a response.
     pub(crate) requests: Counter,
-    /// Bytes of batches.
+    /// Record batch bytes received.
     pub(crate) bytes: Counter,
-    /// Of the requests, for whoever tells of it.
+    /// Request rate state for the metrics exporter.
     pub(crate) growth: Growth<1>,
 }
 
 impl FetcherTraffic {
-    /// From the broker `source`; found once by whoever fetches there.
+    /// Returns the counters for broker `source`. Each fetcher looks them up once.
     pub(crate) fn of(source: i32) -> Arc<FetcherTraffic> {
         Arc::clone(FETCHERS.lock().unwrap_or_else(PoisonError::into_inner).entry(source).or_default())
     }
 
-    /// Of all brokers that anything was fetched from, ids ascending.
+    /// Returns the counters of every source broker, by ascending ID.
     pub(crate) fn all() -> BTreeMap<i32, Arc<FetcherTraffic>> {
         FETCHERS.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

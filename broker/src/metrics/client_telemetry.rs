@@ -1,4 +1,4 @@
-//! What clients measured of themselves and pushed (KIP-714), and how much of it there is.
+//! Exports metrics pushed by clients (KIP-714) and the usage of the telemetry store.
 
 use super::text::Exposition;
 use super::text::Kind::{Counter, Gauge};
@@ -9,7 +9,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     let telemetry = view.broker.telemetry();
     telemetry.expire(view.broker.clock().now().monotonic_ms);
     write_usage(view, out);
-    // A family at a time, so that nobody who pushes waits for somebody who reads slowly.
+    // Copy one family at a time, so that a slow scraper never blocks a client's push.
     let mut last = None;
     while let Some(family) = telemetry.family_after(last.as_deref()) {
         let kind = if family.is_counter { Counter } else { Gauge };

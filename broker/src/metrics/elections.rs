@@ -1,7 +1,7 @@
-//! What happens to partitions while the broker runs: replicas fall out of sync and come back, leaders are elected.
+//! Counts ISR shrinks, ISR expansions and leader elections.
 //!
-//! It is read off the images that requests see, behind everybody's back: whoever elects or fetches counts nothing. What
-//! came and went between two images never was, for clients neither.
+//! The counts come from diffing the metadata images that request handlers see, so the election and fetch paths need no
+//! instrumentation. A change that is reverted between two images is not counted; clients never see it either.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,25 +15,25 @@ use tokio::time::Instant;
 use crate::cluster::Cluster;
 use crate::instruments::{Counter, Histogram};
 
-/// Partitions that this broker leads and that lost a replica from their ISR, or got one back.
+/// ISR shrinks and expansions of partitions that this broker leads.
 pub(super) static ISR_SHRINKS: Counter = Counter::new();
 pub(super) static ISR_EXPANDS: Counter = Counter::new();
-/// For how long partitions had no leader when this node, as the controller, had one elected.
+/// How long partitions were leaderless before elections held while this node was the active controller.
 pub(super) static ELECTIONS: Histogram = Histogram::new();
-/// Those of them in which a replica won that may lack committed records.
+/// The elections won by a replica that may lack committed records.
 pub(super) static UNCLEAN_ELECTIONS: Counter = Counter::new();
 
-/// What one image tells of, compared with the one before.
+/// The events between two consecutive images.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Events {
     shrinks: u64,
     expands: u64,
-    /// How long each elected leader was waited for.
+    /// How long the partition was leaderless, for each election.
     elections: Vec<Duration>,
     unclean: u64,
 }
 
-/// Counts until `stop` changes. A broker that is alone needs none of it.
+/// Counts events until `stop` changes. Not needed on a single node.
 pub(crate) async fn count_elections(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let mut images = cluster.followed();
     let mut observer = Observer::new(cluster.node_id(), Arc::clone(&images.borrow_and_update()));
@@ -56,7 +56,7 @@ pub(crate) async fn count_elections(cluster: Arc<Cluster>, mut stop: watch::Rece
 struct Observer {
     node_id: i32,
     image: Arc<Image>,
-    /// Partitions without a leader, and since when.
+    /// Leaderless partitions and when each lost its leader.
     headless: BTreeMap<(Uuid, i32), Instant>,
 }
 
@@ -65,7 +65,8 @@ impl Observer {
         Observer { node_id, image, headless: BTreeMap::new() }
     }
 
-    /// `silences` says for how long brokers have not been heard. Who leads by the image does not while he is silent.
+    /// `silences` is the time since each broker was last heard from. A partition counts as leaderless from the moment
+    /// its leader became unresponsive, even though the image still named that leader.
     fn compare(&mut self, image: Arc<Image>, now: Instant, silences: &BTreeMap<i32, Duration>) -> Events {
         let before = std::mem::replace(&mut self.image, Arc::clone(&image));
         let silent_since = |broker_id: i32| {
@@ -137,7 +138,7 @@ mod tests {
         })
     }
 
-    /// A topic whose only partition broker 1 leads and broker 2 follows.
+    /// An image with one partition, led by broker 1 and followed by broker 2.
     fn begun() -> Arc<Image> {
         let topic =
             NewTopic { id: Uuid([7; 16]), name: "t".into(), assignments: vec![vec![1, 2]], configs: BTreeMap::new() };
@@ -156,7 +157,7 @@ mod tests {
         let fenced = applied(&begun, &[Command::FenceBroker(run(&begun, 1))]);
         let events = observer.compare(Arc::clone(&fenced), now, &BTreeMap::from([(1, second), (2, 5 * second)]));
         assert_eq!(events, Events { shrinks: 1, expands: 0, elections: vec![second], unclean: 0 });
-        // The last one goes, and comes back after four seconds.
+        // The last replica is fenced and returns four seconds later.
         let none = applied(&fenced, &[Command::FenceBroker(run(&fenced, 2))]);
         let events = observer.compare(Arc::clone(&none), now, &BTreeMap::from([(2, second)]));
         assert_eq!(events, Events::default());

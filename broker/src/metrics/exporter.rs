@@ -1,4 +1,5 @@
-//! The names of kafka_exporter (danielqsj/kafka_exporter), and what its users ask it for in vain.
+//! Metrics under the names of kafka_exporter (danielqsj/kafka_exporter), plus some that its users request but it
+//! lacks.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use super::view::{PartitionView, View};
 use crate::clock::wall_ms;
 use crate::instruments::client_means_ms;
 
-/// Logs that are read for the age of what a group has not consumed, in one scrape.
+/// Maximum number of log reads per scrape to compute time-based consumer lag.
 const AGES_MAX: usize = 1000;
 
 type Value = fn(&PartitionView) -> i64;
@@ -31,7 +32,7 @@ const PER_PARTITION: &[(&str, &str, Value)] = &[
     }),
 ];
 
-/// Brokers, topics and partitions.
+/// Writes broker, topic and partition metrics.
 pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     if view.is_controller {
         write_cluster(view, out);
@@ -75,14 +76,14 @@ fn write_cluster(view: &View<'_>, out: &mut Exposition<'_>) {
     }
 }
 
-/// One partition as a group has consumed it.
+/// A group's position in one partition.
 pub(super) struct Consumed<'a> {
     pub(super) group: &'a str,
     pub(super) topic: &'a Arc<Topic>,
     pub(super) index: i32,
-    /// −1 where there is no commit.
+    /// -1 if the group has no committed offset.
     pub(super) committed: i64,
-    /// −1 where there is no commit, nothing where another broker knows the end of the log.
+    /// -1 if the group has no committed offset; `None` if this broker does not lead the partition.
     pub(super) lag: Option<i64>,
 }
 
@@ -97,7 +98,7 @@ impl Consumed<'_> {
     }
 }
 
-/// Groups, their offsets and how far they are behind.
+/// Writes group sizes, committed offsets and consumer lag.
 pub(super) fn write_groups(view: &View<'_>, out: &mut Exposition<'_>) {
     out.family("kafka_consumergroup_members", Gauge, "Members of the consumer group.");
     for (group, of_group) in &view.groups.groups {
@@ -126,7 +127,7 @@ pub(super) fn write_groups(view: &View<'_>, out: &mut Exposition<'_>) {
     write_ages(view, &consumed, out);
 }
 
-/// As the exporter does it: of a topic with any commit, every partition.
+/// Returns every partition of each topic for which the group has any committed offset, as kafka_exporter does.
 pub(super) fn consumed<'a>(
     view: &'a View<'_>,
     group: &'a str,
@@ -139,7 +140,8 @@ pub(super) fn consumed<'a>(
                 let committed = offsets.get(&index).copied().unwrap_or(-1);
                 let lag = match committed {
                     -1 => Some(-1),
-                    // Behind a log that was cut and began again nobody can be less than not at all.
+                    // After a log is truncated or reset the committed offset can exceed its end; lag is never
+                    // negative.
                     offset => view.offsets(topic, index).map(|(_, end)| (end - offset).max(0)),
                 };
                 Consumed { group, topic, index, committed, lag }
@@ -156,7 +158,7 @@ fn write_sums(consumed: &[Consumed<'_>], out: &mut Exposition<'_>) {
             "Sum of the group's committed offsets over all partitions of the topic.",
             (|one| one.committed) as fn(&Consumed<'_>) -> i64,
         ),
-        // A partition without a commit is -1 by itself and nothing in the sum.
+        // A partition without a committed offset reports -1 but contributes 0 to the sum.
         ("kafka_consumergroup_lag_sum", "Sum of the consumer lag over all partitions of the topic.", |one| {
             one.lag.unwrap_or(0).max(0)
         }),
@@ -169,7 +171,7 @@ fn write_sums(consumed: &[Consumed<'_>], out: &mut Exposition<'_>) {
     }
 }
 
-/// How old the oldest record is that the group has not consumed, to the precision of its batch.
+/// Writes the age of the oldest unconsumed record, at record batch granularity.
 fn write_ages(view: &View<'_>, consumed: &[Consumed<'_>], out: &mut Exposition<'_>) {
     let now_ms = wall_ms();
     let mut looked_at = 0;
@@ -198,7 +200,7 @@ fn write_ages(view: &View<'_>, consumed: &[Consumed<'_>], out: &mut Exposition<'
     }
 }
 
-/// When the batch with the first record that is not consumed was written.
+/// Returns the timestamp of the batch that contains the first unconsumed record.
 fn written_ms(view: &View<'_>, one: &Consumed<'_>) -> Option<i64> {
     let open = view.broker.partitions().open_by_id(one.topic.id, one.index)?;
     let offset = one.committed.max(open.log_start_offset());

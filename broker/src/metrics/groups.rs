@@ -1,4 +1,4 @@
-//! Groups as their coordinators know them, asked once for a scrape.
+//! Collects group state from the group coordinators, once per scrape.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,42 +11,42 @@ use crate::broker::Broker;
 use crate::coordinator::Awaited;
 use crate::instruments::Counter;
 
-/// Coordinators that answer later than this, all together, are not waited for.
+/// Timeout for collecting from all coordinators together.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Scrapes that had to do without some groups because a coordinator did not answer.
+/// Scrapes that omitted groups because a coordinator did not respond.
 pub(super) static UNANSWERED: Counter = Counter::new();
 
-/// One group.
+/// The exported state of one group.
 #[derive(Default)]
 pub(super) struct GroupView {
     pub(super) members: usize,
-    /// By topic and partition.
+    /// Committed offsets by topic and partition.
     pub(super) committed: BTreeMap<String, BTreeMap<i32, i64>>,
 }
 
 /// All groups that this broker coordinates.
 #[derive(Default)]
 pub(super) struct GroupViews {
-    /// Nothing when a coordinator did not answer: what some of them know would look as if the rest had come to nothing.
+    /// `None` if any coordinator did not respond, because partial counts would look like a sudden drop.
     pub(super) counts: Option<GroupCounts>,
-    /// By id, as many as are told of. A group whose coordinator did not answer is not among them.
+    /// The exported groups by ID, excluding those whose coordinator did not respond.
     pub(super) groups: BTreeMap<String, GroupView>,
-    /// Groups beyond the limit.
+    /// Groups omitted because of `ottla.metrics.groups.max`.
     pub(super) left_out: usize,
 }
 
-/// What is told of all groups together.
+/// Aggregates over all groups.
 #[derive(Default)]
 pub(super) struct GroupCounts {
-    /// How many there are in each state.
+    /// Classic groups by state.
     pub(super) states: BTreeMap<&'static str, usize>,
-    /// How many groups of the consumer protocol there are in each state.
+    /// Consumer protocol groups by state.
     pub(super) consumer_states: BTreeMap<&'static str, usize>,
     /// Committed offsets.
     pub(super) offsets: usize,
-    /// Offsets that were committed, that expired, that were deleted; rebalances of classic groups that ended with an
-    /// assignment, and of groups of the consumer protocol. Since their coordinators were loaded.
+    /// Offset commits, offset expirations, offset deletions, completed classic rebalances and consumer protocol
+    /// rebalances, all since the coordinators were loaded.
     pub(super) totals: [u64; 5],
 }
 
@@ -56,21 +56,21 @@ impl GroupCounts {
     }
 }
 
-/// Asks every coordinator.
+/// Queries every group coordinator.
 pub(super) async fn collect(broker: &Arc<Broker>) -> GroupViews {
     let mut views = GroupViews::default();
     in_time(PATIENCE, collect_into(broker, &mut views)).await;
     views
 }
 
-/// What was collected by then is told.
+/// Runs `collecting` with a timeout. Data collected before the timeout is still exported.
 async fn in_time(patience: Duration, collecting: impl Future<Output = AllAnswered>) {
     if !timeout(patience, collecting).await.unwrap_or(false) {
         UNANSWERED.add(1);
     }
 }
 
-/// Whether every coordinator answered.
+/// Whether every coordinator responded.
 type AllAnswered = bool;
 
 async fn collect_into(broker: &Arc<Broker>, views: &mut GroupViews) -> AllAnswered {
@@ -83,11 +83,10 @@ async fn collect_into(broker: &Arc<Broker>, views: &mut GroupViews) -> AllAnswer
     describe_into(broker, ids, views).await
 }
 
-/// Groups as they are listed: their ids and types.
+/// Group IDs with their types.
 type Listed = Vec<(String, &'static str)>;
 
-/// What is told of all groups together, and which those are. `None` when a coordinator loads again, which has nothing to
-/// tell for the moment.
+/// Returns the aggregates and the list of groups, or `None` if a coordinator is reloading.
 async fn count(broker: &Arc<Broker>) -> Option<(GroupCounts, Listed)> {
     let (mut counts, mut ids) = (GroupCounts::default(), Vec::new());
     for receiver in broker.groups().submit_to_all(|| GroupRequest::List(ListRequest::default())).await {
@@ -114,7 +113,7 @@ async fn count(broker: &Arc<Broker>) -> Option<(GroupCounts, Listed)> {
     Some((counts, ids))
 }
 
-/// Asks for the members and offsets of each.
+/// Requests the members and committed offsets of each group.
 async fn describe_into(broker: &Arc<Broker>, ids: Listed, views: &mut GroupViews) -> AllAnswered {
     let topics = Topics::new(broker.image());
     let mut asked = Vec::with_capacity(ids.len());
@@ -139,7 +138,7 @@ async fn describe_into(broker: &Arc<Broker>, ids: Listed, views: &mut GroupViews
     all_answered
 }
 
-/// A group without members and offsets is another thing than one of which neither is known.
+/// Returns `None` if a response is missing, so that an unknown group is not reported as empty.
 fn view(described: Option<GroupResponse>, fetched: Option<GroupResponse>) -> Option<GroupView> {
     let members = match described? {
         GroupResponse::Describe(groups) => groups.iter().map(|group| group.members.len()).sum(),
@@ -156,7 +155,7 @@ fn view(described: Option<GroupResponse>, fetched: Option<GroupResponse>) -> Opt
     Some(view)
 }
 
-/// The type of groups of the consumer protocol.
+/// The group type of consumer protocol groups.
 const CONSUMER: &str = "consumer";
 
 type Asked = Option<Awaited<GroupResponse>>;
@@ -165,7 +164,7 @@ async fn submit(broker: &Arc<Broker>, group_id: &str, request: GroupRequest) -> 
     broker.groups().submit(group_id, request).await.ok()
 }
 
-/// A coordinator that loads again has nothing to tell for the moment.
+/// Returns `None` if the coordinator is reloading.
 async fn answer(asked: Asked) -> Option<GroupResponse> {
     asked?.await.ok()
 }

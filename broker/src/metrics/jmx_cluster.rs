@@ -1,4 +1,4 @@
-//! The broker and the controller, as Kafka's MBeans name them.
+//! Broker and controller metrics, named after Kafka's MBeans.
 
 use state::cluster::NO_LEADER;
 
@@ -10,7 +10,7 @@ use super::windows;
 use crate::health::Phase;
 use crate::partition::FLUSHES;
 
-/// What can be told before there is a broker.
+/// Writes the broker state, which is available before startup completes.
 pub(super) fn write_state(phase: Phase, out: &mut Exposition<'_>) {
     let help = "Broker state: 1 starting, 2 recovering, 3 running, 6 shutting down.";
     out.single("kafka_server_kafkaserver_brokerstate", Gauge, help, phase as u8);
@@ -73,7 +73,7 @@ fn write_controller(view: &View<'_>, out: &mut Exposition<'_>) {
     out.single("kafka_controller_controllerstats_uncleanleaderelectionspersec", Untyped, help, unclean);
 }
 
-/// There is one pool of workers for sockets and requests.
+/// One worker pool handles both sockets and requests, so both of Kafka's idle ratios have the same value.
 fn write_idle(out: &mut Exposition<'_>) {
     let [idle, minute] = windows::idle_shares();
     let name = "kafka_server_kafkarequesthandlerpool_requesthandleravgidlepercent_oneminuterate";

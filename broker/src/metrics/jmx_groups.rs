@@ -1,4 +1,4 @@
-//! Groups of both protocols and their offsets, as Kafka's MBeans name them.
+//! Metrics of classic and consumer protocol groups and their offsets, named after Kafka's MBeans.
 
 use super::groups::GroupCounts;
 use super::text::Exposition;
@@ -10,14 +10,14 @@ use crate::coordinator::GROUP_LOADS;
 use crate::instruments::Growth;
 
 const PREFIX: &str = "kafka_server_group_coordinator_metrics";
-/// The older names.
+/// The prefix of Kafka's older metric names.
 const MANAGER: &str = "kafka_coordinator_group_groupmetadatamanager";
 
-/// The states of groups of the classic protocol, and of the consumer protocol, as Kafka writes them.
+/// Kafka's state names for classic groups and for consumer protocol groups.
 const CLASSIC_STATES: [&str; 5] = ["PreparingRebalance", "CompletingRebalance", "Stable", "Dead", "Empty"];
 const CONSUMER_STATES: [&str; 5] = ["Empty", "Assigning", "Reconciling", "Stable", "Dead"];
 
-/// What [`GroupCounts::totals`] are, in their order.
+/// Names and help texts of [`GroupCounts::totals`], in order.
 const METERS: [(&str, &str); 5] = [
     ("offset_commit", "Offsets committed"),
     ("offset_expiration", "Offsets expired by retention"),
@@ -30,7 +30,7 @@ static GROWTH: Growth<5> = Growth::new();
 
 pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     write_loads(PREFIX, &GROUP_LOADS, out);
-    // What is not known is left out: no alert takes that for a fall.
+    // Omit unknown values, so that alerts do not mistake them for a drop.
     let Some(counts) = &view.groups.counts else { return };
     write_counts(counts, out);
     let grown = GROWTH.until(view.broker.clock().now().monotonic_ms, counts.totals);

@@ -1,4 +1,4 @@
-//! The metadata quorum, and how far the controller is in its log, as Kafka's MBeans name them.
+//! Metadata quorum and metadata log metrics, named after Kafka's MBeans.
 
 use super::text::Exposition;
 use super::text::Kind::Gauge;
@@ -7,17 +7,17 @@ use super::view::View;
 use crate::cluster::METADATA_ERRORS;
 use crate::instruments::Growth;
 
-/// Entries that were appended; those that were committed, and how long that took, microseconds.
+/// Appended entries, committed entries and total commit latency in microseconds.
 static GROWTH: Growth<3> = Growth::new();
 
 pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     let quorum = view.broker.cluster().quorum();
     let (status, totals) = (quorum.status(), quorum.totals());
     let is_leader = quorum.is_controller();
-    // One that was cut off from the others believes that it leads.
+    // A partitioned node may still believe that it is the leader.
     let leader_id = status.leader_id.filter(|id| is_leader || *id != status.node_id);
     let leader = f64::from(leader_id.unwrap_or(-1));
-    // An index says how many entries there are; Kafka's offsets say where the next one goes.
+    // A Raft index refers to the last entry; Kafka's offsets refer to the next one.
     let next = |index: Option<u64>| index.map_or(0, |index| index + 1) as f64;
     let now_ms = view.broker.clock().now().monotonic_ms;
     let grown = GROWTH.until(now_ms, [totals.appended_entries, totals.commits, totals.commit_us]);
@@ -75,11 +75,11 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     write_applied(view, is_leader, out);
 }
 
-/// How much of the metadata log this node has applied.
+/// Writes this node's progress in applying the metadata log.
 fn write_applied(view: &View<'_>, is_leader: bool, out: &mut Exposition<'_>) {
     let quorum = view.broker.cluster().quorum();
     let (status, totals) = (quorum.status(), quorum.totals());
-    // What is committed is in force everywhere within a moment, but for who is cut off from the controller.
+    // Committed entries are applied almost immediately, except on a node partitioned from the controller.
     let lag_ms = if is_leader { 0 } else { view.broker.partitions().out_of_service_ms() };
     let errors = METADATA_ERRORS.get() + view.broker.telemetry().not_in_force.get();
     for (what, help, value) in [

@@ -1,4 +1,4 @@
-//! Replicas, who is in sync, and what is copied between brokers, as Kafka's MBeans name them.
+//! Replica, ISR and replication metrics, named after Kafka's MBeans.
 
 use super::elections::{ISR_EXPANDS, ISR_SHRINKS};
 use super::text::Kind::{Counter, Gauge, Untyped};
@@ -7,7 +7,7 @@ use super::text::{Exposition, Label};
 use super::view::View;
 use crate::instruments::{FAILED_ISR_UPDATES, FetcherTraffic, REPLICATED_OUT_BYTES};
 
-/// Both spellings of the label: dashboards for Confluent's exporter ask for the second one.
+/// Both spellings of the label; dashboards for Confluent's exporter use the second.
 const ALL_FETCHERS: [(&str, Label<'static>); 2] = [("clientId", Text("Replica")), ("clientid", Text("Replica"))];
 
 pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
@@ -51,7 +51,7 @@ fn write_count(name: &str, help: &str, count: u64, out: &mut Exposition<'_>) {
     out.single(&format!("{name}persec"), Untyped, help, count);
 }
 
-/// There is one fetcher for each broker that anything is followed from. Kafka's names begin with their number there.
+/// There is one fetcher per source broker, so the fetcher number in Kafka's thread names is always 0.
 fn write_fetchers(view: &View<'_>, out: &mut Exposition<'_>) {
     let now_ms = view.broker.clock().now().monotonic_ms;
     let fetchers = FetcherTraffic::all();
@@ -109,7 +109,7 @@ fn client_id(source: i32) -> String {
     format!("ReplicaFetcherThread-0-{source}")
 }
 
-/// As the cluster advertises it first.
+/// Returns the broker's first advertised listener address.
 fn address(view: &View<'_>, broker_id: i32) -> String {
     let listener = view.image.broker(broker_id).and_then(|broker| broker.listeners.first());
     listener.map(|listener| format!("{}:{}", listener.host, listener.port)).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! Requests by API, as Kafka's RequestMetrics names them.
+//! Per-API request metrics, named after Kafka's `RequestMetrics`.
 
 use super::text::Exposition;
 use super::text::Kind::{Counter, Gauge, Summary, Untyped};
@@ -19,7 +19,8 @@ const TIMES: &[(&str, &str, Times)] = &[
     }),
 ];
 
-/// Every API, and Fetch once more under the name that tells consumers from followers: there are no followers.
+/// Returns every API, and Fetch a second time as `FetchConsumer`, Kafka's name for fetches that are not from
+/// followers.
 fn apis() -> impl Iterator<Item = (&'static str, &'static ApiStats)> {
     ROUTES.iter().flat_map(|route| {
         let again = (route.name == "Fetch").then_some("FetchConsumer");
@@ -54,7 +55,7 @@ pub(super) fn write(_: &View<'_>, out: &mut Exposition<'_>) {
     for (what, help, times) in TIMES {
         let name = format!("kafka_network_requestmetrics_{what}");
         out.family(&name, Summary, help);
-        // An API that nobody has used has no times.
+        // Unused APIs have no latencies to report.
         for (api, stats) in apis().filter(|(_, stats)| stats.requests().any(|(_, count)| count > 0)) {
             out.summary_ms(&name, &[("request", Text(api))], times(stats));
         }

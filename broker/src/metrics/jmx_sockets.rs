@@ -1,6 +1,6 @@
-//! Connections by listener, as Kafka's MBeans of its sockets have them.
+//! Per-listener connection metrics, named after Kafka's socket server MBeans.
 //!
-//! One pool of workers serves all listeners, so there is no label that says which network processor it was.
+//! One worker pool serves all listeners, so there is no network processor label.
 
 use std::sync::Arc;
 
@@ -11,13 +11,13 @@ use super::view::View;
 use crate::config::Listener;
 use crate::instruments::{Counter as Total, Grown, ListenerTraffic, LoginCounts};
 
-/// The same MBeans by both conventions, and how each tells the software of clients.
+/// For each naming convention: the prefix, the client software metric and its labels.
 const CONVENTIONS: [(&str, &str, [&str; 2]); 2] = [
     ("kafka_server_socket_server_metrics", "connections_software", ["clientSoftwareName", "clientSoftwareVersion"]),
     ("kafka_server_socketservermetrics", "connections", ["client_software_name", "client_software_version"]),
 ];
 
-/// What [`Told::totals`] are, in their order.
+/// Names and help texts of [`Told::totals`], in order.
 const METERS: [(&str, &str); 9] = [
     ("connection_creation", "Connections established"),
     ("connection_close", "Connections closed"),
@@ -29,19 +29,19 @@ const METERS: [(&str, &str); 9] = [
     ("successful_reauthentication", "Successful re-authentications"),
     ("failed_reauthentication", "Failed re-authentications"),
 ];
-/// The first of those that are told of listeners with TLS or SASL only.
+/// Index of the first meter that is exported only for TLS or SASL listeners.
 const FIRST_OF_LOGINS: usize = 5;
 
-/// What Kafka calls the software of a client that does not say what it is.
+/// Kafka's label value for clients that do not report their software.
 const UNKNOWN: &str = "unknown";
 
-/// A listener as it is told of.
+/// A snapshot of one listener's counters.
 struct Told {
     name: String,
     traffic: Arc<ListenerTraffic>,
     totals: [u64; 9],
     grown: Grown<9>,
-    /// Whether clients have to show who they are there.
+    /// Whether the listener uses TLS or SASL.
     has_logins: bool,
 }
 
@@ -49,7 +49,7 @@ impl Told {
     fn new(listener: &Listener, now_ms: u64) -> Told {
         let name = &listener.name;
         let traffic = ListenerTraffic::of(name);
-        // Who closed is counted before who came, so that there are never more of them.
+        // Read `closed` before `opened`, so that it never exceeds `opened`.
         let closed = traffic.closed.get();
         let totals = [
             traffic.opened.get(),
@@ -66,7 +66,7 @@ impl Told {
         Told { name: name.clone(), totals, grown: traffic.growth.until(now_ms, totals), has_logins, traffic }
     }
 
-    /// Connections now.
+    /// The number of open connections.
     fn count(&self) -> u64 {
         self.totals[0].saturating_sub(self.totals[1])
     }
@@ -78,7 +78,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     let told: Vec<Told> = config.listeners.iter().map(|listener| Told::new(listener, now_ms)).collect();
     for (prefix, software, labels) in CONVENTIONS {
         let name = format!("{prefix}_connection_count");
-        // Of all listeners together, as it always was; those of one are what began there less what ended.
+        // The total over all listeners. A per-listener count can be derived as creations minus closes.
         out.family(&name, Gauge, "Open client connections.");
         out.sample(&name, &[], told.iter().map(Told::count).sum::<u64>());
         for (index, (what, help)) in METERS.iter().enumerate() {
@@ -102,7 +102,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     }
 }
 
-/// What Kafka tells of logins without a rate.
+/// Writes the authentication metrics that have no rate in Kafka.
 fn write_logins(told: &[Told], prefix: &str, out: &mut Exposition<'_>) {
     if !told.iter().any(|listener| listener.has_logins) {
         return;

@@ -1,7 +1,7 @@
-//! Traffic and logs by topic and partition, as Kafka's MBeans name them.
+//! Traffic and log metrics by topic and partition, named after Kafka's MBeans.
 //!
-//! The same MBean attribute is published under two conventions: the one of jmx_exporter's example and of Strimzi
-//! (`_total`), and the one of Confluent's monitoring stacks (`persec`). Dashboards exist for both, so both are here.
+//! Each MBean attribute is exported under two naming conventions, because dashboards exist for both: `_total`
+//! (jmx_exporter's example configuration and Strimzi) and `persec` (Confluent's monitoring stacks).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -32,10 +32,10 @@ const FLOW_NAMES: &[(&str, Flow, &str)] = &[
     ("fetchmessageconversions", Flow::FetchConversions, "Records down-converted to old message formats on fetch."),
 ];
 
-/// Those with a rate over 15 minutes, which kafbat UI shows.
+/// The flows that also have a 15-minute rate, which kafbat UI displays.
 const FADING: [(&str, Flow); 2] = [("BytesInPerSec", Flow::BytesIn), ("BytesOutPerSec", Flow::BytesOut)];
 type Fading = [FadingRate; FADING.len()];
-/// Of all topics together, and of each that was told of last.
+/// EWMA state for the broker total and for each topic in the previous scrape.
 static RATES: Mutex<(Fading, BTreeMap<Arc<str>, Fading>)> =
     Mutex::new(([FadingRate::new(); FADING.len()], BTreeMap::new()));
 
@@ -82,7 +82,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
 fn write_rates(view: &View<'_>, out: &mut Exposition<'_>) {
     const NAME: &str = "kafka_server_brokertopicmetrics_fifteenminuterate";
     let now_ms = view.broker.clock().now().monotonic_ms;
-    // Whoever reads slowly must not keep others waiting.
+    // Release the lock before writing, so that a slow scraper does not block other scrapes.
     let (all, topics) = {
         let mut rates = lock(&RATES);
         let (all, before) = &mut *rates;

@@ -1,12 +1,13 @@
-//! What /metrics tells.
+//! The Prometheus `/metrics` endpoint.
 //!
-//! Counters are plain atomics that live where things happen (`partition/traffic.rs`, `partition/flusher.rs`,
-//! `instruments/api.rs`, ...): one relaxed addition on the hot path, no lock, no allocation. A scrape reads them into a
-//! [`View`] and writes it as text, a file per family of names, in chunks that leave while the next is written. So a
-//! scrape costs the size of the view and a few chunks, whatever its length.
+//! Counters are plain atomics kept next to the code they measure (`partition/traffic.rs`, `partition/flusher.rs`,
+//! `instruments/api.rs`, ...): one relaxed addition on the hot path, with no lock or allocation. A scrape reads them
+//! into a [`View`] and streams the text in chunks; each submodule writes one group of names. A scrape therefore needs
+//! memory for the view and a few chunks, regardless of the output size.
 //!
-//! Nothing is counted twice over a cluster: partitions are told by their leader, groups by their coordinator, the
-//! cluster by its controller. Who is cut off from the others leads nothing, whatever it believes.
+//! Nothing is reported twice in a cluster: a partition is reported by its leader, a group by its coordinator, and
+//! cluster-wide values by the active controller. A partitioned broker reports no leadership, even if its stale
+//! metadata says otherwise.
 
 mod client_telemetry;
 mod elections;
@@ -43,23 +44,23 @@ pub(crate) use elections::count_elections;
 pub(crate) use process::resident_bytes;
 pub(crate) use windows::keep_windows;
 
-/// The version is part of the type: OpenMetrics forbids names that one of the conventions needs.
+/// Selects the Prometheus text format explicitly, because OpenMetrics forbids names that one naming convention needs.
 pub(crate) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
-/// Chunks between the writer of a scrape and its reader.
+/// Chunks buffered between a scrape's writer and its reader.
 const CHUNKS: usize = 4;
-/// Scrapes at a time; more wait.
+/// Limits concurrent scrapes; further scrapes wait.
 static SCRAPES: Semaphore = Semaphore::const_new(2);
 
-/// Which names.
+/// The set of metric names to export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Set {
-    /// Kafka's, the exporter's and our own.
+    /// The names of Kafka, kafka_exporter and Ottla.
     Kafka,
-    /// Redpanda's, where they mean the same thing.
+    /// Redpanda's names, where the semantics match.
     Redpanda,
 }
 
-/// Starts a scrape; its text comes in chunks. A reader that goes away ends it.
+/// Starts a scrape and returns its text in chunks. Dropping the receiver ends the scrape.
 pub(crate) async fn scrape(health: &Arc<Health>, set: Set) -> mpsc::Receiver<Bytes> {
     let (sender, receiver) = mpsc::channel(CHUNKS);
     let scraping = SCRAPES.acquire().await.expect("it is never closed");
@@ -77,7 +78,7 @@ pub(crate) async fn scrape(health: &Arc<Health>, set: Set) -> mpsc::Receiver<Byt
     receiver
 }
 
-/// What the coordinators answered.
+/// The data collected from the group and transaction coordinators.
 type Coordinated<'a> = (&'a GroupViews, Option<&'a TransactionView>);
 
 fn write(health: &Health, set: Set, (groups, transactions): Coordinated<'_>, out: &mut Exposition<'_>) {

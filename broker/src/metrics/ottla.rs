@@ -1,4 +1,4 @@
-//! What only this broker has: budgets, the disk, flushing, compaction.
+//! Ottla-specific metrics: memory budgets, disk, flushing and compaction.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -119,7 +119,7 @@ fn write_certificates(view: &View<'_>, out: &mut Exposition<'_>) {
     out.family(name, Gauge, "Time until the listener's certificate expires, in seconds; negative if it has expired.");
     for of_listener in certificates {
         let (tls, mut soonest) = (of_listener.tls(), BTreeMap::new());
-        // A listener may have one of RSA and one of ECDSA, for the same name.
+        // A listener may have both an RSA and an ECDSA certificate for the same subject.
         for certificate in tls.certificates() {
             let end = soonest.entry(&certificate.subject).or_insert(certificate.not_after);
             *end = certificate.not_after.min(*end);

@@ -1,17 +1,17 @@
-//! The process as the operating system sees it, under the names that every Prometheus client library uses.
+//! Process metrics, under the standard names of the Prometheus client libraries.
 
 use std::fs;
 
 use super::text::Exposition;
 use super::text::Kind::{Counter, Gauge};
 
-/// Linux counts processor time in these, per second, for every program.
+/// The unit in which Linux reports CPU time to every program (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Writes what `/proc` tells; on a system without it, nothing.
+/// Writes the metrics read from `/proc`, or nothing on systems without it.
 pub(super) fn write(out: &mut Exposition<'_>) {
     if let Ok(stat) = fs::read_to_string("/proc/self/stat") {
-        // The name in parentheses may hold anything, blanks included.
+        // The parenthesized command name may contain any character, including spaces.
         let fields: Vec<f64> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().map(number).collect();
         let field = |number: usize| fields.get(number - 3).copied().unwrap_or_default();
         let cpu_seconds = (field(14) + field(15)) / TICKS_PER_SECOND;
@@ -30,7 +30,7 @@ pub(super) fn write(out: &mut Exposition<'_>) {
         out.single("process_resident_memory_bytes", Gauge, "Resident memory size, in bytes.", bytes);
     }
     if let Ok(entries) = fs::read_dir("/proc/self/fd") {
-        // The listing itself has one open.
+        // Exclude the descriptor used to list the directory.
         out.single("process_open_fds", Gauge, "Open file descriptors.", entries.count().saturating_sub(1));
     }
     if let Some(limit) = value_of("/proc/self/limits", "Max open files") {
@@ -46,12 +46,12 @@ pub(super) fn write(out: &mut Exposition<'_>) {
     }
 }
 
-/// Memory that is in use and not swapped out.
+/// Returns the resident set size.
 pub(crate) fn resident_bytes() -> Option<u64> {
     Some(value_of("/proc/self/status", "VmRSS:")? * 1024)
 }
 
-/// The number behind `key` at the start of a line.
+/// Returns the number that follows `key` at the start of a line.
 fn value_of(path: &str, key: &str) -> Option<u64> {
     let text = fs::read_to_string(path).ok()?;
     let line = text.lines().find_map(|line| line.strip_prefix(key))?;

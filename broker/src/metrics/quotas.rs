@@ -1,4 +1,4 @@
-//! Who uses how much of the quota there is, as Kafka's MBeans name it.
+//! Client quota usage, named after Kafka's MBeans.
 
 use super::text::Exposition;
 use super::text::Kind::Gauge;
@@ -6,7 +6,7 @@ use super::text::Label::{self, Text};
 use super::view::View;
 use crate::quota::{RESOURCES, Resource, Usage};
 
-/// Of all resources: what is written, and what about it.
+/// A metric's name suffix, help text and value accessor.
 type Family = (&'static str, &'static str, fn(&Usage) -> Option<f64>);
 
 const THROTTLE_TIME: Family =
@@ -17,7 +17,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     for resource in RESOURCES {
         let mut usage = view.broker.quotas().usage(resource, now_ms);
         usage.sort_by(|a, b| a.sharers.cmp(&b.sharers));
-        // As many as groups: each is a client that an operator gave a name.
+        // Reuse the limit for groups: like a group, each entry is a client named by an operator.
         usage.truncate(view.broker.config().metrics_groups_max);
         let (kind, families) = families(resource);
         for (what, help, value) in families.iter().chain([&THROTTLE_TIME]) {

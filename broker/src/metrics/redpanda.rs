@@ -1,4 +1,4 @@
-//! The names of Redpanda's public metrics, where they mean the same thing.
+//! Metrics under the names of Redpanda's public metrics, where the semantics match.
 
 use super::exporter::{Consumed, consumed};
 use super::text::Exposition;
@@ -12,7 +12,7 @@ use crate::partition::{ALL_TRAFFIC, Flow};
 const NAMESPACE: (&str, super::text::Label<'static>) = ("redpanda_namespace", Text("kafka"));
 
 const SERVER: (&str, super::text::Label<'static>) = ("redpanda_server", Text("kafka"));
-/// There is one pool of memory.
+/// Memory is a single pool, reported as shard 0.
 const SHARD: (&str, super::text::Label<'static>) = ("shard", Number(0));
 
 type Value = fn(&PartitionView) -> i64;
@@ -48,7 +48,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     }
 }
 
-/// Memory and processor, as Linux and the runtime tell them.
+/// Writes memory and CPU usage, as reported by Linux and the runtime.
 fn write_machine(view: &View<'_>, out: &mut Exposition<'_>) {
     if let Some(resident) = process::resident_bytes() {
         let free = view.broker.config().limits.memory_bytes.saturating_sub(resident);
@@ -147,7 +147,7 @@ fn write_groups(view: &View<'_>, out: &mut Exposition<'_>) {
         ];
         out.sample(name, &labels, one.committed);
     }
-    // Two numbers of each group are kept, not one for each partition that it reads.
+    // Keep two numbers per group instead of one per consumed partition.
     let behind: Vec<(i64, i64)> = groups.iter().map(|(id, group)| most_and_sum(consumed(view, id, group))).collect();
     let mut family = |what: &str, help: &str, values: &mut dyn Iterator<Item = i64>| {
         let name = format!("redpanda_kafka_consumer_group_{what}");
@@ -167,7 +167,7 @@ fn write_groups(view: &View<'_>, out: &mut Exposition<'_>) {
     family("lag_sum", "Total lag of the group, in records.", &mut behind.iter().map(|(_, sum)| *sum));
 }
 
-/// How far a group is behind: where it is furthest, and in all. A partition without a commit counts for nothing.
+/// Returns a group's maximum and total lag. Partitions without a committed offset count as 0.
 fn most_and_sum<'a>(consumed: impl Iterator<Item = Consumed<'a>>) -> (i64, i64) {
     let lags = consumed.filter_map(|one| one.lag).map(|lag| lag.max(0));
     lags.fold((0, 0), |(most, sum), lag| (most.max(lag), sum + lag))

@@ -1,4 +1,4 @@
-//! Prometheus's text format, version 0.0.4, written in chunks.
+//! A chunked writer for the Prometheus text format, version 0.0.4.
 
 use std::fmt::{Display, Write};
 
@@ -6,26 +6,26 @@ use bytes::Bytes;
 
 use crate::instruments::{Counts, Histogram};
 
-/// A chunk leaves when it is this long, bytes.
+/// A chunk is sent once it reaches this size.
 const CHUNK_BYTES: usize = 16 * 1024;
-/// Room for the line that fills a chunk.
+/// Extra capacity for the line that completes a chunk.
 const LINE_BYTES: usize = 1024;
-/// Powers of two of microseconds that are told as buckets: 64 us to 67 s.
+/// Latency bucket bounds as powers of two of microseconds: 64 us to 67 s.
 const TIME_POWERS: [usize; 11] = [6, 8, 10, 12, 14, 16, 18, 20, 22, 24, 26];
-/// Powers of two that are told of plain numbers.
+/// Bucket bounds of unitless histograms, as powers of two.
 const NUMBER_POWERS: [usize; 10] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
 /// Kafka's percentiles.
 const QUANTILES: [(&str, f64); 6] =
     [("0.50", 0.5), ("0.75", 0.75), ("0.95", 0.95), ("0.98", 0.98), ("0.99", 0.99), ("0.999", 0.999)];
 
-/// What a family is, in the words of its TYPE line.
+/// The metric type in a family's `TYPE` line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Counter,
     Gauge,
     Summary,
     Histogram,
-    /// Counters under names that do not end in `_total`, as one of the conventions wants them.
+    /// For counters whose names do not end in `_total`, as one naming convention requires.
     Untyped,
 }
 
@@ -38,21 +38,21 @@ pub(super) enum Label<'a> {
 
 pub(super) type Labels<'a> = &'a [(&'static str, Label<'a>)];
 
-/// The text as it is written.
+/// The output of one scrape.
 pub(super) struct Exposition<'a> {
     text: String,
     send: Box<dyn FnMut(Bytes) -> bool + 'a>,
-    /// Whether anybody still reads.
+    /// False once the reader has disconnected.
     is_read: bool,
 }
 
 impl<'a> Exposition<'a> {
-    /// `send` takes a chunk and says whether it wants more.
+    /// `send` receives each chunk and returns false to stop the output.
     pub(super) fn new(send: impl FnMut(Bytes) -> bool + 'a) -> Exposition<'a> {
         Exposition { text: String::with_capacity(CHUNK_BYTES + LINE_BYTES), send: Box::new(send), is_read: true }
     }
 
-    /// Begins a family; its samples follow.
+    /// Starts a metric family. Its samples must follow.
     pub(super) fn family(&mut self, name: &str, kind: Kind, help: &str) {
         let kind = match kind {
             Kind::Counter => "counter",
@@ -65,12 +65,12 @@ impl<'a> Exposition<'a> {
         let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
     }
 
-    /// A sample of the family that was begun.
+    /// Writes a sample of the current family.
     pub(super) fn sample(&mut self, name: &str, labels: Labels<'_>, value: impl Display) {
         self.line(name, "", labels, None, value);
     }
 
-    /// A sample whose labels are text already, as they are written; either part may be empty.
+    /// Writes a sample with preformatted labels. Either part of `labels` may be empty.
     pub(super) fn pushed_sample(&mut self, name: &str, labels: [&str; 2], value: f64) {
         if !self.is_read {
             return;
@@ -80,13 +80,14 @@ impl<'a> Exposition<'a> {
         self.send_full();
     }
 
-    /// A family of one sample without labels.
+    /// Writes a family with one unlabeled sample.
     pub(super) fn single(&mut self, name: &str, kind: Kind, help: &str, value: impl Display) {
         self.family(name, kind, help);
         self.sample(name, &[], value);
     }
 
-    /// Percentiles of the last minute, sum and count since the start, of times in microseconds, in milliseconds.
+    /// Writes a microsecond histogram as a summary in milliseconds. Quantiles cover the recent window; the sum and
+    /// count are totals since startup.
     pub(super) fn summary_ms(&mut self, name: &str, labels: Labels<'_>, histogram: &Histogram) {
         let recent = histogram.recent();
         for (text, share) in QUANTILES {
@@ -98,12 +99,12 @@ impl<'a> Exposition<'a> {
         self.line(name, "_count", labels, None, counts.total());
     }
 
-    /// Buckets of times in microseconds, in seconds.
+    /// Writes a microsecond histogram with buckets in seconds.
     pub(super) fn histogram_seconds(&mut self, name: &str, labels: Labels<'_>, histogram: &Histogram) {
         self.histogram(name, labels, &histogram.counts(), &TIME_POWERS, 1e6);
     }
 
-    /// Buckets of several histograms together.
+    /// Writes several microsecond histograms merged into one.
     pub(super) fn histogram_seconds_of_all<'h>(
         &mut self,
         name: &str,
@@ -114,14 +115,14 @@ impl<'a> Exposition<'a> {
         self.histogram(name, labels, &all, &TIME_POWERS, 1e6);
     }
 
-    /// Buckets of plain numbers.
+    /// Writes a histogram of unitless values.
     pub(super) fn histogram_numbers(&mut self, name: &str, labels: Labels<'_>, histogram: &Histogram) {
         self.histogram(name, labels, &histogram.counts(), &NUMBER_POWERS, 1.0);
     }
 
     fn histogram(&mut self, name: &str, labels: Labels<'_>, counts: &Counts, powers: &[usize], unit: f64) {
         for power in powers {
-            // What is below a power of two is at most one less, which only matters to plain numbers.
+            // `le` is inclusive but the bucket bound is exclusive. The difference matters only for unitless values.
             let end = if unit == 1.0 { (1u64 << power) - 1 } else { 1 << power };
             let le = (end as f64 / unit).to_string();
             self.line(name, "_bucket", labels, Some(("le", Label::Text(&le))), counts.below_power(*power));
@@ -186,7 +187,7 @@ impl<'a> Exposition<'a> {
         }
     }
 
-    /// Sends what is left.
+    /// Sends the last partial chunk.
     pub(super) fn finish(mut self) {
         if self.is_read && !self.text.is_empty() {
             (self.send)(std::mem::take(&mut self.text).into());

@@ -1,4 +1,4 @@
-//! Transactions as their coordinators know them, asked once for a scrape.
+//! Collects and exports transaction coordinator state, once per scrape.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use crate::broker::Broker;
 use crate::coordinator::{LoadTimes, TRANSACTION_LOADS};
 use crate::instruments;
 
-/// Coordinators that answer later than this, all together, are not waited for.
+/// Timeout for collecting from all coordinators together.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Scrapes that had to do without transactions because a coordinator did not answer.
+/// Scrapes that omitted transactions because a coordinator did not respond.
 pub(super) static UNANSWERED: instruments::Counter = instruments::Counter::new();
 
 /// All transactions that this broker coordinates.
@@ -25,7 +25,7 @@ pub(super) struct TransactionView {
     totals: TransactionTotals,
 }
 
-/// Asks every coordinator. What some of them know is not told: it would look as if the rest had come to nothing.
+/// Queries every coordinator. Returns `None` unless all respond, because partial counts would look like a sudden drop.
 pub(super) async fn collect(broker: &Arc<Broker>) -> Option<TransactionView> {
     in_time(PATIENCE, count(broker)).await
 }
@@ -38,7 +38,7 @@ async fn in_time<T>(patience: Duration, counting: impl Future<Output = Option<T>
     counted
 }
 
-/// `None` when one loads again, which has nothing to tell for the moment.
+/// Returns `None` if a coordinator is reloading.
 async fn count(broker: &Arc<Broker>) -> Option<TransactionView> {
     let mut view = TransactionView::default();
     for receiver in broker.transactions().submit_to_all(|| TransactionRequest::Count).await {
@@ -49,10 +49,11 @@ async fn count(broker: &Arc<Broker>) -> Option<TransactionView> {
     Some(view)
 }
 
-/// Kafka's names for what Kafka has, and ours for the rest. What is not known is left out: no alert takes that for a fall.
+/// Uses Kafka's names where they exist. Unknown values are omitted, so that alerts do not mistake them for a drop.
 pub(super) fn write(view: Option<&TransactionView>, out: &mut Exposition<'_>) {
     write_loads("kafka_server_transaction_coordinator_metrics", &TRANSACTION_LOADS, out);
-    // There is one broker: a marker's destination is known, and what its log refuses is ordered again.
+    // Kafka's two marker queues are always reported as empty. Failed marker writes are retried and counted in
+    // `ottla_transaction_marker_retries_total`.
     let prefix = "kafka_coordinator_transaction_transactionmarkerchannelmanager";
     let help = "Transaction markers queued for partitions whose leader is unknown.";
     out.single(&format!("{prefix}_unknowndestinationqueuesize"), Gauge, help, 0);
@@ -93,7 +94,7 @@ fn write_known(TransactionView { counts, totals }: &TransactionView, out: &mut E
     }
 }
 
-/// How long coordinators took to load.
+/// Writes coordinator load times.
 pub(super) fn write_loads(prefix: &str, loads: &LoadTimes, out: &mut Exposition<'_>) {
     let help = "Maximum time that a coordinator took to load its partition, in milliseconds.";
     out.single(&format!("{prefix}_partition_load_time_max"), Gauge, help, loads.max_ms());
@@ -122,7 +123,7 @@ mod tests {
     async fn what_a_coordinator_does_not_say_is_left_out_and_counted() {
         assert_eq!(in_time(PATIENCE, ready(Some(1))).await, Some(1));
         assert_eq!(UNANSWERED.get(), 0);
-        // One that loads again, and one that is busy.
+        // One coordinator is reloading and one is busy.
         assert_eq!(in_time(PATIENCE, ready(None::<i32>)).await, None);
         assert_eq!(in_time(Duration::from_millis(1), pending::<Option<i32>>()).await, None);
         assert_eq!(UNANSWERED.get(), 2);

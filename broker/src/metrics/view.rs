@@ -1,4 +1,4 @@
-//! What a scrape writes about, read once, so that the families of one scrape agree with each other.
+//! A snapshot of broker state, taken once per scrape so that its metric families are consistent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ pub(super) struct PartitionView {
     pub(super) replicas: usize,
     pub(super) isr: usize,
     pub(super) min_isr: usize,
-    /// Whether any replica is out of sync that is not just being added.
+    /// Whether any replica is outside the ISR, ignoring replicas that a reassignment is adding.
     pub(super) is_under_replicated: bool,
     pub(super) is_preferred: bool,
     pub(super) start_offset: i64,
@@ -30,15 +30,15 @@ pub(super) struct FollowedView {
     pub(super) topic: Arc<str>,
     pub(super) index: i32,
     pub(super) leader: i32,
-    /// Committed records that are not here yet.
+    /// Committed records that this replica has not fetched yet.
     pub(super) lag: i64,
 }
 
-/// One topic of which this broker leads a partition.
+/// A topic of which this broker leads at least one partition.
 pub(super) struct TopicView {
     pub(super) name: Arc<str>,
     pub(super) led: usize,
-    /// Of its partition with the most.
+    /// The largest replica count among the led partitions.
     pub(super) replicas: usize,
     pub(super) records: i64,
     pub(super) size_bytes: u64,
@@ -51,33 +51,33 @@ impl TopicView {
     }
 }
 
-/// The whole.
+/// The snapshot for one scrape.
 pub(super) struct View<'a> {
     pub(super) broker: &'a Broker,
     pub(super) image: Arc<Image>,
     pub(super) groups: &'a GroupViews,
-    /// Whether this broker speaks for the cluster.
+    /// Whether this node is the active controller, which reports cluster-wide metrics.
     pub(super) is_controller: bool,
-    /// Whether it leads what the image says that it leads.
+    /// Whether the broker may act as leader of the partitions that the image assigns to it.
     is_in_service: bool,
     pub(super) led: usize,
-    /// Partitions that others lead, and that this broker has, too.
+    /// The number of follower replicas on this broker.
     following: usize,
     pub(super) under_replicated: usize,
     pub(super) under_min_isr: usize,
     pub(super) at_min_isr: usize,
     pub(super) reassigning: usize,
-    /// Partitions that only this broker could serve, and whose logs it cannot open.
+    /// Partitions that only this broker could serve but whose logs it cannot open.
     pub(super) damaged: usize,
-    /// What this broker follows lacks at most, and which brokers lead that.
+    /// The largest lag of any follower replica here. `sources` holds the leaders of those replicas.
     pub(super) max_lag: i64,
     pub(super) sources: BTreeSet<i32>,
     pub(super) logs_bytes: u64,
-    /// All of them or, if they are more than `ottla.metrics.partitions.max`, none.
+    /// The led partitions; empty if there are more than `ottla.metrics.partitions.max`.
     pub(super) partitions: Vec<PartitionView>,
-    /// The same limit, for those that it follows.
+    /// The followed partitions, subject to the same limit.
     pub(super) followed: Vec<FollowedView>,
-    /// The same limit, for topics.
+    /// The topics, subject to the same limit.
     pub(super) topics: Vec<TopicView>,
 }
 
@@ -126,17 +126,17 @@ impl<'a> View<'a> {
         view
     }
 
-    /// Whether there are more partitions than are told of one by one.
+    /// Whether per-partition metrics were omitted because of the limit.
     pub(super) fn is_cut(&self) -> bool {
         self.led > self.partitions.len() || self.following > self.followed.len()
     }
 
-    /// Whether this broker leads a partition, and may.
+    /// Whether this broker is the partition's leader and is in service.
     fn leads(&self, partition: &PartitionState) -> bool {
         partition.leader == self.broker.node_id() && self.is_in_service
     }
 
-    /// Where the log of a partition begins and ends, if it is ours.
+    /// Returns the log start offset and high watermark, if this broker leads the partition.
     pub(super) fn offsets(&self, topic: &Topic, index: i32) -> Option<(i64, i64)> {
         let state = topic.partition(index)?;
         if !self.leads(state) {

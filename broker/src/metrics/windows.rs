@@ -1,4 +1,4 @@
-//! Turning the windows of everything that tells of the last seconds instead of all time.
+//! Rotates the sliding windows of metrics that report recent values instead of totals.
 
 use std::time::Duration;
 
@@ -11,15 +11,15 @@ use crate::dispatch::ROUTES;
 use crate::instruments::{Gauge, turn_clients};
 use crate::partition::FLUSHES;
 
-/// Windows cover one to two turns.
+/// The rotation interval. A window covers one to two intervals.
 const TURN: Duration = Duration::from_secs(15);
-/// A minute, in turns.
+/// Rotations per minute.
 const MINUTE_TURNS: usize = 4;
 
-/// Millionths of their time for which the runtime's workers had nothing to do, over the last turn and the last minute.
+/// Idle ratio of the runtime's workers in parts per million, over the last interval and the last minute.
 static IDLE_PPM: [Gauge; 2] = [Gauge::new(), Gauge::new()];
 
-/// For how long workers had been busy at a moment.
+/// The workers' cumulative busy time at one instant.
 #[derive(Clone, Copy)]
 struct Mark {
     at: Instant,
@@ -31,7 +31,7 @@ impl Mark {
         Mark { at: Instant::now(), busy: busy_times().sum() }
     }
 
-    /// For which share of their time `workers` had nothing to do from then until now, in millionths.
+    /// Returns the idle ratio of `workers` between this mark and `now`, in parts per million.
     fn idle_ppm(&self, now: &Mark, workers: usize) -> i64 {
         let elapsed = (now.at - self.at).as_secs_f64().max(1e-3) * workers.max(1) as f64;
         let spent = now.busy.saturating_sub(self.busy).as_secs_f64() / elapsed;
@@ -39,15 +39,15 @@ impl Mark {
     }
 }
 
-/// Turns windows until `stop` changes.
+/// Rotates the windows until `stop` changes.
 pub(crate) async fn keep_windows(mut stop: watch::Receiver<bool>) {
     IDLE_PPM.iter().for_each(|idle| idle.set(1_000_000));
     let workers = Handle::current().metrics().num_workers();
     let mut ticks = interval(TURN);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // The oldest first.
+    // Oldest first.
     let mut marks = [Mark::now(); MINUTE_TURNS];
-    // The first tick comes at once.
+    // The first tick completes immediately.
     ticks.tick().await;
     loop {
         tokio::select! {
@@ -67,12 +67,12 @@ pub(crate) async fn keep_windows(mut stop: watch::Receiver<bool>) {
     }
 }
 
-/// The share of their time for which workers had nothing to do, 0 to 1: over the last turn and over the last minute.
+/// Returns the workers' idle ratio, from 0 to 1, over the last interval and the last minute.
 pub(super) fn idle_shares() -> [f64; 2] {
     IDLE_PPM.each_ref().map(|idle| idle.get() as f64 / 1e6)
 }
 
-/// For how long each of the runtime's workers was busy.
+/// Returns the cumulative busy time of each runtime worker.
 pub(super) fn busy_times() -> impl Iterator<Item = Duration> {
     let metrics = Handle::current().metrics();
     (0..metrics.num_workers()).map(move |worker| metrics.worker_total_busy_duration(worker))

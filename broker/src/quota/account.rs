@@ -1,4 +1,4 @@
-//! A client as quotas see it.
+//! Ties a request to the quota identity of its client.
 
 use std::sync::Arc;
 
@@ -6,14 +6,14 @@ use super::limits::Resource;
 use super::{Fetched, Mute, Quotas};
 use crate::clock::Clock;
 
-/// Who uses something: whoever logged in, or `ANONYMOUS`, and what the program calls itself.
+/// A quota identity: the authenticated user (or `ANONYMOUS`) and the client ID.
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     pub(crate) user: Arc<str>,
     pub(crate) client_id: Arc<str>,
 }
 
-/// Whose usage a request adds to, and who is silent when it is too much. There is none while nobody has quotas.
+/// The client to charge for a request, and the connection to mute when it exceeds its quota.
 #[derive(Clone)]
 pub(crate) struct Account {
     pub(super) quotas: Arc<Quotas>,
@@ -23,7 +23,7 @@ pub(crate) struct Account {
 }
 
 impl Account {
-    /// `None`, at the price of a look, while nobody has quotas. `mute` is that of the client's connection.
+    /// Returns `None` after one atomic load if no quotas are configured. `mute` belongs to the client's connection.
     pub(crate) fn of(
         quotas: &Arc<Quotas>,
         client: impl FnOnce() -> Client,
@@ -38,17 +38,17 @@ impl Account {
         })
     }
 
-    /// The most that one fetch can answer with and not be too much.
+    /// The largest fetch response that fits within the quota.
     pub(crate) fn fetch_max_bytes(&self) -> usize {
         self.quotas.fetch_max_bytes(&self.client)
     }
 
-    /// Counts records that are about to leave.
+    /// Records the size of a fetch response that is about to be sent.
     pub(crate) fn fetched(&self, bytes: usize) -> Fetched {
         self.quotas.fetched(&self.client, bytes, self.now_ms())
     }
 
-    /// Its connection is not read for that long.
+    /// Mutes the client's connection for `delay_ms`.
     pub(super) fn silence(&self, resource: Resource, delay_ms: i32) {
         let Some(delay) = u64::try_from(delay_ms).ok().filter(|delay| *delay > 0) else { return };
         let now_ms = self.now_ms();

@@ -1,4 +1,4 @@
-//! How many connections there may be, in all and of one address: `max.connections` and `max.connections.per.ip`.
+//! Enforces `max.connections` and `max.connections.per.ip`.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -8,14 +8,14 @@ use dashmap::DashMap;
 
 use crate::config::BrokerConfig;
 
-/// Who is connected, counted.
+/// Open connection counts, in total and per IP address.
 #[derive(Default)]
 pub(crate) struct Connections {
     by_ip: Arc<DashMap<IpAddr, usize>>,
     total: Arc<AtomicUsize>,
 }
 
-/// A place among the admitted connections, free again on drop.
+/// A slot for one admitted connection, released on drop.
 pub(crate) struct Place {
     by_ip: Arc<DashMap<IpAddr, usize>>,
     total: Arc<AtomicUsize>,
@@ -23,19 +23,19 @@ pub(crate) struct Place {
 }
 
 impl Connections {
-    /// Connections open now.
+    /// The number of open connections.
     pub(crate) fn count(&self) -> usize {
         self.total.load(Ordering::Relaxed)
     }
 
-    /// `None` when there are as many as there may be.
+    /// Returns `None` if a connection limit has been reached.
     pub(crate) fn admit(&self, ip: IpAddr, config: &BrokerConfig) -> Option<Place> {
         if self.count() >= config.max_connections {
             return None;
         }
         let limit = config.max_connections_per_ip.of(ip);
         if limit == 0 {
-            // Nobody would take the entry out again.
+            // Return before inserting an entry that no slot would ever remove.
             return None;
         }
         let mut count = self.by_ip.entry(ip).or_insert(0);

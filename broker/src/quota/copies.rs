@@ -1,4 +1,4 @@
-//! How fast replicas are copied that are on their way, so that a reassignment leaves something of the network (KIP-73).
+//! Replication quotas (KIP-73), which keep a reassignment from saturating the network.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -7,12 +7,12 @@ use super::window::Rate;
 use crate::config::Windows;
 use crate::mutex::lock;
 
-/// As Kafka's `replication.quota.window.*` are when nobody sets them.
+/// Kafka's defaults for `replication.quota.window.*`.
 const WINDOWS: Windows = Windows { samples: 11, window_ms: 1000 };
-/// The limit may be another by then.
+/// Caps a single wait, because the limit may change in the meantime.
 const LONGEST_WAIT_MS: u64 = 1000;
 
-/// What was copied of late, on one side of the copies.
+/// The recent throttled replication traffic in one direction.
 #[derive(Default)]
 pub(crate) struct Copies(Mutex<Rate>);
 
@@ -21,7 +21,7 @@ impl Copies {
         lock(&self.0).record(WINDOWS, bytes as f64, now_ms);
     }
 
-    /// For how long nothing more may be copied, at `limit` bytes per second; `None` while it may.
+    /// Returns how long replication must pause to stay within `limit` bytes per second, or `None` if it may continue.
     pub(crate) fn wait(&self, limit: u64, now_ms: u64) -> Option<Duration> {
         let wait_ms = lock(&self.0).throttle_ms(WINDOWS, limit as f64, now_ms);
         let wait_ms = u64::try_from(wait_ms).ok().filter(|wait_ms| *wait_ms > 0)?;
@@ -46,7 +46,7 @@ mod tests {
                 }
             }
         }
-        // The first windows may be filled at once.
+        // The first windows may be used up in a burst.
         assert!((5_900_000..=7_100_000).contains(&copied), "{copied}");
         assert_eq!(
             copies.wait(0, now_ms),

@@ -1,4 +1,4 @@
-//! Which quota is whose.
+//! Resolves the quota that applies to a client.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -8,20 +8,20 @@ use state::cluster::{CLIENT_ID, IP, Image, QuotaEntity, USER};
 
 use super::Client;
 
-/// What is limited per user and client id.
+/// A resource that is limited per user and client ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Resource {
-    /// Bytes per second that are produced.
+    /// Produced bytes per second.
     Produce,
-    /// Bytes per second that are fetched.
+    /// Fetched bytes per second.
     Fetch,
-    /// Percent of a processor's time.
+    /// Percentage of one CPU's time.
     Request,
-    /// Partitions per second that are created and deleted (KIP-599).
+    /// Partitions created or deleted per second (KIP-599).
     ControllerMutation,
 }
 
-/// Every one, in order.
+/// All resources, in discriminant order.
 pub(crate) const RESOURCES: [Resource; 4] =
     [Resource::Produce, Resource::Fetch, Resource::Request, Resource::ControllerMutation];
 
@@ -36,13 +36,13 @@ impl Resource {
     }
 }
 
-/// Of addresses.
+/// The quota key for IP entities.
 const CONNECTION_RATE: &str = "connection_creation_rate";
 
-/// Clients whose names are equal up to this length share a default quota.
+/// Clients whose names share a prefix of this length share a default quota.
 const NAME_MAX_BYTES: usize = 512;
 
-/// Half of an entity.
+/// One component of a quota entity: the user, client ID or IP address.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Part {
     Absent,
@@ -60,14 +60,14 @@ impl Part {
     }
 }
 
-/// Who shares a limit: all connections of a client id, of a user, or of a client id of a user.
+/// The connections that share a quota: those of a client ID, of a user, or of a user and client ID pair.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct Sharers {
     pub(crate) user: Option<Arc<str>>,
     pub(crate) client_id: Option<Arc<str>>,
 }
 
-/// All quotas there are, for looking up.
+/// Lookup tables for all configured quotas.
 #[derive(Default)]
 pub(super) struct Limits {
     /// In the order of [`RESOURCES`].
@@ -106,14 +106,14 @@ impl Limits {
         !self.by_ip.is_empty() || self.of_other_ips.is_some()
     }
 
-    /// Connections per second that an address may open.
+    /// The number of connections per second that an address may open.
     pub(super) fn connection_rate(&self, ip: IpAddr) -> Option<f64> {
         self.by_ip.get(&ip).copied().or(self.of_other_ips)
     }
 
-    /// The limit of a client, the most specific there is, and with whom it shares it.
+    /// Returns the most specific quota that applies to the client, and the group of connections that shares it.
     ///
-    /// Whoever gives no client id has no quota by it, not even the default.
+    /// A client with an empty client ID matches no client ID quota, not even the default.
     pub(super) fn find(&self, resource: Resource, client: &Client) -> Option<(Sharers, f64)> {
         let Client { user, client_id } = client;
         let table = &self.tables[resource as usize];
@@ -137,7 +137,7 @@ impl Limits {
             let limit = table.get(parts)?;
             let shared = |part: &Part, name: &Arc<str>| match part {
                 Part::Absent => None,
-                // The client chooses the name, and each sensor keeps it.
+                // The client chooses the name and each sensor stores it, so bound its length.
                 Part::Default if name.len() > NAME_MAX_BYTES => {
                     Some(name[..name.floor_char_boundary(NAME_MAX_BYTES)].into())
                 }
@@ -156,7 +156,7 @@ mod tests {
 
     use super::*;
 
-    /// `user` and `client-id` of an entity: none, the default (`*`), or a name.
+    /// Builds an entity whose `user` and `client-id` are each absent (empty), the default (`*`) or a name.
     fn entity(user: &str, client_id: &str) -> QuotaEntity {
         let name = |name: &str| (name != "*").then(|| name.to_owned());
         let parts = [(USER, user), (CLIENT_ID, client_id)].into_iter().filter(|(_, text)| !text.is_empty());
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn the_most_specific_quota_is_in_force() {
-        // From the least specific on, each takes over from those before it.
+        // Ordered from least to most specific; each entry overrides the previous ones.
         let order = [
             ("", "*", None, Some("c")),
             ("", "c", None, Some("c")),

@@ -1,11 +1,11 @@
-//! Quotas: how much of the broker a client may use, and for how long it is silent that used more.
+//! Client quotas and throttling.
 //!
-//! As in Kafka (KIP-13, 124, 219, 599, 612): usage is summed over a few windows, and whoever is above the limit is told
-//! after how long it will be back below it. The answer goes out at once, and the connection is not read for that long.
-//! Without any quota a request pays for one relaxed load.
+//! As in Kafka (KIP-13, 124, 219, 599, 612), usage is summed over several sample windows. A client above its quota is
+//! sent the throttle time after which its rate will be within the quota again. The response is sent immediately and
+//! the connection is muted for that time. If no quotas are configured, a request costs one relaxed load.
 //!
-//! `limits.rs` says which quota is whose, `window.rs` how usage is counted, `account.rs` on whose account, `throttle.rs`
-//! what becomes of a request. `connections.rs` limits how many clients there are.
+//! `limits.rs` resolves quotas, `window.rs` measures usage, `account.rs` identifies the client to charge, and
+//! `throttle.rs` throttles a request. `connections.rs` limits the number of connections.
 
 mod account;
 mod connections;
@@ -40,27 +40,27 @@ use limits::Limits;
 use sensors::{Sensor, Sensors};
 use window::TokenBucket;
 
-/// What becomes of an answer to a fetch.
+/// The quota decision for a fetch response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Fetched {
     pub(crate) throttle_ms: i32,
-    /// Its records stay here.
+    /// Whether the records must be left out of the response.
     pub(crate) is_withheld: bool,
 }
 
-/// One line of what `/metrics` tells.
+/// The usage of one quota entity, for `/metrics`.
 pub(crate) struct Usage {
     pub(crate) sharers: Sharers,
-    /// Per second, as the limit is.
+    /// Per second, in the unit of the quota.
     pub(crate) rate: f64,
-    /// Of mutations: what may still be done at once.
+    /// The remaining burst, for controller mutations only.
     pub(crate) tokens: Option<f64>,
     pub(crate) mean_delay_ms: f64,
 }
 
-/// The quotas in force, and who used how much.
+/// The configured quotas and each client's usage.
 pub(crate) struct Quotas {
-    /// Whether any client has any.
+    /// Whether any client quota is configured.
     is_active: AtomicBool,
     has_connection_rates: AtomicBool,
     limits: ArcSwap<Limits>,
@@ -68,7 +68,7 @@ pub(crate) struct Quotas {
     windows: QuotaWindows,
     sensors: [Mutex<Sensors<Sharers>>; RESOURCES.len()],
     addresses: Mutex<Sensors<IpAddr>>,
-    /// Of replicas that are throttled, from here and to here.
+    /// Outgoing and incoming traffic of throttled replicas.
     pub(crate) copied_out: Copies,
     pub(crate) copied_in: Copies,
 }
@@ -96,7 +96,7 @@ impl Quotas {
         self
     }
 
-    /// Makes the quotas of an image those in force.
+    /// Applies the quotas of `image`.
     pub(crate) fn follow(&self, image: &Image) {
         let mut followed = lock(&self.followed);
         if followed.has_quotas_of(image) {
@@ -111,12 +111,12 @@ impl Quotas {
         *followed = image.clone();
     }
 
-    /// Whether any client has a quota of anything.
+    /// Whether any client quota is configured.
     fn is_active(&self) -> bool {
         self.is_active.load(Ordering::Relaxed)
     }
 
-    /// Counts what a client used. Answers for how many milliseconds it is silent: 0 while it may go on.
+    /// Records usage and returns the throttle time in milliseconds, which is 0 within the quota.
     fn record(&self, resource: Resource, client: &Client, amount: f64, now_ms: u64) -> i32 {
         let used = self.with(resource, client, now_ms, |sensor, windows, limit| {
             sensor.rate.record(windows, amount, now_ms);
@@ -125,7 +125,7 @@ impl Quotas {
         used.unwrap_or(0)
     }
 
-    /// The same of what was used before.
+    /// Returns the throttle time for the usage recorded so far.
     fn check(&self, resource: Resource, client: &Client, now_ms: u64) -> i32 {
         let limits = self.limits.load();
         let Some((sharers, limit)) = limits.find(resource, client) else { return 0 };
@@ -135,19 +135,20 @@ impl Quotas {
             .map_or(0, |sensor| sensor.rate.throttle_ms(windows, limit, now_ms))
     }
 
-    /// Counts time for which a client kept a processor busy, of which it may use some percent.
+    /// Records CPU time against the client's `request_percentage` quota.
     fn record_time(&self, client: &Client, spent: Duration, now_ms: u64) {
         self.record(Resource::Request, client, spent.as_secs_f64() * 100.0, now_ms);
     }
 
-    /// For how many milliseconds a client is silent that used too much time: at most one window, as Kafka has it.
+    /// Returns the throttle time for the request quota in milliseconds, capped at one window as in Kafka.
     fn check_time(&self, client: &Client, now_ms: u64) -> i32 {
         let longest = i32::try_from(self.windows.clients.window_ms).unwrap_or(i32::MAX);
         self.check(Resource::Request, client, now_ms).min(longest)
     }
 
-    /// Counts records that are about to leave. Those above the limit do not, and were never read, as the client sees it;
-    /// except when there were no others: a batch that is larger than all windows would never be read at all.
+    /// Records the size of a fetch response. If it exceeds the quota, its records are withheld and not charged. A
+    /// response is never withheld when the windows are empty; otherwise a batch larger than all windows allow could
+    /// never be read.
     fn fetched(&self, client: &Client, bytes: usize, now_ms: u64) -> Fetched {
         let counted = self.with(Resource::Fetch, client, now_ms, |sensor, windows, limit| {
             let is_first = sensor.rate.sum(windows, now_ms) == 0.0;
@@ -162,20 +163,20 @@ impl Quotas {
         counted.unwrap_or(Fetched { throttle_ms: 0, is_withheld: false })
     }
 
-    /// The most that one fetch of a client can answer with and not be too much.
+    /// The largest fetch response that fits within the client's quota.
     fn fetch_max_bytes(&self, client: &Client) -> usize {
         let limits = self.limits.load();
         let found = limits.find(Resource::Fetch, client);
         found.map_or(usize::MAX, |(_, limit)| self.windows.clients.most(limit) as usize)
     }
 
-    /// Notes that a client was told to be silent.
+    /// Records a throttle time for the metrics.
     fn delayed(&self, resource: Resource, client: &Client, delay_ms: i32, now_ms: u64) {
         self.with(resource, client, now_ms, |sensor, _, _| sensor.delayed(delay_ms, now_ms));
     }
 
-    /// Counts a connection. When its address opens too many, answers after how long it may try again, which is at most
-    /// one window; then the connection was none.
+    /// Records a new connection. If the address exceeds its connection rate, the connection is not charged and the
+    /// delay before a retry is returned, capped at one window.
     pub(crate) fn connected(&self, ip: IpAddr, now_ms: u64) -> Option<Duration> {
         if !self.has_connection_rates.load(Ordering::Relaxed) {
             return None;
@@ -194,7 +195,7 @@ impl Quotas {
         Some(Duration::from_millis(throttle_ms.min(windows.window_ms)))
     }
 
-    /// Who used of late what has a limit.
+    /// Returns the recent usage of every client that has a quota for `resource`.
     pub(crate) fn usage(&self, resource: Resource, now_ms: u64) -> Vec<Usage> {
         let windows = self.windows_of(resource);
         let tell = |(sharers, sensor): (&Sharers, &mut Sensor)| {
@@ -209,7 +210,7 @@ impl Quotas {
         lock(&self.sensors[resource as usize]).iter_mut().map(tell).collect()
     }
 
-    /// Forgets who was silent for long.
+    /// Removes the sensors of long-idle clients.
     pub(crate) fn expire(&self, now_ms: u64) {
         self.sensors.iter().for_each(|sensors| lock(sensors).expire(now_ms));
         lock(&self.addresses).expire(now_ms);
@@ -222,7 +223,7 @@ impl Quotas {
         }
     }
 
-    /// Does something with the usage and the limit of a client that has one.
+    /// Calls `act` with the client's sensor and quota. Returns `None` if the client has no quota.
     fn with<T>(
         &self,
         resource: Resource,
@@ -237,7 +238,7 @@ impl Quotas {
         Some(act(sensor, self.windows_of(resource), limit))
     }
 
-    /// The bucket of mutations of a client that has a limit.
+    /// Calls `act` with the client's mutation token bucket. Returns `None` if the client has no quota.
     fn with_bucket<T>(
         &self,
         client: &Client,
@@ -282,7 +283,7 @@ mod tests {
         assert_eq!(quotas.fetch_max_bytes(&client), 1_000);
         assert_eq!(quotas.fetched(&client, 900, 0), Fetched { throttle_ms: 0, is_withheld: false });
         for now_ms in [0, 0, 500] {
-            // 1,200 bytes are 12 seconds' worth, of which ten are over before the first came.
+            // 1,200 bytes take 12 s at this quota, of which 10 s count as elapsed before the first sample.
             let throttle_ms = 2_000 - now_ms as i32;
             assert_eq!(quotas.fetched(&client, 300, now_ms), Fetched { throttle_ms, is_withheld: true });
         }

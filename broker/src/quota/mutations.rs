@@ -1,28 +1,28 @@
-//! Partitions that a request creates and deletes, counted against the client's quota (KIP-599).
+//! The controller mutation quota (KIP-599): charges the partitions that a request creates or deletes.
 
 use protocol::ErrorCode;
 use state::cluster::Refusal;
 
 use super::Account;
 
-/// The quota as one request meets it.
+/// The mutation quota state of one request.
 pub(crate) struct Mutations {
     account: Option<Account>,
-    /// Whether the client understands that it has to try again. Others are served, and silent afterwards.
+    /// Whether the client knows to retry a rejected mutation. Older clients are served and throttled afterwards.
     is_strict: bool,
     throttle_ms: i32,
 }
 
 impl Mutations {
-    /// `is_strict` is a request whose client knows THROTTLING_QUOTA_EXCEEDED.
+    /// `is_strict` means that the request's version supports `THROTTLING_QUOTA_EXCEEDED`.
     pub(crate) fn of(account: Option<Account>, is_strict: bool) -> Mutations {
         Mutations { account, is_strict, throttle_ms: 0 }
     }
 
-    /// Counts that many partitions, which may be more than are left, unless none were.
+    /// Charges `partitions` mutations, which may overdraw the token bucket.
     ///
     /// # Errors
-    /// `THROTTLING_QUOTA_EXCEEDED`; nothing was counted.
+    /// `THROTTLING_QUOTA_EXCEEDED` in strict mode if the bucket is already overdrawn. Nothing is charged.
     pub(crate) fn record(&mut self, partitions: usize) -> Result<(), Refusal> {
         let Some(account) = &self.account else { return Ok(()) };
         let (now_ms, is_strict) = (account.now_ms(), self.is_strict);
@@ -44,7 +44,7 @@ impl Mutations {
         Err(Refusal::new(ErrorCode::THROTTLING_QUOTA_EXCEEDED, "The throttling quota has been exceeded."))
     }
 
-    /// For how long the client is silent.
+    /// The throttle time for the response.
     pub(crate) fn throttle_ms(&self) -> i32 {
         self.throttle_ms
     }

@@ -1,4 +1,4 @@
-//! A connection that is not read for a while, because its client was told to be silent (KIP-219).
+//! Mutes a throttled connection: the broker stops reading from it for the throttle time (KIP-219).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -6,20 +6,20 @@ use tokio::time::Instant;
 
 use crate::clock::Clock;
 
-/// Until when, if it is at all.
+/// The mute deadline of one connection.
 #[derive(Default)]
 pub(crate) struct Mute {
-    /// By the broker's clock; 0 for a connection that is read, which is what a request pays to know.
+    /// On the broker's monotonic clock. 0 means not muted, so the common case costs one load.
     until_ms: AtomicU64,
 }
 
 impl Mute {
-    /// Begins no request before that time.
+    /// Prevents new requests from starting before `end_ms`.
     pub(super) fn until(&self, end_ms: u64) {
         self.until_ms.fetch_max(end_ms, Ordering::Relaxed);
     }
 
-    /// When the connection may be read again, if that is not now.
+    /// Returns when the connection will be unmuted, or `None` if it is not muted.
     pub(crate) fn end(&self, clock: &Clock) -> Option<Instant> {
         match self.until_ms.load(Ordering::Relaxed) {
             0 => None,
@@ -32,7 +32,7 @@ impl Mute {
         if now < end {
             return Some(end);
         }
-        // Unless it was told to be silent for longer meanwhile.
+        // Clear the deadline unless it was extended concurrently.
         let _ = self.until_ms.compare_exchange(until_ms, 0, Ordering::Relaxed, Ordering::Relaxed);
         None
     }

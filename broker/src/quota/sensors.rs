@@ -1,4 +1,4 @@
-//! Who used how much of late. Bounded: whoever was silent for longest is forgotten first.
+//! Recent usage per quota entity. The table is bounded and evicts the least recently used entry.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
@@ -7,40 +7,40 @@ use std::hash::Hash;
 use super::window::{Rate, TokenBucket};
 use crate::config::Windows;
 
-/// How many are remembered of one resource.
+/// Maximum number of sensors per resource.
 const SENSORS_MAX: usize = 10_000;
-/// Who was silent for so long is forgotten, as by Kafka.
+/// A sensor expires after this idle time, as in Kafka.
 const EXPIRY_MS: u64 = 3_600_000;
-/// Over which time the delays are averaged that clients were told, as in Kafka: two samples of half a minute.
+/// The windows over which throttle times are averaged: two samples of 30 s, as in Kafka.
 const DELAYS: Windows = Windows { samples: 2, window_ms: 30_000 };
 
-/// The usage of one.
+/// The usage of one quota entity.
 pub(super) struct Sensor {
     pub(super) rate: Rate,
     pub(super) bucket: Option<TokenBucket>,
-    /// What it was measured by last.
+    /// The quota that was last applied.
     pub(super) limit: f64,
     delays: Rate,
     used_ms: u64,
 }
 
 impl Sensor {
-    /// It was told to be silent for so long.
+    /// Records a throttle time.
     pub(super) fn delayed(&mut self, delay_ms: i32, now_ms: u64) {
         self.delays.record(DELAYS, f64::from(delay_ms), now_ms);
     }
 
-    /// The mean of what it was told, milliseconds.
+    /// The mean throttle time.
     pub(super) fn mean_delay_ms(&mut self, now_ms: u64) -> f64 {
         self.delays.mean(DELAYS, now_ms)
     }
 }
 
-/// All of one resource.
+/// The sensors of one resource.
 pub(super) struct Sensors<K> {
     by_key: HashMap<K, Sensor>,
-    /// Each once, by when it was known to use something, first the longest ago. It may have used more since: that is
-    /// found out when room is needed, so that who is known already costs one look.
+    /// A min-heap with one entry per key, ordered by a possibly stale last-use time. Entries are refreshed lazily
+    /// during eviction, so using an existing sensor needs no heap update.
     by_use: BinaryHeap<Reverse<(u64, K)>>,
     max: usize,
 }
@@ -52,12 +52,12 @@ impl<K: Ord> Default for Sensors<K> {
 }
 
 impl<K: Hash + Ord + Clone> Sensors<K> {
-    /// Lowers the number that are remembered.
+    /// Lowers the maximum number of sensors.
     pub(super) fn limit(&mut self, max: usize) {
         self.max = self.max.min(max.max(1));
     }
 
-    /// The one of `key`, which uses something now.
+    /// Returns the sensor of `key`, creating it if needed, and marks it as used.
     pub(super) fn of(&mut self, key: K, now_ms: u64) -> &mut Sensor {
         if !self.by_key.contains_key(&key) {
             self.make_room();
@@ -75,8 +75,9 @@ impl<K: Hash + Ord + Clone> Sensors<K> {
         sensor
     }
 
-    /// Forgets whoever was silent for longest when there are too many, and answers how many it looked at: those that
-    /// have used something since they were looked at last, and the one that goes. So uses pay for the looks.
+    /// Evicts the least recently used sensor if the table is full, and returns the number of heap entries examined.
+    /// Apart from the evicted one, only entries used since they were last examined are visited, so the cost is
+    /// amortized over the uses.
     fn make_room(&mut self) -> usize {
         let mut looked_at = 0;
         while self.by_key.len() >= self.max
@@ -91,7 +92,7 @@ impl<K: Hash + Ord + Clone> Sensors<K> {
         looked_at
     }
 
-    /// The one of `key`, which uses nothing now.
+    /// Returns the sensor of `key` without marking it as used.
     pub(super) fn known(&mut self, key: &K) -> Option<&mut Sensor> {
         self.by_key.get_mut(key)
     }
@@ -140,7 +141,7 @@ mod tests {
         for key in 0..max {
             sensors.of(key, key as u64);
         }
-        // Three of four go on, from the one that came first; the rest was last heard when it came.
+        // Three of every four keys are used again, oldest first; the rest stay idle.
         let (mut now_ms, mut uses) = (max as u64, 0);
         for key in (0..max).filter(|key| key % 4 != 3) {
             sensors.of(key, now_ms);

@@ -1,5 +1,5 @@
-//! What quotas do to one request: its bytes and its time are counted, its answer says how long to be silent, and its
-//! connection is not read for that long.
+//! Applies quotas to one request: charges its bytes and CPU time, sets the throttle time in its response, and mutes
+//! its connection for that time.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -14,19 +14,19 @@ use protocol::messages::{
 use super::Account;
 use super::limits::Resource;
 
-/// A request while anybody has quotas.
+/// The throttling state of a request. Exists only while quotas are configured.
 pub(crate) struct Throttle {
     account: Account,
     api_key: i16,
-    /// For what it brought.
+    /// The throttle time from the produce quota.
     produce_ms: i32,
 }
 
 impl Throttle {
-    /// Counts what a request brings.
+    /// Charges the size of a produce request.
     ///
-    /// It is counted before the request is served, and later requests of the connection wait from then on: they would
-    /// be under way already when the answer leaves.
+    /// The request is charged and the connection muted before the request is handled. Otherwise pipelined requests
+    /// would already be in progress by the time the response is sent.
     pub(crate) fn of<R: Request>(account: Account, request_bytes: usize) -> Box<Throttle> {
         let mut produce_ms = 0;
         if R::KEY == ProduceRequest::KEY {
@@ -37,7 +37,8 @@ impl Throttle {
         Box::new(Throttle { account, api_key: R::KEY, produce_ms })
     }
 
-    /// Tells the client, and mutes its connection. What the handler wrote into the answer counts too.
+    /// Sets the response's throttle time and mutes the connection, taking into account any throttle time that the
+    /// handler set.
     pub(crate) fn tell(&self, response: &mut impl Message) {
         let account = &self.account;
         let request_ms = match self.api_key {
@@ -56,7 +57,7 @@ impl Throttle {
         }
     }
 
-    /// What the handler of the API counts.
+    /// The resource that this API's handler charges.
     fn resource(&self) -> Option<Resource> {
         match self.api_key {
             FetchRequest::KEY => Some(Resource::Fetch),
@@ -68,14 +69,14 @@ impl Throttle {
     }
 }
 
-/// Adds up the time for which a request keeps a processor busy. Counted when it is dropped.
+/// Accumulates the CPU time of a request and charges it on drop.
 pub(crate) struct Meter {
     account: Account,
     spent: Duration,
 }
 
 impl Meter {
-    /// `None` while nobody has a quota of time.
+    /// Returns `None` if no request time quota is configured.
     pub(crate) fn of(account: Account) -> Option<Meter> {
         let is_limited = account.quotas.limits.load().has(Resource::Request);
         is_limited.then(|| Meter { account, spent: Duration::ZERO })
@@ -88,7 +89,7 @@ impl Meter {
         done
     }
 
-    /// Waiting costs nothing; only what is done in between does.
+    /// Runs `future`, charging only the time spent polling it.
     pub(crate) async fn drive<T>(&mut self, mut future: Pin<Box<dyn Future<Output = T> + Send>>) -> T {
         poll_fn(|context| self.time(|| future.as_mut().poll(context))).await
     }

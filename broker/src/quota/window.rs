@@ -1,4 +1,4 @@
-//! How much of something there was of late, in samples of equal length, as Kafka's metrics count it.
+//! Rates over fixed-length sample windows, computed as in Kafka's metrics library, and a token bucket.
 
 use std::collections::VecDeque;
 
@@ -11,10 +11,10 @@ struct Sample {
     count: u64,
 }
 
-/// Amounts by the time they came.
+/// Recorded amounts, grouped into sample windows.
 #[derive(Default)]
 pub(super) struct Rate {
-    /// One more than there are windows at most: the oldest may have begun before they do.
+    /// At most one more than the number of windows, because the oldest sample may start before the first window.
     samples: VecDeque<Sample>,
 }
 
@@ -39,7 +39,7 @@ impl Rate {
         self.samples.iter().map(|sample| sample.sum).sum()
     }
 
-    /// Of each amount, 0 without any.
+    /// The mean of the recorded amounts, or 0 if there are none.
     pub(super) fn mean(&mut self, windows: Windows, now_ms: u64) -> f64 {
         let sum = self.sum(windows, now_ms);
         let count: u64 = self.samples.iter().map(|sample| sample.count).sum();
@@ -51,17 +51,17 @@ impl Rate {
         sum * 1000.0 / self.span_ms(windows, now_ms) as f64
     }
 
-    /// After how many milliseconds without anything more the rate is no higher than `limit` per second; 0 when it is not.
+    /// Returns the idle time after which the rate falls to `limit` per second, or 0 if it is already within the limit.
     pub(super) fn throttle_ms(&mut self, windows: Windows, limit: f64, now_ms: u64) -> i32 {
         let rate = self.per_second(windows, now_ms);
         if rate <= limit {
             return 0;
         }
-        // A float that is too large for an integer becomes the largest.
+        // The float-to-integer cast saturates.
         ((rate - limit) / limit * self.span_ms(windows, now_ms) as f64).round() as i32
     }
 
-    /// What the amounts are spread over. A client that has just come has been silent before.
+    /// The time span that the sum is divided by. A new client is treated as having been idle in the earlier windows.
     fn span_ms(&self, windows: Windows, now_ms: u64) -> u64 {
         let elapsed_ms = self.samples.front().map_or(0, |oldest| now_ms.saturating_sub(oldest.began_ms));
         let missing = (windows.samples - 1).saturating_sub(elapsed_ms / windows.window_ms);
@@ -75,7 +75,7 @@ impl Rate {
     }
 }
 
-/// What may still be done at once. It fills with time, up to what all windows hold (KIP-599).
+/// A token bucket that refills at the quota rate, up to the amount allowed in all windows (KIP-599).
 pub(super) struct TokenBucket {
     tokens: f64,
     filled_ms: u64,
@@ -93,12 +93,12 @@ impl TokenBucket {
         self.tokens
     }
 
-    /// Takes more than there is, if asked to.
+    /// Takes `count` tokens. The balance may become negative.
     pub(super) fn take(&mut self, count: f64) {
         self.tokens -= count;
     }
 
-    /// After how many milliseconds what was taken too much has come again.
+    /// Returns the time until the balance is no longer negative.
     pub(super) fn throttle_ms(&mut self, windows: Windows, limit: f64, now_ms: u64) -> i32 {
         let tokens = self.tokens(windows, limit, now_ms);
         if tokens >= 0.0 { 0 } else { (-tokens / limit * 1000.0).round() as i32 }
@@ -119,12 +119,12 @@ mod tests {
     fn the_delay_brings_the_rate_back_to_the_limit() {
         let mut rate = Rate::default();
         rate.record(KAFKAS, 1000.0, 5_000);
-        // Ten windows of silence are counted before the first amount.
+        // Ten idle windows are assumed before the first amount.
         assert_eq!(rate.per_second(KAFKAS, 5_000), 100.0);
         assert_eq!(rate.throttle_ms(KAFKAS, 100.0, 5_000), 0);
         rate.record(KAFKAS, 500.0, 5_000);
         assert_eq!(rate.throttle_ms(KAFKAS, 100.0, 5_000), 5_000);
-        // 1500 over 10 s and a delay of 5 s are 100 per second.
+        // 1500 over 10 s plus a 5 s delay is 100 per second.
         assert_eq!(rate.throttle_ms(KAFKAS, 150.0, 5_000), 0);
     }
 
@@ -171,8 +171,8 @@ mod tests {
         assert_eq!(bucket.tokens(KAFKAS, 2.0, 1_000_000), 22.0);
     }
 
-    /// Whoever keeps to the delays gets what the limit says. Only who sends at once what is allowed in all windows gets
-    /// more, as in Kafka: while it is silent they pass, and it begins anew.
+    /// A client that honors throttle times gets its quota. As in Kafka, only a client that sends the allowance of all
+    /// windows in one burst gets more, because its samples expire while it is throttled.
     #[test]
     fn whoever_obeys_keeps_the_rate() {
         for (limit, amount) in [(1000.0, 10.0), (1000.0, 4_000.0), (7.5, 5.0)] {
