@@ -1,21 +1,21 @@
-//! How the leader of a classic group deals out partitions: Kafka's range and round-robin assignors.
+//! Partition assignment for classic groups: Kafka's range and round-robin assignors, run by the group leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::TopicPartition;
 
-/// The way that partitions are dealt. All members of a group have to know it.
+/// A partition assignment strategy. Every member of the group must support it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Assignor {
-    /// Of each topic, every member gets a run of neighbouring partitions.
+    /// Each member gets a contiguous range of each topic's partitions.
     #[default]
     Range,
-    /// All partitions of all topics go round, one after the other.
+    /// The partitions of all topics are assigned to the members in turn.
     RoundRobin,
 }
 
 impl Assignor {
-    /// The name under which members agree on it.
+    /// The protocol name sent in JoinGroup.
     pub fn name(self) -> &'static str {
         match self {
             Assignor::Range => "range",
@@ -23,7 +23,7 @@ impl Assignor {
         }
     }
 
-    /// Deals the partitions of each topic (its name and how many it has). Every member is in the answer.
+    /// Assigns the partitions of `topics` (name to partition count). The result has an entry for every member.
     pub(crate) fn assign(
         self,
         members: Vec<Subscriber>,
@@ -36,16 +36,16 @@ impl Assignor {
     }
 }
 
-/// A member as the leader of the group sees it.
+/// A group member and its subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Subscriber {
     pub(crate) member_id: String,
-    /// Members that keep a name over restarts are sorted by it, so that they keep their partitions too (KIP-345).
+    /// Static members are sorted by this id, so that they keep their partitions across restarts (KIP-345).
     pub(crate) group_instance_id: Option<String>,
     pub(crate) topics: Vec<String>,
 }
 
-/// By name: static members first, so that they keep their places.
+/// Sorts by id, with static members first so that their positions are stable.
 fn sort(members: &mut [Subscriber]) {
     members.sort_by_key(|member| {
         let is_dynamic = member.group_instance_id.is_none();
@@ -53,13 +53,13 @@ fn sort(members: &mut [Subscriber]) {
     });
 }
 
-/// Everybody, with nothing yet.
+/// Returns an empty assignment for every member.
 fn nothing_for(members: &[Subscriber]) -> BTreeMap<String, Vec<TopicPartition>> {
     members.iter().map(|member| (member.member_id.clone(), Vec::new())).collect()
 }
 
-/// Each topic among those who want it, in the order of their names. The first ones get one more when it does not come
-/// out even.
+/// Splits each topic among its subscribers in sorted order. If the split is uneven, the first members get one extra
+/// partition.
 fn assign_ranges(
     mut members: Vec<Subscriber>,
     topics: &BTreeMap<String, i32>,
@@ -80,7 +80,7 @@ fn assign_ranges(
     assignment
 }
 
-/// One partition after the other, each to the next member that wants its topic.
+/// Assigns each partition to the next member that subscribes to its topic.
 fn assign_round_robin(
     mut members: Vec<Subscriber>,
     topics: &BTreeMap<String, i32>,
@@ -91,7 +91,7 @@ fn assign_round_robin(
     let mut circle = members.iter().cycle();
     for (topic, partitions) in topics.iter().filter(|(topic, _)| wanted.contains(topic)) {
         for partition in 0..*partitions {
-            // Somebody wants the topic, so the search ends.
+            // The topic has at least one subscriber, so the search terminates.
             if let Some(taker) = circle.find(|member| member.topics.contains(topic)) {
                 let place = TopicPartition::new(topic.as_str(), partition);
                 assignment.entry(taker.member_id.clone()).or_default().push(place);

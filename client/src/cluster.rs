@@ -1,4 +1,4 @@
-//! A cluster as a client sees it: who leads what, and connections to each broker.
+//! The client's view of a cluster: cached metadata and connections to the brokers.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,11 +12,11 @@ use security::ClientSecurity;
 use crate::retry::Retries;
 use crate::{ClientError, Connection, TopicMetadata};
 
-/// What a coordinator is asked for.
+/// FindCoordinator key types.
 const GROUPS: i8 = 0;
 const TRANSACTIONS: i8 = 1;
 
-/// The door to a cluster. Clones share connections and knowledge.
+/// A handle to a cluster. Clones share connections and cached metadata.
 #[derive(Clone)]
 pub struct Cluster {
     inner: Arc<Inner>,
@@ -35,38 +35,35 @@ struct State {
     controller: Option<i32>,
     topics: BTreeMap<Arc<str>, Arc<TopicMetadata>>,
     connections: BTreeMap<(String, Lane), Arc<Connection>>,
-    /// How often what a broker said of a topic was not so.
+    /// The number of times that cached topic metadata turned out to be stale.
     errors: usize,
 }
 
-/// A broker answers the requests of one connection in order, so requests that it parks have connections of their own.
+/// Selects a connection to a broker. A broker responds in order on each connection, so long polls use a separate one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Lane {
-    /// What is answered at once.
+    /// Requests that get an immediate response.
     Main,
     /// Long polls.
     Fetch,
 }
 
 impl Cluster {
-    /// Connects to the first broker of a comma-separated list that answers, in the clear.
-    ///
-    /// # Errors
-    /// When none does.
+    /// Connects in plaintext to the first reachable broker of a comma-separated list.
     pub async fn connect(bootstrap: &str, client_id: &str) -> Result<Cluster, ClientError> {
         Cluster::connect_as(bootstrap, client_id, ClientSecurity::plaintext()).await
     }
 
-    /// The same with TLS and a login, as `security` says, on every connection.
+    /// Like [`Cluster::connect`], but every connection uses the TLS and SASL settings in `security`.
     ///
     /// # Errors
-    /// When none answers, or one does not trust us or we do not trust it.
+    /// If no broker is reachable, or TLS or SASL authentication fails.
     pub async fn connect_as(
         bootstrap: &str,
         client_id: &str,
         security: Arc<ClientSecurity>,
     ) -> Result<Cluster, ClientError> {
-        // As in Kafka's clients, an address may come with the name of its listener: PLAINTEXT://host:port.
+        // As in Kafka's clients, an address may have a listener name prefix: PLAINTEXT://host:port.
         let bootstrap = bootstrap.split(',').map(|address| match address.split_once("://") {
             Some((_, address)) => address.trim(),
             None => address.trim(),
@@ -84,10 +81,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// A connection to any broker.
-    ///
-    /// # Errors
-    /// When none answers.
+    /// Returns a connection to any reachable broker.
     pub async fn any(&self) -> Result<Arc<Connection>, ClientError> {
         let known = self.known_addresses();
         let mut reason = "the bootstrap server list is empty".to_string();
@@ -101,7 +95,8 @@ impl Cluster {
         Err(ClientError::NoBroker { reason })
     }
 
-    /// Another one first after each mistake: who is cut off from the others goes on saying what was.
+    /// Returns the broker addresses, rotated after each stale-metadata error: a partitioned broker keeps serving stale
+    /// metadata.
     fn known_addresses(&self) -> Vec<String> {
         let state = self.state();
         let mut known: Vec<String> = state.addresses.values().cloned().collect();
@@ -110,15 +105,12 @@ impl Cluster {
         known
     }
 
-    /// How its connections are kept safe.
+    /// The TLS and SASL settings of all connections.
     pub fn security(&self) -> &Arc<ClientSecurity> {
         &self.inner.security
     }
 
-    /// A connection to the broker with this id.
-    ///
-    /// # Errors
-    /// When it is not known or does not answer.
+    /// Returns a connection to the broker with this id. Fails if the broker is unknown or unreachable.
     pub async fn broker(&self, id: i32) -> Result<Arc<Connection>, ClientError> {
         self.broker_on(id, Lane::Main).await
     }
@@ -135,7 +127,7 @@ impl Cluster {
         }
     }
 
-    /// Whether the metadata names one broker and no other.
+    /// Whether the latest metadata lists exactly one broker.
     pub fn is_one_broker(&self) -> bool {
         self.state().addresses.len() == 1
     }
@@ -145,15 +137,12 @@ impl Cluster {
         self.state().addresses.keys().copied().collect()
     }
 
-    /// Where the broker with this id listens, as the metadata last said.
+    /// The broker's address in the latest metadata.
     pub fn address(&self, id: i32) -> Option<String> {
         self.state().addresses.get(&id).cloned()
     }
 
-    /// Connections to all brokers that the metadata names.
-    ///
-    /// # Errors
-    /// When one does not answer.
+    /// Refreshes the metadata and returns a connection to every broker. Fails if any broker is unreachable.
     pub async fn brokers(&self) -> Result<Vec<Arc<Connection>>, ClientError> {
         self.refresh(Some(&[]), false).await?;
         let addresses: Vec<String> = self.state().addresses.values().cloned().collect();
@@ -164,11 +153,11 @@ impl Cluster {
         Ok(connections)
     }
 
-    /// Sends an administrator's request to the controller. `code` finds the answer's error code: when another broker has
-    /// become the controller, the request goes there.
+    /// Sends an admin request to the controller. `code` extracts the response's error code; on NOT_CONTROLLER the
+    /// request is retried at the new controller.
     ///
     /// # Errors
-    /// [`ClientError`]; after a lost connection it is unknown whether the request was carried out.
+    /// After a connection error, the request may or may not have been applied.
     pub async fn admin<R: Request>(
         &self,
         request: &R,
@@ -193,26 +182,17 @@ impl Cluster {
         }
     }
 
-    /// The broker that coordinates a group.
-    ///
-    /// # Errors
-    /// [`ClientError`], after retries.
+    /// Returns a connection to the group's coordinator, retrying on retriable errors.
     pub async fn coordinator(&self, group_id: &str) -> Result<Arc<Connection>, ClientError> {
         self.coordinator_of(group_id, GROUPS).await
     }
 
-    /// The broker that coordinates the transactions of a transactional id.
-    ///
-    /// # Errors
-    /// [`ClientError`], after retries.
+    /// Returns a connection to the transaction coordinator of `transactional_id`, retrying on retriable errors.
     pub async fn transaction_coordinator(&self, transactional_id: &str) -> Result<Arc<Connection>, ClientError> {
         self.coordinator_of(transactional_id, TRANSACTIONS).await
     }
 
-    /// The id of that broker.
-    ///
-    /// # Errors
-    /// [`ClientError`], after retries.
+    /// Returns the broker id of the transaction coordinator, retrying on retriable errors.
     pub async fn transaction_coordinator_id(&self, transactional_id: &str) -> Result<i32, ClientError> {
         let mut retries = Retries::default();
         loop {
@@ -237,14 +217,14 @@ impl Cluster {
         }
     }
 
-    /// A connection of its own for a member of a group: while its JoinGroup waits for the other members, nobody else's
-    /// answer can come, and the others must hear that they have to join. Tried once: members try again what they want.
+    /// Opens a dedicated coordinator connection for a group member. A pending JoinGroup blocks all later responses on
+    /// its connection, including those that tell other members to rejoin. Does not retry; the member does.
     pub(crate) async fn member_connection(&self, group_id: &str) -> Result<Arc<Connection>, ClientError> {
         let (_, address) = self.find_coordinator(group_id, GROUPS).await?;
         Ok(Arc::new(self.open(&address).await?))
     }
 
-    /// The id and the address of the broker that coordinates it.
+    /// Returns the coordinator's broker id and address.
     async fn find_coordinator(&self, key: &str, key_type: i8) -> Result<(i32, String), ClientError> {
         let request = FindCoordinatorRequest { key: key.into(), key_type, coordinator_keys: vec![key.into()] };
         let answer = self.any().await?.send(&request).await?;
@@ -260,10 +240,7 @@ impl Cluster {
         Ok((id, join_address(&host, port)))
     }
 
-    /// The topics of `names`, or all; each with its error if it has one.
-    ///
-    /// # Errors
-    /// [`ClientError`].
+    /// Fetches metadata for `names`, or for all topics if `None`. Each topic has its own result.
     pub async fn topics(
         &self,
         names: Option<&[&str]>,
@@ -271,18 +248,13 @@ impl Cluster {
         self.refresh(names, false).await
     }
 
-    /// One topic, freshly asked for.
-    ///
-    /// # Errors
-    /// Its error, UNKNOWN_TOPIC_OR_PARTITION if it does not exist.
+    /// Fetches fresh metadata for one topic. Fails with UNKNOWN_TOPIC_OR_PARTITION if the topic does not exist.
     pub async fn topic(&self, name: &str) -> Result<Arc<TopicMetadata>, ClientError> {
         self.one_topic(name, false).await
     }
 
-    /// One topic. If it does not exist and the broker creates topics on first use, it does so now.
-    ///
-    /// # Errors
-    /// Its error, after retries: a new topic is not known everywhere at once.
+    /// Fetches metadata for one topic, allowing the broker to auto-create it. Retries, because a new topic takes time
+    /// to reach all brokers.
     pub async fn topic_or_create(&self, name: &str) -> Result<Arc<TopicMetadata>, ClientError> {
         let mut retries = Retries::default();
         loop {
@@ -303,7 +275,7 @@ impl Cluster {
         })
     }
 
-    /// What is known of a topic; asks only when nothing is.
+    /// Returns the topic's cached metadata, fetching it on a cache miss.
     pub(crate) async fn known_topic(&self, name: &str) -> Result<Arc<TopicMetadata>, ClientError> {
         let known = self.state().topics.get(name).cloned();
         match known {
@@ -312,7 +284,7 @@ impl Cluster {
         }
     }
 
-    /// Forgets a topic about which a broker has said something else, so that the next use asks again.
+    /// Drops a topic's stale metadata, so that the next use fetches it again.
     pub(crate) fn forget_topic(&self, name: &str) {
         let mut state = self.state();
         state.topics.remove(name);
@@ -355,7 +327,7 @@ impl Cluster {
     async fn open(&self, address: &str) -> Result<Connection, ClientError> {
         let opened = Connection::connect_as(address, &self.inner.client_id, &self.inner.security).await;
         opened.map_err(|error| match error {
-            // Whoever named a broker that answers does not know this address, and has to hear where it comes from.
+            // The user did not configure this address, so the error must explain that a broker advertised it.
             ClientError::Io { address, source } if !self.inner.bootstrap.contains(&address) => {
                 ClientError::Advertised { address, source }
             }

@@ -1,4 +1,4 @@
-//! The offsets that a group has committed.
+//! Fetching a group's committed offsets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,27 +10,27 @@ use protocol::messages::offset_fetch::{
 use crate::retry::Retries;
 use crate::{ClientError, Cluster, TopicPartition};
 
-/// Before it, offsets were kept in ZooKeeper and a request could not ask for all of them.
+/// Earlier versions read offsets from ZooKeeper or cannot request all partitions.
 const FIRST_VERSION: i16 = 2;
-/// The last version that names topics instead of giving their ids.
+/// The last version that identifies topics by name rather than by id.
 const LAST_NAME_VERSION: i16 = 9;
 
-/// An offset as it was committed.
+/// A committed offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedOffset {
-    /// The next record to read.
+    /// The offset of the next record to read.
     pub offset: i64,
     /// The epoch of the last record read, or −1.
     pub leader_epoch: i32,
-    /// What the member added, if anything.
+    /// The metadata committed with the offset; may be empty.
     pub metadata: String,
 }
 
-/// What a group has committed for `partitions`, or for all; those without a commit are left out. What an open transaction
-/// is about to commit does not show.
+/// Fetches the group's committed offsets for `partitions`, or for all partitions if `None`. Partitions without a
+/// commit are omitted, and offsets pending in open transactions are not visible.
 ///
 /// # Errors
-/// The group's error or the first partition's, after retries.
+/// The group-level error or the first partition error, after retries.
 pub async fn fetch_committed(
     cluster: &Cluster,
     group_id: &str,
@@ -46,8 +46,8 @@ pub async fn fetch_committed(
     }
 }
 
-/// The same for whoever will read on from there, asked once: where an open transaction is about to commit, the answer is
-/// UNSTABLE_OFFSET_COMMIT, because records that it has dealt with would be read again (KIP-447).
+/// Fetches committed offsets for a consumer to resume from, without retrying. Fails with UNSTABLE_OFFSET_COMMIT if an
+/// open transaction has pending offsets, because its records would otherwise be processed twice (KIP-447).
 pub(crate) async fn fetch_stable(
     cluster: &Cluster,
     group_id: &str,
@@ -69,7 +69,7 @@ async fn ask(
     read(group_id, connection.send_version(request, version).await?)
 }
 
-/// Every version's fields at once; encoding leaves out what a version does not have.
+/// Fills in the fields of all versions; the encoder omits those that the chosen version lacks.
 fn request(group_id: &str, partitions: Option<&[TopicPartition]>, require_stable: bool) -> OffsetFetchRequest {
     let by_topic = partitions.map(|partitions| {
         let mut by_topic: BTreeMap<&str, Vec<i32>> = BTreeMap::new();

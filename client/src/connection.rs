@@ -1,4 +1,4 @@
-//! One connection to one broker.
+//! A pipelined connection to one broker.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,14 +17,14 @@ use crate::login::{self, Asks, Opening};
 use crate::socket::{Incoming, Outgoing, Socket, broken};
 use crate::versions::Versions;
 
-/// How long to wait for an answer, beyond what the request itself may wait.
+/// The response timeout, in addition to the time that the broker may hold the request.
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-/// The largest answer taken, bytes, as in Kafka's clients.
+/// The maximum response size in bytes, as in Kafka's clients.
 const ANSWER_MAX_BYTES: usize = 100 << 20;
-/// Who logs in again more often than once a second is refused.
+/// The broker rejects clients that re-authenticate more than once per second.
 const RENEWAL_MIN: Duration = Duration::from_secs(1);
 
-/// An open connection. Requests may be sent from several tasks at once; answers find their way.
+/// An open connection. Several tasks may send requests concurrently; responses are matched by correlation id.
 pub struct Connection {
     line: Arc<Line>,
     versions: Versions,
@@ -32,7 +32,7 @@ pub struct Connection {
     reader: tokio::task::JoinHandle<()>,
 }
 
-/// What requests go through.
+/// The sending side of a connection, shared with the re-authentication task.
 struct Line {
     address: String,
     client_id: String,
@@ -46,16 +46,17 @@ struct Writer {
     session: Option<Session>,
 }
 
-/// A login that ends.
+/// A SASL session with a limited lifetime.
 struct Session {
-    /// When to log in again; the next request after that does it. After the end the broker takes nothing else.
+    /// The first request after this time re-authenticates. Once the session expires, the broker accepts no other
+    /// requests.
     renew_at: Instant,
-    /// Until when the broker may keep a request, and with it all answers behind that one.
+    /// The latest time until which the broker may hold a pending request, delaying all later responses.
     parked_until: Instant,
 }
 
 impl Session {
-    /// One that has just begun.
+    /// Creates a session that starts now.
     fn lasting(lifetime: Duration) -> Session {
         let now = Instant::now();
         Session { renew_at: now + (lifetime / 100 * 85).max(RENEWAL_MIN), parked_until: now }
@@ -69,18 +70,17 @@ impl Drop for Connection {
 }
 
 impl Connection {
-    /// Connects to `host:port`, in the clear, and learns which versions it serves.
-    ///
-    /// # Errors
-    /// [`ClientError`]; also when it does not speak the protocol.
+    /// Connects to `host:port` in plaintext and negotiates API versions. Fails if the peer does not speak the Kafka
+    /// protocol.
     pub async fn connect(address: &str, client_id: &str) -> Result<Connection, ClientError> {
         Connection::connect_as(address, client_id, &ClientSecurity::plaintext()).await
     }
 
-    /// The same with TLS and a login, as `security` says. It logs in again before its session ends.
+    /// Like [`Connection::connect`], with the TLS and SASL settings in `security`. The connection re-authenticates
+    /// before its session expires.
     ///
     /// # Errors
-    /// [`ClientError`]; [`ClientError::Tls`] and [`ClientError::Login`] when one side does not trust the other.
+    /// [`ClientError::Tls`] or [`ClientError::Login`] if either side fails to authenticate the other.
     pub async fn connect_as(
         address: &str,
         client_id: &str,
@@ -103,50 +103,42 @@ impl Connection {
         Ok(Connection { line: Arc::new(line), versions, security: Arc::clone(security), reader })
     }
 
-    /// Where it leads.
+    /// The broker's address.
     pub fn address(&self) -> &str {
         &self.line.address
     }
 
-    /// Whether requests can still be sent. A broken connection never mends.
+    /// Whether requests can still be sent. A closed connection never reconnects.
     pub fn is_open(&self) -> bool {
         self.line.waiting.is_open()
     }
 
-    /// The newest version of an API that both sides know.
+    /// Returns the highest version of an API that both sides support.
     pub fn version_of<R: Request>(&self) -> Option<i16> {
         self.version_up_to::<R>(i16::MAX).ok()
     }
 
-    /// The newest version of an API, no newer than `newest`, that both sides know.
+    /// Returns the highest version of an API, up to `newest`, that both sides support.
     ///
     /// # Errors
-    /// [`ClientError::Unsupported`] when there is none.
+    /// [`ClientError::Unsupported`] if there is no such version.
     pub fn version_up_to<R: Request>(&self, newest: i16) -> Result<i16, ClientError> {
         let unsupported = || ClientError::Unsupported { address: self.line.address.clone(), api: R::NAME };
         self.versions.up_to::<R>(newest).ok_or_else(unsupported)
     }
 
-    /// Sends a request in the newest version that both sides know.
-    ///
-    /// # Errors
-    /// [`ClientError`]; an error code inside the answer is the caller's to look at.
+    /// Sends a request in the highest version that both sides support. The caller must check the error codes in the
+    /// response.
     pub async fn send<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
         self.send_version(request, self.version_up_to::<R>(i16::MAX)?).await
     }
 
-    /// Sends a request in the given version, whatever the broker says it serves.
-    ///
-    /// # Errors
-    /// As [`Connection::send`].
+    /// Sends a request in the given version, even if the broker does not advertise that version.
     pub async fn send_version<R: Request>(&self, request: &R, version: i16) -> Result<R::Response, ClientError> {
         self.send_parked(request, version, Duration::ZERO).await
     }
 
-    /// Sends a request that the broker may keep for up to `parked` before it answers, as Fetch and JoinGroup.
-    ///
-    /// # Errors
-    /// As [`Connection::send`].
+    /// Sends a request, such as Fetch or JoinGroup, that the broker may hold for up to `parked` before responding.
     pub async fn send_parked<R: Request>(
         &self,
         request: &R,
@@ -156,10 +148,7 @@ impl Connection {
         self.ask(request, version, parked).await?.await
     }
 
-    /// Writes a request, and returns what its answer will be: for whoever sends the next one before that has come.
-    ///
-    /// # Errors
-    /// When it could not be written.
+    /// Writes a request and returns a future for the response, so that the caller can pipeline requests.
     pub async fn ask<R: Request>(
         &self,
         request: &R,
@@ -178,7 +167,7 @@ impl Connection {
         parked: Duration,
     ) -> Result<R::Response, ClientError> {
         let Ok(answer) = timeout(ANSWER_TIMEOUT.saturating_add(parked), receiver).await else {
-            // Answers come in order, so everything behind this one is stuck too.
+            // Responses arrive in order, so all later requests are blocked too.
             self.close();
             return Err(self.line.no_answer("the request timed out"));
         };
@@ -186,10 +175,7 @@ impl Connection {
         login::decode::<R>(&self.line.address, version, body)
     }
 
-    /// Sends a request that gets no answer (produce with acks=0).
-    ///
-    /// # Errors
-    /// When it could not be written.
+    /// Sends a request that has no response (Produce with acks=0).
     pub async fn send_silent<R: Request>(&self, request: &R, version: i16) -> Result<(), ClientError> {
         self.write(request, version, (Duration::ZERO, None)).await
     }
@@ -212,11 +198,11 @@ impl Connection {
         self.line.write(&mut writer, request, version, sender).await
     }
 
-    /// Logs in again. What is under way goes on, and what others want to send waits for it.
+    /// Re-authenticates. In-flight requests continue; new requests wait.
     async fn renew(&self) -> Result<(), ClientError> {
         let (line, security) = (Arc::clone(&self.line), Arc::clone(&self.security));
         let version = login::version(&line.address, &self.versions)?;
-        // In a task of its own, since whoever asked may give up, and half a login is none.
+        // A separate task, so that cancelling the caller cannot interrupt the SASL exchange.
         let renewal = tokio::spawn(async move {
             let mut writer = line.writer.lock().await;
             let is_due = writer.session.as_ref().is_some_and(|session| Instant::now() >= session.renew_at);
@@ -266,7 +252,7 @@ impl Line {
     }
 }
 
-/// A connection in use, while nobody else writes.
+/// An established connection whose write lock is held for re-authentication.
 struct Held<'a> {
     line: &'a Line,
     writer: &'a mut Writer,
@@ -289,8 +275,8 @@ impl Asks for Held<'_> {
     }
 }
 
-/// Closes the connection when the request was not written to its end, by an error or because whoever sent it was
-/// cancelled: what follows half a frame is noise.
+/// Closes the connection if an error or cancellation leaves a request partly written, because a partial frame corrupts
+/// the stream.
 struct WholeOrClosed<'a> {
     waiting: &'a Waiting,
     is_whole: bool,
@@ -304,7 +290,7 @@ impl Drop for WholeOrClosed<'_> {
     }
 }
 
-/// Who waits for which answer; `None` once the connection is closed.
+/// Pending requests by correlation id; `None` once the connection is closed.
 struct Waiting(Mutex<Option<HashMap<i32, oneshot::Sender<Bytes>>>>);
 
 impl Waiting {
@@ -320,7 +306,8 @@ impl Waiting {
         self.with(|waiting| waiting.is_some())
     }
 
-    /// Whether the connection is open, and so the sender will be used or dropped.
+    /// Registers a pending request. Returns false if the connection is closed; otherwise the sender is eventually used
+    /// or dropped.
     fn register(&self, id: i32, sender: Option<oneshot::Sender<Bytes>>) -> bool {
         self.with(|waiting| {
             let Some(waiting) = waiting else { return false };
@@ -332,18 +319,18 @@ impl Waiting {
     fn answer(&self, id: i32, frame: Bytes) {
         let sender = self.with(|waiting| waiting.as_mut().and_then(|waiting| waiting.remove(&id)));
         if let Some(sender) = sender {
-            // Whoever asked may have given up.
+            // The caller may have been cancelled.
             let _ = sender.send(frame);
         }
     }
 
-    /// Dropping the senders tells those who wait.
+    /// Fails all pending requests by dropping their senders.
     fn close(&self) {
         self.with(|waiting| *waiting = None);
     }
 }
 
-/// Hands answers to whoever waits for them, until the connection ends.
+/// Dispatches responses to the pending requests until the connection closes.
 async fn read_answers(mut stream: impl AsyncRead + Unpin, waiting: Arc<Waiting>) {
     while let Ok(size) = stream.read_i32().await {
         let Ok(size) = usize::try_from(size) else { break };

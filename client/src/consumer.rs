@@ -1,4 +1,4 @@
-//! Reading partitions that were picked by hand.
+//! A consumer with manual partition assignment.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -11,34 +11,34 @@ use crate::fetch::{Answer, Isolation, Wanted, fetch};
 use crate::retry::Retries;
 use crate::{ClientError, Cluster, FetchedRecord, StartOffset, TopicPartition, list_offsets};
 
-/// How long a broker may keep a fetch for which it has nothing.
+/// The maximum time that a broker may hold a fetch while it has no records.
 const FETCH_WAIT: Duration = Duration::from_millis(500);
 
-/// Reads the partitions it is assigned, each in order, from the brokers that lead them.
+/// Reads each assigned partition in order from its leader.
 ///
-/// At most one fetch to each broker is under way, and none is sent while records wait to be taken.
+/// At most one fetch per broker is in flight, and no fetch is sent while records are buffered.
 pub struct Consumer {
     cluster: Cluster,
     positions: BTreeMap<TopicPartition, Position>,
     isolation: Isolation,
-    /// Where to go on when an offset is gone.
+    /// The reset policy for out-of-range offsets.
     reset: Option<StartOffset>,
     ready: VecDeque<FetchedRecord>,
     fetches: JoinSet<Outcome>,
-    /// Leaders with a fetch under way.
+    /// The leaders with a fetch in flight.
     asked: BTreeSet<i32>,
     retries: Retries,
 }
 
 #[derive(Clone, Copy)]
 struct Position {
-    /// The offset that the next fetch asks for.
+    /// The offset of the next fetch.
     fetch_offset: i64,
-    /// The end of what can be read, once a fetch has said it.
+    /// The readable end offset from the last fetch response.
     end_offset: Option<i64>,
 }
 
-/// What became of a fetch.
+/// The result of a fetch task.
 struct Outcome {
     leader: i32,
     wanted: Vec<Wanted>,
@@ -46,7 +46,7 @@ struct Outcome {
 }
 
 impl Consumer {
-    /// A consumer without partitions.
+    /// Creates a consumer with no assigned partitions.
     pub fn new(cluster: &Cluster) -> Consumer {
         Consumer {
             cluster: cluster.clone(),
@@ -60,19 +60,16 @@ impl Consumer {
         }
     }
 
-    /// The same consumer, which sees these records.
+    /// Sets the isolation level.
     pub fn isolation(mut self, isolation: Isolation) -> Consumer {
         self.isolation = isolation;
         self
     }
 
-    /// Reads these partitions from `start` on, and no others.
+    /// Replaces the assignment with these partitions, positioned at `start`.
     ///
-    /// With [`StartOffset::Earliest`] and [`StartOffset::Latest`], reading goes on there if an offset is deleted before
-    /// it was read; otherwise that is an error.
-    ///
-    /// # Errors
-    /// [`ClientError`], after retries.
+    /// [`StartOffset::Earliest`] and [`StartOffset::Latest`] also serve as the reset policy. With any other start, an
+    /// out-of-range offset is an error.
     pub async fn assign(&mut self, partitions: &[TopicPartition], start: StartOffset) -> Result<(), ClientError> {
         let offsets = list_offsets(&self.cluster, partitions, start).await?;
         let reset = matches!(start, StartOffset::Earliest | StartOffset::Latest).then_some(start);
@@ -80,10 +77,8 @@ impl Consumer {
         Ok(())
     }
 
-    /// Reads these partitions too, from `start` on. Those that are read already go on where they are.
-    ///
-    /// # Errors
-    /// [`ClientError`], after retries.
+    /// Adds partitions to the assignment, positioned at `start`. Partitions that are already assigned keep their
+    /// positions.
     pub async fn add(&mut self, partitions: &[TopicPartition], start: StartOffset) -> Result<(), ClientError> {
         let new: Vec<_> = partitions.iter().filter(|place| !self.positions.contains_key(*place)).cloned().collect();
         let offsets = list_offsets(&self.cluster, &new, start).await?;
@@ -92,8 +87,8 @@ impl Consumer {
         Ok(())
     }
 
-    /// Reads these partitions from these offsets on, and no others. Where an offset does not exist, reading goes on at
-    /// `reset`, or ends with an error.
+    /// Replaces the assignment with these partitions and offsets. An out-of-range offset is reset to `reset`, or is an
+    /// error if `reset` is `None`.
     pub fn assign_at(&mut self, offsets: BTreeMap<TopicPartition, i64>, reset: Option<StartOffset>) {
         let at = |fetch_offset| Position { fetch_offset, end_offset: None };
         self.positions = offsets.into_iter().map(|(place, offset)| (place, at(offset))).collect();
@@ -104,12 +99,13 @@ impl Consumer {
         self.retries.reset();
     }
 
-    /// The partitions that are read.
+    /// The assigned partitions.
     pub fn assignment(&self) -> impl Iterator<Item = &TopicPartition> {
         self.positions.keys()
     }
 
-    /// For each partition, the offset of the record that [`Consumer::next`] gives next: what a group commits.
+    /// Returns, per partition, the offset of the next record that [`Consumer::next`] will return. This is the offset
+    /// to commit.
     pub fn positions(&self) -> BTreeMap<TopicPartition, i64> {
         let fetched = self.positions.iter().map(|(place, position)| (place.clone(), position.fetch_offset));
         let mut positions: BTreeMap<_, _> = fetched.collect();
@@ -119,16 +115,14 @@ impl Consumer {
         positions
     }
 
-    /// Whether everything that could be read at the last fetch of each partition has been given out.
+    /// Whether all records up to each partition's last known end offset have been returned.
     pub fn is_caught_up(&self) -> bool {
         let at_end = |position: &Position| position.end_offset.is_some_and(|end| position.fetch_offset >= end);
         self.ready.is_empty() && self.positions.values().all(at_end)
     }
 
-    /// The next record, or `None` when none came within `wait`. May be cancelled: no record is lost.
-    ///
-    /// # Errors
-    /// [`ClientError`], after retries with fresh metadata.
+    /// Returns the next record, or `None` if none arrives within `wait`. Retriable errors are retried with fresh
+    /// metadata. Cancel safe: no record is lost.
     pub async fn next(&mut self, wait: Duration) -> Result<Option<FetchedRecord>, ClientError> {
         let deadline = Instant::now() + wait;
         while self.ready.is_empty() {
@@ -138,12 +132,12 @@ impl Consumer {
             }
             match timeout_at(deadline, self.fetches.join_next()).await {
                 Ok(Some(Ok(outcome))) => self.take(outcome).await?,
-                // Nothing is assigned.
+                // No partitions are assigned.
                 Ok(None) => {
                     tokio::time::sleep_until(deadline).await;
                     return Ok(None);
                 }
-                // A fetch has panicked; the next round sends another.
+                // A fetch task panicked; the next iteration sends a new fetch.
                 Ok(Some(Err(_))) => self.asked.clear(),
                 Err(_) => return Ok(None),
             }
@@ -151,7 +145,7 @@ impl Consumer {
         Ok(self.ready.pop_front())
     }
 
-    /// Sends a fetch to every leader that has none.
+    /// Sends a fetch to every leader that has none in flight.
     async fn ask(&mut self) -> Result<(), ClientError> {
         let mut by_leader: BTreeMap<i32, Vec<Wanted>> = BTreeMap::new();
         for (place, position) in &self.positions {
@@ -188,7 +182,7 @@ impl Consumer {
                     self.ready.extend(fetched.records);
                 }
                 (Some(_), Err(failure)) => failures.push((place, failure)),
-                // The partition is not ours any more, or is read from elsewhere since.
+                // The partition was unassigned or repositioned after the fetch was sent.
                 _ => {}
             }
         }
@@ -215,9 +209,9 @@ impl Consumer {
         Ok(())
     }
 
-    /// Waits a little and forgets where the partitions were, if the failure is one that passes.
+    /// Invalidates the cached metadata and backs off. Returns the error if it is not retriable.
     async fn recover(&mut self, failure: ClientError) -> Result<(), ClientError> {
-        // First: whoever gives up now may come again.
+        // Invalidate first: the caller may be cancelled during the backoff and call again.
         self.positions.keys().for_each(|place| self.cluster.forget_topic(&place.topic));
         self.retries.after(failure).await
     }

@@ -1,5 +1,5 @@
-//! What a member says in a group of the consumer protocol, where the coordinator deals the partitions (KIP-848): one request
-//! joins, stays in, takes what is dealt, and leaves.
+//! Group membership in the consumer protocol (KIP-848). The coordinator assigns partitions, and ConsumerGroupHeartbeat
+//! is used to join, stay in the group, acknowledge assignments and leave.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,23 +15,23 @@ use crate::membership::{Coordinator, Identity, millis};
 use crate::retry::Retries;
 use crate::{ClientError, TopicPartition};
 
-/// Epochs that say something else than how often the member has been dealt partitions.
+/// Member epochs with special meanings.
 const JOINS: i32 = 0;
 const LEAVES: i32 = -1;
 const LEAVES_FOR_NOW: i32 = -2;
-/// In the first version the coordinator names the members.
+/// In version 0 the coordinator generates the member ids.
 const VERSION: i16 = 0;
-/// Answers until a member has what it is given. So many are needed only while others come and go, and then what comes later
-/// comes with a heartbeat.
+/// The maximum number of heartbeats spent waiting for a stable assignment. It is reached only while membership keeps
+/// changing; later changes arrive with regular heartbeats.
 const ANSWERS_MAX: usize = 20;
 
-/// Whatever the coordinator says, it is not asked without a pause.
+/// The lower bound on the heartbeat interval that the coordinator requests.
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Partitions by the id of their topic.
+/// Partitions by topic id.
 type Dealt = BTreeMap<Uuid, Vec<i32>>;
 
-/// What a member has taken.
+/// The assignment that a member has accepted.
 pub(crate) struct Taken {
     dealt: Dealt,
     pub(crate) assigned: Vec<TopicPartition>,
@@ -39,7 +39,8 @@ pub(crate) struct Taken {
 }
 
 impl Coordinator {
-    /// Joins, or says anew what this member wants, and takes what it is dealt. It has given up what it had.
+    /// Joins the group or resends the subscription, and acknowledges the resulting assignment. The member must already
+    /// have revoked its partitions.
     pub(crate) async fn take(&self, identity: &mut Identity) -> Result<Taken, ClientError> {
         let (mut dealt, mut heartbeat_interval) = (Dealt::new(), self.config.heartbeat_interval);
         for _ in 0..ANSWERS_MAX {
@@ -70,7 +71,7 @@ impl Coordinator {
         Ok(Taken { assigned: self.names_of(&dealt).await?, dealt, heartbeat_interval })
     }
 
-    /// Says that this member is alive until it is no use any more, or it is dealt something else; answers why.
+    /// Sends heartbeats until the assignment changes or a heartbeat fails for good. Returns the reason.
     pub(crate) async fn beat_until_dealt(&self, identity: &Identity, taken: &Taken) -> ErrorCode {
         let mut retries = Retries::default();
         loop {
@@ -92,7 +93,7 @@ impl Coordinator {
         }
     }
 
-    /// Leaves; a member with a name that lasts may come back to what it had.
+    /// Leaves the group. A static member leaves temporarily and can reclaim its assignment.
     pub(crate) async fn say_goodbye(&self, identity: &Identity) -> Result<(), ClientError> {
         let member_epoch = if self.config.group_instance_id.is_some() { LEAVES_FOR_NOW } else { LEAVES };
         self.say(&ConsumerGroupHeartbeatRequest { member_epoch, ..self.says(identity) }).await.map(drop)
@@ -117,7 +118,7 @@ impl Coordinator {
         Ok(answer)
     }
 
-    /// What was dealt is among what is subscribed to.
+    /// Resolves topic ids to names. Every assigned topic is in the subscription.
     async fn names_of(&self, dealt: &Dealt) -> Result<Vec<TopicPartition>, ClientError> {
         let names: Vec<&str> = self.config.topics.iter().map(String::as_str).collect();
         let mut places = Vec::new();

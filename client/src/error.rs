@@ -1,4 +1,4 @@
-//! What can go wrong between a client and a cluster.
+//! Client errors.
 
 use std::io;
 
@@ -7,109 +7,106 @@ use protocol::wire::DecodeError;
 
 use crate::TopicPartition;
 
-/// Why a request has no answer, or a bad one.
+/// The reason that a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// No broker of the bootstrap list answered.
+    /// No bootstrap or known broker is reachable.
     #[error("cannot connect to any broker: {reason}")]
     NoBroker {
-        /// What the last one said.
+        /// The error from the last broker tried.
         reason: String,
     },
-    /// The connection could not be opened, or broke.
+    /// The connection could not be opened or was lost.
     #[error("{address}: {source}")]
     Io {
-        /// The broker.
+        /// The broker's address.
         address: String,
-        /// The operating system's reason.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The cluster says that a broker is there, and nobody can be reached.
+    /// A broker address advertised in the cluster metadata is unreachable.
     #[error("cannot connect to the advertised broker address {address}: {source}")]
     Advertised {
-        /// The broker, as its `advertised.listeners` has it.
+        /// The address from the broker's `advertised.listeners`.
         address: String,
-        /// The operating system's reason.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// TLS cannot be spoken with the broker: one side does not accept the other's certificate, or its terms.
+    /// TLS failed: one side rejected the other's certificate or parameters.
     #[error("{address}: TLS failed: {reason}")]
     Tls {
-        /// The broker.
+        /// The broker's address.
         address: String,
-        /// Why.
+        /// A description of the TLS error.
         reason: String,
     },
-    /// The broker refuses our login, or we its proof.
+    /// SASL failed: the broker rejected the client's credentials, or the client rejected the broker's proof.
     #[error("{address}: SASL authentication failed: {reason}")]
     Login {
-        /// The broker.
+        /// The broker's address.
         address: String,
-        /// As the broker says it.
+        /// The error message, usually from the broker.
         reason: String,
     },
-    /// The broker closed the connection, or did not answer in time.
+    /// The broker closed the connection, or the request timed out.
     #[error("{address} did not respond: {reason}")]
     NoAnswer {
-        /// The broker.
+        /// The broker's address.
         address: String,
-        /// What happened.
+        /// A description of the failure.
         reason: &'static str,
     },
-    /// The answer could not be read.
+    /// The response could not be decoded.
     #[error("cannot decode the response from {address}: {source}")]
     Decode {
-        /// The broker.
+        /// The broker's address.
         address: String,
-        /// What is wrong with it.
+        /// The decoding error.
         source: DecodeError,
     },
-    /// The broker does not serve the API, or in no version that we know.
+    /// The broker and the client have no version of the API in common.
     #[error("{address} does not support {api}")]
     Unsupported {
-        /// The broker.
+        /// The broker's address.
         address: String,
-        /// The API.
+        /// The API's name.
         api: &'static str,
     },
-    /// The broker said no.
+    /// The broker returned an error code.
     #[error("{what}: {code} ({})", message.as_deref().unwrap_or(code.sentence()))]
     Kafka {
-        /// What was asked.
+        /// The operation or resource that the error applies to.
         what: String,
-        /// Kafka's code.
+        /// The Kafka error code.
         code: ErrorCode,
-        /// The broker's words, if it had any; otherwise Kafka's sentence for the code says what it means.
+        /// The broker's error message. If absent, Kafka's default message for the code is shown.
         message: Option<String>,
     },
-    /// A group has committed no position, and there is no rule where to begin.
+    /// The group has no committed offset and no reset policy.
     #[error("Undefined offset with no reset policy for partitions: [{place}] in group {group_id}")]
     NoPosition {
-        /// The group.
+        /// The group id.
         group_id: String,
-        /// The first partition without one.
+        /// The first partition without a committed offset.
         place: TopicPartition,
     },
-    /// What a broker or another member sent does not make sense.
+    /// Data from a broker or another group member is malformed.
     #[error("cannot read {what}: {reason}")]
     Corrupt {
-        /// Which bytes.
+        /// A description of the data.
         what: String,
-        /// What is wrong with them.
+        /// The reason that the data is invalid.
         reason: String,
     },
 }
 
 impl ClientError {
-    /// An error code as an error; success is `Ok`.
-    ///
-    /// # Errors
-    /// When `code` is not NONE.
+    /// Converts an error code to a `Result`; NONE is `Ok`.
     pub fn check(what: impl Into<String>, code: ErrorCode, message: Option<String>) -> Result<(), ClientError> {
         if code.is_none() { Ok(()) } else { Err(ClientError::Kafka { what: what.into(), code, message }) }
     }
 
-    /// An answer that should say something about a partition and does not.
+    /// The error for a response that omits a requested partition.
     pub(crate) fn silent_about(place: &TopicPartition) -> ClientError {
         ClientError::Corrupt {
             what: format!("the response for {place}"),
@@ -117,7 +114,7 @@ impl ClientError {
         }
     }
 
-    /// What is wrong, in the words that Kafka's tools have for it: the broker's, or those that belong to the code.
+    /// Returns the message that Kafka's tools would print: the broker's message, or the code's default message.
     pub fn sentence(&self) -> String {
         match self {
             ClientError::Kafka { message: Some(message), .. } => message.clone(),
@@ -127,7 +124,7 @@ impl ClientError {
         }
     }
 
-    /// The code, if the broker gave one.
+    /// The Kafka error code, if there is one.
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
             ClientError::Kafka { code, .. } => Some(*code),
@@ -136,14 +133,14 @@ impl ClientError {
         }
     }
 
-    /// Whether one side does not trust the other, which no other broker of the cluster will mend.
+    /// Whether this is a TLS or SASL failure, which trying another broker will not fix.
     pub fn is_distrust(&self) -> bool {
         matches!(self, ClientError::Tls { .. } | ClientError::Login { .. })
     }
 
-    /// Whether the same request may succeed a little later, perhaps at another broker.
+    /// Whether a retry may succeed, possibly at another broker.
     ///
-    /// After a lost connection it is unknown whether a request was carried out.
+    /// After a connection error, the request may or may not have been applied.
     pub fn is_retriable(&self) -> bool {
         match self {
             ClientError::NoBroker { .. }

@@ -1,4 +1,4 @@
-//! One Fetch to one broker, and the records in its answer.
+//! Sending a Fetch request to one broker and decoding the records in the response.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,61 +12,61 @@ use protocol::records::{Batch, BatchError, TimestampType, batches};
 use crate::cluster::Lane;
 use crate::{ClientError, Cluster, TopicMetadata, TopicPartition};
 
-/// Bytes of one answer, and of one partition in it. A larger batch comes alone and whole (KIP-74).
+/// Byte limits per response and per partition. A larger batch is returned alone and in full (KIP-74).
 const FETCH_MAX_BYTES: i32 = 8 << 20;
 const PARTITION_MAX_BYTES: i32 = 1 << 20;
-/// One batch may unpack to this many bytes.
+/// The maximum decompressed size of a batch.
 const BATCH_MAX_BYTES: usize = 256 << 20;
-/// The last version that names topics instead of giving their ids (KIP-516).
+/// The last version that identifies topics by name rather than by id (KIP-516).
 pub(crate) const LAST_NAME_VERSION: i16 = 12;
-/// The first version that can ask for committed records only.
+/// The first version that supports `read_committed`.
 const FIRST_ISOLATION_VERSION: i16 = 4;
 
-/// A record as it was read.
+/// A consumed record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchedRecord {
-    /// Its topic.
+    /// The topic name.
     pub topic: Arc<str>,
-    /// Its partition.
+    /// The partition index.
     pub partition: i32,
-    /// Its offset.
+    /// The offset in the partition.
     pub offset: i64,
     /// Milliseconds since 1970-01-01 UTC, or −1.
     pub timestamp_ms: i64,
-    /// Whose clock that was.
+    /// Whether the timestamp is the create time or the log append time.
     pub timestamp_type: TimestampType,
-    /// Its key.
+    /// The record key.
     pub key: Option<Bytes>,
-    /// Its value.
+    /// The record value.
     pub value: Option<Bytes>,
-    /// Names and values. A name that is not UTF-8 has replacement characters.
+    /// The record headers. Invalid UTF-8 in a header name becomes replacement characters.
     pub headers: Vec<(String, Option<Bytes>)>,
 }
 
-/// What one fetch found in one partition.
+/// The fetch result for one partition.
 #[derive(Debug)]
 pub(crate) struct Fetched {
     pub(crate) records: Vec<FetchedRecord>,
-    /// Where the next fetch begins; past the records when others follow that nobody sees, as transaction markers do.
+    /// The next fetch offset. It also skips invisible records, such as transaction markers.
     pub(crate) next_offset: i64,
-    /// The end of what this reader can see: of committed records the last stable offset, otherwise the high watermark.
+    /// The last stable offset under `read_committed`, otherwise the high watermark.
     pub(crate) end_offset: i64,
 }
 
-/// Which records a reader sees (KIP-98).
+/// The consumer's isolation level (KIP-98).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Isolation {
-    /// All of them.
+    /// All records are visible.
     #[default]
     ReadUncommitted,
-    /// Those of no transaction, and of transactions that were committed; nothing behind the first open one.
+    /// Only non-transactional and committed records are visible, up to the first open transaction.
     ReadCommitted,
 }
 
-/// A partition and what became of it.
+/// A partition and its fetch result.
 pub(crate) type Answer = (TopicPartition, Result<Fetched, ClientError>);
 
-/// What to read: a partition, what is known of its topic, and the offset to begin at.
+/// A partition to fetch, with its topic metadata and fetch offset.
 #[derive(Clone, Debug)]
 pub(crate) struct Wanted {
     pub(crate) topic: Arc<TopicMetadata>,
@@ -80,10 +80,10 @@ impl Wanted {
     }
 }
 
-/// Reads partitions from the broker that leads them. The broker answers when there is something, or after `wait`.
+/// Fetches partitions from their leader. The broker responds when it has records, or after `wait`.
 ///
 /// # Errors
-/// When the whole request failed; a partition's own error is in its place.
+/// Only if the whole request fails. Partition errors are returned per partition.
 pub(crate) async fn fetch(
     cluster: &Cluster,
     leader: i32,
@@ -160,14 +160,15 @@ fn unpack(wanted: &Wanted, isolation: Isolation, data: PartitionData) -> Result<
     for batch in batches(&bytes) {
         let batch = match batch {
             Ok(batch) => batch,
-            // A broker may cut the last batch short; what was cut comes again, unless it is all there is.
+            // The broker may truncate the last batch. The next fetch returns it again, so this is an error only if no
+            // progress was made.
             Err(BatchError::Truncated { .. }) if fetched.next_offset > wanted.offset => break,
             Err(error) => return Err(corrupt(error)),
         };
         if !aborted.hides(&batch) && !batch.is_control() {
             for record in batch.records(BATCH_MAX_BYTES).map_err(corrupt)?.iter() {
                 let record = record.map_err(corrupt)?;
-                // A batch is delivered whole, also when the wanted offset is in its middle.
+                // Batches are returned whole, even if the fetch offset is in the middle of one.
                 if record.offset < fetched.next_offset {
                     continue;
                 }
@@ -191,23 +192,23 @@ fn unpack(wanted: &Wanted, isolation: Isolation, data: PartitionData) -> Result<
     Ok(fetched)
 }
 
-/// The transactions that came to nothing, as a reader meets them.
+/// Tracks aborted transactions while a consumer iterates over fetched batches.
 #[derive(Debug)]
 pub struct Aborted {
-    /// Those that begin further on, the next one last.
+    /// Aborted transactions that have not been reached yet, in descending offset order.
     ahead: Vec<AbortedTransaction>,
-    /// Producers whose batches, up to a marker, belong to one.
+    /// Producers whose batches are aborted, up to their next transaction marker.
     open: BTreeSet<i64>,
 }
 
 impl Aborted {
-    /// As an answer names them.
+    /// Creates a tracker from the aborted transactions of a Fetch response.
     pub fn new(mut aborted: Vec<AbortedTransaction>) -> Aborted {
         aborted.sort_by_key(|transaction| Reverse(transaction.first_offset));
         Aborted { ahead: aborted, open: BTreeSet::new() }
     }
 
-    /// Whether nobody may see the batch. To be asked of each, in the order of the log.
+    /// Whether the batch belongs to an aborted transaction. Must be called for every batch, in log order.
     pub fn hides(&mut self, batch: &Batch<'_>) -> bool {
         while let Some(begun) = self.ahead.pop_if(|transaction| transaction.first_offset <= batch.last_offset()) {
             self.open.insert(begun.producer_id);
@@ -215,7 +216,7 @@ impl Aborted {
         if !batch.is_transactional() {
             return false;
         }
-        // A marker ends the producer's transaction, whichever way: what comes next belongs to another one.
+        // A commit or abort marker ends the producer's transaction; later batches belong to a new one.
         match batch.is_control() {
             true => self.open.remove(&batch.producer_id()),
             false => self.open.contains(&batch.producer_id()),
@@ -268,7 +269,7 @@ mod tests {
         assert_eq!(refused.code(), Some(ErrorCode::OFFSET_OUT_OF_RANGE));
     }
 
-    /// A batch of one record in a transaction.
+    /// Builds a transactional batch with one record.
     fn of_producer(base: i64, producer_id: i64, value: &str) -> Vec<u8> {
         let mut builder = BatchBuilder::new(base).producer(producer_id, 0, 0).transactional();
         builder.append(7, None, Some(value.as_bytes()), &[]);
@@ -309,7 +310,7 @@ mod tests {
         };
         let visible = "committed; of no transaction; the next transaction";
         assert_eq!(read(Isolation::ReadCommitted, 0), (visible.into(), 9, 9));
-        // From the middle of a transaction that is aborted later, and behind its end.
+        // Fetch from inside a transaction that is later aborted, and from after its last record.
         assert_eq!(read(Isolation::ReadCommitted, 7), (String::new(), 9, 9));
         assert_eq!(read(Isolation::ReadCommitted, 8), (String::new(), 9, 9), "the position moves past a marker");
         let all = "aborted; committed; of no transaction; the next transaction; aborted too";

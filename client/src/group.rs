@@ -1,6 +1,6 @@
-//! Reading as a member of a consumer group, of either protocol.
+//! A consumer group member, for both the classic and the consumer protocol.
 //!
-//! Partitions are given up before every rebalance (the eager protocol).
+//! The member revokes all its partitions before every rebalance (eager rebalancing).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,54 +20,54 @@ use crate::{
     Assignor, ClientError, Cluster, Consumer, FetchedRecord, Isolation, StartOffset, TopicPartition, list_offsets,
 };
 
-/// How often to ask whether a transaction has ended that commits positions of ours.
+/// The retry interval while an open transaction has pending offsets for the assigned partitions.
 const UNSTABLE_PAUSE: Duration = Duration::from_millis(100);
 
-/// Who deals the partitions of a group (group.protocol).
+/// The rebalance protocol (group.protocol).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum GroupProtocol {
-    /// One of the members.
+    /// The group leader assigns the partitions.
     #[default]
     Classic,
-    /// The coordinator (KIP-848).
+    /// The coordinator assigns the partitions (KIP-848).
     Consumer,
 }
 
-/// How a member behaves. [`GroupConfig::new`] has the defaults of Kafka's consumer.
+/// The configuration of a group member. [`GroupConfig::new`] has the defaults of Kafka's consumer.
 #[derive(Clone, Debug)]
 pub struct GroupConfig {
-    /// The group.
+    /// The group id.
     pub group_id: String,
-    /// Who deals the partitions. If it is the coordinator, it has an assignor and intervals of its own.
+    /// The rebalance protocol. With the consumer protocol, the coordinator chooses the assignor and the intervals.
     pub protocol: GroupProtocol,
-    /// What to read.
+    /// The subscribed topics.
     pub topics: Vec<String>,
-    /// Where to begin when the group has committed nothing.
+    /// The start position for partitions without a committed offset.
     pub start: StartOffset,
-    /// Whether a partition without a position, or with one that is gone, is an error instead (auto.offset.reset=none).
+    /// Whether a missing or out-of-range offset is an error instead (auto.offset.reset=none).
     pub needs_position: bool,
-    /// Which records are seen.
+    /// The isolation level.
     pub isolation: Isolation,
-    /// How partitions are dealt.
+    /// The assignor for the classic protocol.
     pub assignor: Assignor,
-    /// A member that is silent for so long is taken for dead.
+    /// The coordinator removes a member that sends no heartbeat for this long.
     pub session_timeout: Duration,
-    /// How long the others wait in a rebalance until this member joins again.
+    /// How long a rebalance waits for this member to rejoin.
     pub rebalance_timeout: Duration,
-    /// How often to say that one is alive; well below the session's timeout.
+    /// The heartbeat interval; must be well below the session timeout.
     pub heartbeat_interval: Duration,
-    /// How often the leader of the group looks whether topics have appeared, gone or grown.
+    /// How often the group leader checks for created, deleted or expanded topics.
     pub metadata_interval: Duration,
-    /// How often [`GroupConsumer::next`] commits what it gave out before; never, if not set.
+    /// How often [`GroupConsumer::next`] commits the records returned so far; `None` disables auto-commit.
     pub commit_interval: Option<Duration>,
-    /// A name that lasts over restarts (KIP-345): a member that comes back in time gets its partitions back without a
-    /// rebalance, and leaving is left to the session's timeout.
+    /// The static membership id (KIP-345). A member that restarts within the session timeout gets its partitions back
+    /// without a rebalance, and leaves the group only when that timeout expires.
     pub group_instance_id: Option<String>,
 }
 
 impl GroupConfig {
-    /// A member with the defaults of Kafka's consumer: 45 s session, 5 min rebalance, 3 s heartbeat, a look at the
-    /// topics every 5 min, a commit every 5 s, and a start at the end.
+    /// Returns the defaults of Kafka's consumer: 45 s session timeout, 5 min rebalance timeout, 3 s heartbeat,
+    /// metadata refresh every 5 min, auto-commit every 5 s, and start at the latest offset.
     pub fn new(group_id: &str, topics: &[&str]) -> GroupConfig {
         GroupConfig {
             group_id: group_id.into(),
@@ -87,14 +87,14 @@ impl GroupConfig {
     }
 }
 
-/// What happens to a member.
+/// An event returned by [`GroupConsumer::next_event`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupEvent {
-    /// The group rebalances: these partitions are no longer ours. Also said when there were none.
+    /// A rebalance started and these partitions were revoked. Also emitted if the assignment was empty.
     Revoked(Vec<TopicPartition>),
-    /// The group has rebalanced, and these partitions are ours.
+    /// A rebalance completed and these partitions were assigned.
     Assigned(Vec<TopicPartition>),
-    /// A record of one of our partitions.
+    /// A record from an assigned partition.
     Record(FetchedRecord),
 }
 
@@ -105,19 +105,19 @@ pub struct GroupConsumer {
     identity: Identity,
     consumer: Consumer,
     heart: Option<Heart>,
-    /// Ours since the last rebalance, as long as it is not known where to begin.
+    /// Newly assigned partitions whose start positions are not resolved yet.
     unplaced: Option<Vec<TopicPartition>>,
-    /// Of finding that out.
+    /// Retries of resolving those positions.
     retries: Retries,
-    /// What the group knows of our positions.
+    /// The last committed offsets.
     committed: BTreeMap<TopicPartition, i64>,
     next_commit: Option<Instant>,
 }
 
-/// The task that says we are alive, as long as this exists.
+/// The heartbeat task, aborted on drop.
 struct Heart {
     task: JoinHandle<()>,
-    /// Why it stopped; nothing while it beats.
+    /// The reason that the task stopped; `None` while it runs.
     stopped: watch::Receiver<Option<ErrorCode>>,
 }
 
@@ -128,7 +128,7 @@ impl Drop for Heart {
 }
 
 impl GroupConsumer {
-    /// A consumer that joins its group with the first [`GroupConsumer::next`].
+    /// Creates a consumer that joins its group on the first call to [`GroupConsumer::next`].
     pub fn new(cluster: &Cluster, config: GroupConfig) -> GroupConsumer {
         GroupConsumer {
             cluster: cluster.clone(),
@@ -143,32 +143,31 @@ impl GroupConsumer {
         }
     }
 
-    /// The partitions that are ours in this generation.
+    /// The partitions assigned in the current generation.
     pub fn assignment(&self) -> impl Iterator<Item = &TopicPartition> {
         self.consumer.assignment()
     }
 
-    /// The generation or epoch in which our partitions were dealt, −1 outside of any.
+    /// The generation or member epoch of the current assignment, or −1 if there is none.
     pub fn generation_id(&self) -> i32 {
         self.identity.generation_id
     }
 
-    /// The name that the coordinator gave us; empty before we joined.
+    /// The member id assigned by the coordinator; empty before the first join.
     pub fn member_id(&self) -> &str {
         &self.identity.member_id
     }
 
-    /// Whether we are in a generation and have given out everything there was.
+    /// Whether the member is in a generation and has returned all available records.
     pub fn is_caught_up(&self) -> bool {
         self.heart.is_some() && self.unplaced.is_none() && self.consumer.is_caught_up()
     }
 
-    /// The next record of our partitions, or `None` if none came within `wait`. Joins the group, and joins it again when
-    /// it rebalances, which may take longer than `wait`. While a transaction is open that commits positions of ours,
-    /// nothing comes: it may have dealt with the next records. May be cancelled: no record is lost.
+    /// Returns the next record, or `None` if none arrives within `wait`. Joins or rejoins the group as needed, which
+    /// may take longer than `wait`.
     ///
-    /// # Errors
-    /// [`ClientError`], after retries.
+    /// Returns no records while an open transaction has pending offsets for the assigned partitions, because that
+    /// transaction may already have processed them. Cancel safe: no record is lost.
     pub async fn next(&mut self, wait: Duration) -> Result<Option<FetchedRecord>, ClientError> {
         let deadline = Instant::now() + wait;
         loop {
@@ -180,11 +179,7 @@ impl GroupConsumer {
         }
     }
 
-    /// As [`GroupConsumer::next`], for whoever wants to hear of rebalances too: a rebalance is said when the partitions
-    /// are lost, before the group is joined again.
-    ///
-    /// # Errors
-    /// [`ClientError`], after retries.
+    /// Like [`GroupConsumer::next`], but also reports rebalances. Revocation is reported before the member rejoins.
     pub async fn next_event(&mut self, wait: Duration) -> Result<Option<GroupEvent>, ClientError> {
         let deadline = Instant::now() + wait;
         loop {
@@ -206,7 +201,7 @@ impl GroupConsumer {
                 };
                 match is_placed {
                     Ok(is_placed) => return Ok(is_placed.then_some(GroupEvent::Assigned(assigned))),
-                    // What was dealt out may not be there any more: it is dealt again.
+                    // The assigned partitions may no longer exist, so rejoin for a new assignment.
                     Err(failure) => {
                         (self.heart, self.unplaced) = (None, None);
                         self.retries.after(failure).await?;
@@ -217,7 +212,7 @@ impl GroupConsumer {
             self.commit_if_due().await;
             tokio::select! {
                 biased;
-                // Either the heart stopped or its task is gone; both end in a look at it.
+                // The heartbeat task stopped or was dropped; the next iteration handles both.
                 _ = stopped.wait_for(Option::is_some) => {}
                 record = self.consumer.next(deadline.saturating_duration_since(Instant::now())) => {
                     return Ok(record?.map(GroupEvent::Record));
@@ -226,11 +221,11 @@ impl GroupConsumer {
         }
     }
 
-    /// Commits the position behind the last record that [`GroupConsumer::next`] gave out, for each partition.
+    /// Commits, for each partition, the offset after the last record returned by [`GroupConsumer::next`].
     ///
     /// # Errors
-    /// [`ClientError`], after retries. ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID and REBALANCE_IN_PROGRESS say that the group
-    /// has gone on without us: the records will come to somebody again.
+    /// ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID and REBALANCE_IN_PROGRESS mean that the group has rebalanced without this
+    /// member, so the records will be redelivered.
     pub async fn commit(&mut self) -> Result<(), ClientError> {
         let positions = self.consumer.positions();
         let changed = |(place, offset): &(TopicPartition, i64)| self.committed.get(place) != Some(offset);
@@ -238,10 +233,10 @@ impl GroupConsumer {
         self.commit_at(changed).await
     }
 
-    /// Commits these positions: for each partition, the offset of the next record to read.
+    /// Commits the given offsets, each of which is the next record to read.
     ///
     /// # Errors
-    /// As [`GroupConsumer::commit`].
+    /// See [`GroupConsumer::commit`].
     pub async fn commit_at(&mut self, changed: BTreeMap<TopicPartition, i64>) -> Result<(), ClientError> {
         if changed.is_empty() || self.identity.generation_id < 0 {
             return Ok(());
@@ -250,7 +245,7 @@ impl GroupConsumer {
         while let Err(failure) = self.coordinator.commit(&self.identity, &changed).await {
             match failure.code() {
                 Some(ErrorCode::REBALANCE_IN_PROGRESS) => return Err(failure),
-                // A heartbeat has brought another one meanwhile.
+                // A concurrent heartbeat has updated the member epoch.
                 Some(ErrorCode::STALE_MEMBER_EPOCH) => retries.after_any(failure).await?,
                 _ => retries.after(failure).await?,
             }
@@ -259,7 +254,7 @@ impl GroupConsumer {
         Ok(())
     }
 
-    /// Wants these topics from now on. If they are others than before, the group rebalances.
+    /// Replaces the subscription. A change triggers a rebalance.
     pub async fn subscribe(&mut self, topics: &[String]) {
         let config = &self.coordinator.config;
         if config.topics == topics {
@@ -279,10 +274,8 @@ impl GroupConsumer {
         self.coordinator.epoch.store(epoch, Ordering::Relaxed);
     }
 
-    /// Commits, if this member commits on its own, and leaves the group.
-    ///
-    /// # Errors
-    /// [`ClientError`]; the group notices the absence when the session is over.
+    /// Commits offsets if auto-commit is enabled, and leaves the group. If leaving fails, the coordinator removes the
+    /// member after the session timeout.
     pub async fn leave(mut self) -> Result<(), ClientError> {
         let committed = match self.coordinator.config.commit_interval {
             Some(_) => self.commit().await,
@@ -310,11 +303,11 @@ impl GroupConsumer {
         }
     }
 
-    /// Notes that the group goes on without us; answers what was ours.
+    /// Revokes the assignment after the heartbeat task has stopped. Returns the revoked partitions.
     async fn give_up_partitions(&mut self) -> Vec<TopicPartition> {
         let stopped = self.heart.as_ref().and_then(|heart| *heart.stopped.borrow());
         if stopped == Some(ErrorCode::REBALANCE_IN_PROGRESS) && self.coordinator.config.commit_interval.is_some() {
-            // The last moment before the partitions are somebody else's.
+            // This is the last chance to commit before the partitions are reassigned.
             if let Err(error) = self.commit().await {
                 tracing::warn!(%error, "offset commit before rebalance failed");
             }
@@ -323,14 +316,14 @@ impl GroupConsumer {
         if let Some(code) = stopped {
             self.note_loss(code);
         }
-        // Of what was never said to be ours nobody needs to hear that it is lost.
+        // Partitions that were never reported as assigned are not reported as revoked.
         self.unplaced = None;
         let lost = self.assignment().cloned().collect();
         self.consumer.assign_at(BTreeMap::new(), None);
         lost
     }
 
-    /// Joins the group, as often as it takes.
+    /// Joins the group, with retries.
     async fn become_member(&mut self) -> Result<(), ClientError> {
         let mut retries = Retries::default();
         loop {
@@ -356,7 +349,7 @@ impl GroupConsumer {
 
     fn note_loss(&mut self, code: ErrorCode) {
         if code == ErrorCode::REBALANCE_IN_PROGRESS && self.coordinator.config.protocol == GroupProtocol::Consumer {
-            // Only its partitions have changed.
+            // Only the assignment changed; the member epoch is still valid.
             return;
         }
         self.identity.generation_id = -1;
@@ -365,7 +358,7 @@ impl GroupConsumer {
         }
     }
 
-    /// One attempt: join, sync, and start the heart.
+    /// Makes one attempt to join and sync, then starts the heartbeat task.
     async fn join(&mut self) -> Result<(), ClientError> {
         if self.coordinator.config.protocol == GroupProtocol::Consumer {
             let taken = self.coordinator.take(&mut self.identity).await?;
@@ -392,8 +385,8 @@ impl GroupConsumer {
         Ok(())
     }
 
-    /// Finds out where to begin with what is ours, and begins. Answers false when it is `deadline` and a transaction that
-    /// commits some of it has still not ended.
+    /// Resolves the start positions of the assigned partitions. Returns false if an open transaction still has pending
+    /// offsets for them at `deadline`.
     async fn find_positions(&mut self, assigned: &[TopicPartition], deadline: Instant) -> Result<bool, ClientError> {
         let mut retries = Retries::default();
         let group_id = &self.coordinator.config.group_id;
@@ -419,7 +412,7 @@ impl GroupConsumer {
         Ok(true)
     }
 
-    /// Reads what is ours from where the group is, or from where it is to begin.
+    /// Starts consuming from the committed offsets, or from the configured start where there are none.
     async fn begin_at(
         &mut self,
         assigned: &[TopicPartition],
@@ -443,7 +436,7 @@ impl GroupConsumer {
 }
 
 impl Heart {
-    /// Beats until `beating` says why it is no use any more.
+    /// Spawns `beating`, which resolves to the reason that heartbeats stopped.
     fn start(beating: impl Future<Output = ErrorCode> + Send + 'static) -> Heart {
         let (stop, stopped) = watch::channel(None);
         let task = tokio::spawn(async move {
@@ -457,7 +450,7 @@ impl Heart {
     }
 }
 
-/// Says that we are alive until it is no use any more; answers why.
+/// Sends heartbeats until the group rebalances or a heartbeat fails for good. Returns the reason.
 async fn beat(coordinator: &Coordinator, identity: &Identity) -> ErrorCode {
     let mut retries = Retries::default();
     loop {
@@ -473,12 +466,14 @@ async fn beat(coordinator: &Coordinator, identity: &Identity) -> ErrorCode {
     }
 }
 
-/// Ends when the topics are not what the leader dealt out: it has to join again, and with it everybody.
+/// On the group leader, returns when the partition counts differ from those used for the assignment, so that the group
+/// rebalances.
 async fn watch_topics(coordinator: &Coordinator, dealt: Option<BTreeMap<String, i32>>) -> ErrorCode {
     let Some(dealt) = dealt else { return std::future::pending().await };
     loop {
         tokio::time::sleep(coordinator.config.metadata_interval).await;
-        // Others' topics that did not exist are not in `dealt`; ours are asked for in any case.
+        // `dealt` omits topics that did not exist. Check this member's own topics anyway; other members' missing
+        // topics are not tracked.
         let names = dealt.keys().chain(&coordinator.config.topics);
         match coordinator.partition_counts(names).await {
             Ok(now) if now != dealt => return ErrorCode::REBALANCE_IN_PROGRESS,

@@ -1,12 +1,12 @@
-//! A small asynchronous Kafka client: for the command-line tools, for tests, for brokers among themselves.
+//! A small asynchronous Kafka client, used by the command-line tools, by tests and between brokers.
 //!
-//! Connections are opened when they are needed and again when they broke, requests are pipelined, versions negotiated
-//! per connection. What Kafka calls retriable is tried again, a bounded number of times, with fresh metadata. TLS and
-//! logins are as `security::ClientSecurity` says; without it everything is in the clear.
+//! Connections are opened on demand and reopened after failures. Requests are pipelined, and versions are negotiated
+//! per connection. Retriable errors are retried a bounded number of times with fresh metadata.
+//! `security::ClientSecurity` configures TLS and SASL; the default is plaintext.
 //!
-//! It knows the protocol and nothing of the broker's inside. Start at `cluster.rs`; `producer.rs` writes,
-//! `transactional.rs` writes transactions, `consumer.rs` reads, `group.rs` reads as a member of a consumer group.
-//! `condition/` says what the answers of a cluster mean for its health.
+//! The crate depends on the protocol, not on broker internals. Start at `cluster.rs`. The producers are in
+//! `producer.rs` and `transactional.rs`, the consumers in `consumer.rs` and `group.rs`, and the cluster health checks
+//! in `condition/`.
 
 mod assignor;
 mod cluster;

@@ -1,4 +1,4 @@
-//! Logging in: what is said on a connection before anything else, and again before a session ends (KIP-152, KIP-368).
+//! Connection setup: version negotiation, SASL authentication and re-authentication (KIP-152, KIP-368).
 
 use std::io;
 use std::sync::Arc;
@@ -18,20 +18,20 @@ use crate::connection::ANSWER_TIMEOUT;
 use crate::socket::{Socket, broken};
 use crate::versions::Versions;
 
-/// The version in which to ask for versions; what came later says nothing to us.
+/// The ApiVersions version to send. Later versions add nothing that this client uses.
 const NEWEST_API_VERSIONS: i16 = 3;
-/// Of SaslHandshake, from which on the mechanism's bytes have Kafka's framing.
+/// The first SaslHandshake version with which SASL tokens are wrapped in SaslAuthenticate requests.
 const FRAMED: i16 = 1;
-/// How often a mechanism may speak. The longest, SCRAM, is done after two.
+/// The maximum number of SASL round trips. SCRAM, the longest mechanism, needs two.
 const STEPS_MAX: usize = 8;
-/// The longest answer taken from whom we do not know yet, bytes.
+/// The maximum response size in bytes during connection setup.
 const ANSWER_MAX_BYTES: usize = 1 << 20;
 
-/// A connection on which nobody else speaks.
+/// Exclusive request/response access to a connection.
 pub(crate) trait Asks {
     fn address(&self) -> &str;
 
-    /// Sends a request and waits for its answer.
+    /// Sends a request and waits for the response.
     fn ask<R: Request + Sync>(
         &mut self,
         request: &R,
@@ -39,7 +39,8 @@ pub(crate) trait Asks {
     ) -> impl Future<Output = Result<R::Response, ClientError>> + Send;
 }
 
-/// Logs in, if `security` says so; answers how long the session lasts, if it ends. `version` is that of SaslAuthenticate.
+/// Authenticates if `security` has SASL credentials. Returns the session lifetime, if limited. `version` is the
+/// SaslAuthenticate version.
 pub(crate) async fn log_in(
     asks: &mut impl Asks,
     security: &Arc<ClientSecurity>,
@@ -83,7 +84,7 @@ pub(crate) async fn log_in(
     Err(refused(asks, format!("the {mechanism} exchange did not complete")))
 }
 
-/// Does what takes milliseconds, or asks somebody over the network, where it holds nobody up.
+/// Runs CPU-heavy or network-bound work on the blocking thread pool.
 async fn aside<T: Send + 'static>(work: impl FnOnce() -> Result<T, String> + Send + 'static) -> Result<T, String> {
     tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| Err("authentication was cancelled".into()))
 }
@@ -97,7 +98,7 @@ fn refused(asks: &impl Asks, reason: String) -> ClientError {
     ClientError::Login { address: asks.address().into(), reason }
 }
 
-/// The body of an answer as a message.
+/// Decodes a response frame.
 pub(crate) fn decode<R: Request>(address: &str, version: i16, body: Bytes) -> Result<R::Response, ClientError> {
     let mut decoder = Decoder::new(body);
     let unreadable = |source| ClientError::Decode { address: address.into(), source };
@@ -105,7 +106,7 @@ pub(crate) fn decode<R: Request>(address: &str, version: i16, body: Bytes) -> Re
     R::Response::decode(&mut decoder, version).map_err(unreadable)
 }
 
-/// A connection that nobody uses yet: one request at a time.
+/// A connection during setup, with one request in flight at a time.
 pub(crate) struct Opening<'a> {
     socket: Socket,
     address: &'a str,
@@ -118,7 +119,7 @@ impl<'a> Opening<'a> {
         Opening { socket, address, client_id, next_id: 0 }
     }
 
-    /// Learns which versions are served there.
+    /// Fetches the API versions that the broker supports.
     pub(crate) async fn negotiate(&mut self) -> Result<Versions, ClientError> {
         let request = ApiVersionsRequest {
             client_software_name: "ottla".into(),
@@ -126,7 +127,7 @@ impl<'a> Opening<'a> {
         };
         let answer = match self.ask(&request, NEWEST_API_VERSIONS).await {
             Ok(answer) if answer.error_code != ErrorCode::UNSUPPORTED_VERSION => answer,
-            // A broker that does not know the version says so in version 0, whatever was asked (KIP-511).
+            // A broker that does not support the requested version responds in version 0 (KIP-511).
             Ok(_) | Err(ClientError::Decode { .. }) => self.ask(&request, 0).await?,
             Err(failure) => return Err(failure),
         };
@@ -145,16 +146,13 @@ impl<'a> Opening<'a> {
         }
     }
 
-    /// The socket, and the number of the next request.
+    /// Returns the socket and the next correlation id.
     pub(crate) fn into_socket(self) -> (Socket, i32) {
         (self.socket, self.next_id)
     }
 }
 
-/// In which version to log in.
-///
-/// # Errors
-/// When the broker is older than that.
+/// Returns the SaslAuthenticate version to use. Fails if the broker is too old to support that API.
 pub(crate) fn version(address: &str, versions: &Versions) -> Result<i16, ClientError> {
     let api = SaslAuthenticateRequest::NAME;
     versions

@@ -1,4 +1,4 @@
-//! What a member of a classic group says to its coordinator, one request at a time.
+//! Coordinator requests of a classic group member: join, sync, heartbeat, commit and leave.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -22,36 +22,36 @@ use crate::group::{GroupConfig, GroupProtocol};
 use crate::{ClientError, Cluster, Connection, TopicPartition};
 
 const PROTOCOL_TYPE: &str = "consumer";
-/// The version of what members tell each other; the lowest is understood by all and says all we need.
+/// The subscription and assignment version. All clients understand version 0, and it has every field needed here.
 const CONSUMER_PROTOCOL_VERSION: i16 = 0;
-/// The last version of OffsetCommit that names topics instead of giving their ids.
+/// The last OffsetCommit version that identifies topics by name rather than by id.
 const LAST_NAME_VERSION: i16 = 9;
-/// The first version of LeaveGroup that names members in a list.
+/// The first LeaveGroup version with a list of members.
 const FIRST_BATCHED_LEAVE: i16 = 3;
 
-/// A group and the connection to whoever coordinates it.
+/// A member's handle to its group coordinator.
 pub(crate) struct Coordinator {
     pub(crate) cluster: Cluster,
     pub(crate) config: GroupConfig,
-    /// The member's epoch, in a group of the consumer protocol: it also grows between two rebalances.
+    /// The member epoch in the consumer protocol. It can also increase between rebalances.
     pub(crate) epoch: AtomicI32,
     connection: Mutex<Option<Arc<Connection>>>,
 }
 
-/// Who a member is. Both change with every rebalance.
+/// The member id and generation. A rebalance can change both.
 #[derive(Clone, Debug)]
 pub(crate) struct Identity {
-    /// Empty until the coordinator has given one.
+    /// Empty until the coordinator assigns an id.
     pub(crate) member_id: String,
     /// −1 outside a generation.
     pub(crate) generation_id: i32,
 }
 
-/// What a member knows after a rebalance.
+/// The result of SyncGroup.
 pub(crate) struct Synced {
-    /// Its own partitions.
+    /// This member's partitions.
     pub(crate) assigned: Vec<TopicPartition>,
-    /// What it dealt out, if it is the leader: how many partitions each topic had.
+    /// On the group leader, the partition count per topic that the assignment was based on.
     pub(crate) dealt: Option<BTreeMap<String, i32>>,
 }
 
@@ -66,7 +66,7 @@ impl Coordinator {
         Coordinator { cluster: cluster.clone(), config, epoch: AtomicI32::new(-1), connection: Mutex::default() }
     }
 
-    /// Joins; waits for the other members.
+    /// Sends JoinGroup, which waits for the other members.
     pub(crate) async fn join(&self, member_id: &str) -> Result<JoinGroupResponse, ClientError> {
         let subscription = ConsumerProtocolSubscription { topics: self.config.topics.clone(), ..Default::default() };
         let protocol = JoinGroupRequestProtocol {
@@ -83,12 +83,13 @@ impl Coordinator {
             protocols: vec![protocol],
             reason: None,
         };
-        // The coordinator waits for the slowest member, and for the first ones to gather.
+        // The coordinator waits for the slowest member, and for the initial rebalance delay.
         let parked = self.config.rebalance_timeout.saturating_add(self.config.session_timeout);
         self.send(&request, i16::MAX, parked).await
     }
 
-    /// Tells the assignment, if `joined` says that this member is to make it, and learns its own part.
+    /// Sends SyncGroup, including the computed assignment if this member is the leader, and returns this member's
+    /// partitions.
     pub(crate) async fn sync(&self, joined: &JoinGroupResponse) -> Result<Synced, ClientError> {
         let is_leader = joined.leader == joined.member_id && !joined.skip_assignment;
         let mut members = Vec::new();
@@ -115,7 +116,7 @@ impl Coordinator {
         Ok(Synced { assigned: self.read_assignment(answer.assignment)?, dealt })
     }
 
-    /// How many partitions each topic has. A topic that does not exist yet is left out.
+    /// Returns the partition count of each topic, omitting topics that do not exist yet.
     pub(crate) async fn partition_counts<'t>(
         &self,
         topics: impl Iterator<Item = &'t String>,
@@ -136,7 +137,7 @@ impl Coordinator {
     }
 
     fn read_assignment(&self, bytes: Bytes) -> Result<Vec<TopicPartition>, ClientError> {
-        // A leader that left a member out says nothing at all.
+        // The assignment is empty if the leader omitted this member.
         if bytes.is_empty() {
             return Ok(Vec::new());
         }
@@ -153,7 +154,6 @@ impl Coordinator {
         Ok(places)
     }
 
-    /// Says that this member is alive.
     pub(crate) async fn heartbeat(&self, identity: &Identity) -> Result<(), ClientError> {
         let request = HeartbeatRequest {
             group_id: self.config.group_id.clone(),
@@ -165,7 +165,7 @@ impl Coordinator {
         self.check("Heartbeat", answer.error_code)
     }
 
-    /// Commits where the next records are.
+    /// Commits the offsets of the next records to read.
     pub(crate) async fn commit(
         &self,
         identity: &Identity,
@@ -205,7 +205,7 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Leaves, so that the others need not wait until the session is over.
+    /// Leaves the group, so that the other members need not wait for the session timeout.
     pub(crate) async fn leave(&self, identity: &Identity) -> Result<(), ClientError> {
         let member = MemberIdentity {
             member_id: identity.member_id.clone(),
@@ -246,12 +246,12 @@ impl Coordinator {
         Ok(connection)
     }
 
-    /// An error code as an error. A broker that does not coordinate the group any more is asked no more.
+    /// Converts an error code to a `Result`. Drops the connection if the broker is no longer the coordinator.
     pub(crate) fn check(&self, what: &str, code: ErrorCode) -> Result<(), ClientError> {
         self.check_with(what, code, None)
     }
 
-    /// The same, with the broker's words.
+    /// Like `check`, with the broker's error message.
     pub(crate) fn check_with(&self, what: &str, code: ErrorCode, message: Option<String>) -> Result<(), ClientError> {
         if code == ErrorCode::NOT_COORDINATOR || code == ErrorCode::COORDINATOR_NOT_AVAILABLE {
             *self.slot() = None;
@@ -264,7 +264,7 @@ impl Coordinator {
     }
 }
 
-/// The members of a group and what each wants, as only the leader learns.
+/// Decodes the members' subscriptions, which only the group leader receives.
 fn subscribers(joined: &JoinGroupResponse) -> Result<Vec<Subscriber>, ClientError> {
     let mut members = Vec::with_capacity(joined.members.len());
     for member in &joined.members {

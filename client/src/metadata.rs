@@ -1,4 +1,4 @@
-//! What a client knows of topics.
+//! Topic and partition metadata.
 
 use std::sync::Arc;
 
@@ -7,17 +7,17 @@ use protocol::{ErrorCode, Uuid};
 
 use crate::ClientError;
 
-/// A partition by name.
+/// A topic name and partition index.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicPartition {
-    /// Its topic.
+    /// The topic name.
     pub topic: Arc<str>,
-    /// Its index.
+    /// The partition index.
     pub partition: i32,
 }
 
 impl TopicPartition {
-    /// A partition by name.
+    /// Creates a `TopicPartition`.
     pub fn new(topic: impl Into<Arc<str>>, partition: i32) -> TopicPartition {
         TopicPartition { topic: topic.into(), partition }
     }
@@ -32,34 +32,33 @@ impl std::fmt::Display for TopicPartition {
 /// A topic and its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicMetadata {
-    /// Its name.
+    /// The topic name.
     pub name: Arc<str>,
-    /// Its id, zero when the broker is too old to say.
+    /// The topic id; zero if the broker is too old to report it.
     pub id: Uuid,
-    /// Whether the cluster keeps it for itself.
+    /// Whether this is an internal topic.
     pub is_internal: bool,
-    /// Ascending by index.
+    /// Sorted by index.
     pub partitions: Vec<PartitionMetadata>,
 }
 
-/// A partition and where it is.
+/// A partition's leader and replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionMetadata {
-    /// Its index.
+    /// The partition index.
     pub index: i32,
-    /// The broker that leads it, if there is one.
+    /// The leader's broker id, if there is a leader.
     pub leader: Option<i32>,
-    /// How often the leader has changed; −1 when the broker is too old to say.
+    /// The leader epoch; −1 if the broker is too old to report it.
     pub leader_epoch: i32,
-    /// Brokers that keep it.
+    /// The broker ids of the replicas.
     pub replicas: Vec<i32>,
-    /// Those of them that are in sync.
+    /// The broker ids of the in-sync replicas.
     pub isr: Vec<i32>,
 }
 
 impl TopicMetadata {
-    /// # Errors
-    /// The code that the broker gave for the topic.
+    /// Converts a Metadata response entry. Fails if the entry has an error code.
     pub(crate) fn from_wire(topic: MetadataResponseTopic) -> Result<TopicMetadata, ClientError> {
         let name: Arc<str> = topic.name.unwrap_or_default().into();
         ClientError::check(format!("topic {name}"), topic.error_code, None)?;
@@ -75,15 +74,15 @@ impl TopicMetadata {
         Ok(TopicMetadata { name, id: topic.topic_id, is_internal: topic.is_internal, partitions })
     }
 
-    /// How many partitions it has.
+    /// The number of partitions.
     pub fn partition_count(&self) -> i32 {
         self.partitions.len() as i32
     }
 
-    /// The broker that leads a partition.
+    /// Returns the broker id of a partition's leader.
     ///
     /// # Errors
-    /// UNKNOWN_TOPIC_OR_PARTITION when there is no such partition, LEADER_NOT_AVAILABLE when nobody leads it.
+    /// UNKNOWN_TOPIC_OR_PARTITION if the partition does not exist, LEADER_NOT_AVAILABLE if it has no leader.
     pub fn leader(&self, partition: i32) -> Result<i32, ClientError> {
         let found = self.partitions.binary_search_by_key(&partition, |partition| partition.index);
         let code = match found.map(|place| self.partitions[place].leader) {
@@ -94,7 +93,7 @@ impl TopicMetadata {
         Err(ClientError::Kafka { what: format!("{}-{partition}", self.name), code, message: None })
     }
 
-    /// The names of all its partitions.
+    /// Iterates over all partitions of the topic.
     pub fn all_partitions(&self) -> impl Iterator<Item = TopicPartition> + '_ {
         self.partitions.iter().map(|partition| TopicPartition::new(Arc::clone(&self.name), partition.index))
     }

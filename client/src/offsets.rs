@@ -1,4 +1,4 @@
-//! Finding offsets: the first, the next, the one of a moment.
+//! Offset lookup with ListOffsets: earliest, latest or by timestamp.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,26 +10,26 @@ use crate::{ClientError, Cluster, TopicPartition};
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
-/// Older versions answer with lists of segments.
+/// Version 0 returns lists of segment offsets.
 const FIRST_VERSION: i16 = 1;
 
-/// Where to begin to read.
+/// The position at which to start consuming.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StartOffset {
-    /// The first record there is.
+    /// The log start offset.
     Earliest,
-    /// The next record that is written.
+    /// The end of the log.
     Latest,
-    /// The first record at or after this moment, ms since 1970-01-01 UTC; the end, if there is none.
+    /// The first record at or after this Unix time in milliseconds, or the end of the log if there is none.
     Time(i64),
-    /// This offset.
+    /// An explicit offset.
     At(i64),
 }
 
-/// The offset that `start` means for each partition.
+/// Resolves `start` to an offset for each partition.
 ///
 /// # Errors
-/// The first partition's error, after retries.
+/// The first partition error, after retries.
 pub async fn list_offsets(
     cluster: &Cluster,
     partitions: &[TopicPartition],
@@ -70,7 +70,7 @@ async fn at_timestamp(
     }
 }
 
-/// Asks each leader once. What was found stays in `found` when another partition has an error.
+/// Sends one request to each leader. Offsets already in `found` are kept if another partition fails.
 async fn ask_leaders(
     cluster: &Cluster,
     partitions: &[&TopicPartition],

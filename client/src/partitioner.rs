@@ -1,12 +1,12 @@
-//! Which partition a key belongs to, as Java's producer decides, and which one keeps a group.
+//! Java-compatible partitioning of record keys, group ids and transactional ids.
 
-/// The partition of `key` among `partitions` (at least 1): murmur2, made positive, modulo.
+/// Returns the partition for `key`: the positive murmur2 hash modulo `partitions` (at least 1).
 pub fn partition_for_key(key: &[u8], partitions: i32) -> i32 {
     (murmur2(key) & 0x7fff_ffff) as i32 % partitions.max(1)
 }
 
-/// The partition of their topic that keeps a group or a transactional id: Java's string hash, made non-negative as Kafka does,
-/// modulo the partitions.
+/// Returns the internal topic partition for a group id or transactional id: Java's string hash, made non-negative as
+/// in Kafka, modulo `partitions`.
 pub fn partition_for_id(id: &str, partitions: i32) -> i32 {
     let hash = id.encode_utf16().fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
     let positive = if hash == i32::MIN { 0 } else { hash.abs() };

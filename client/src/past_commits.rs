@@ -1,4 +1,4 @@
-//! Where a group was at moments of the past, as the log of commits tells it.
+//! Reconstructs a group's past lag from the commits in `__consumer_offsets`.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use protocol::internal::{self, OffsetCommitKey, OffsetCommitValue};
 
 use crate::TopicPartition;
 
-/// The commits of one group, seen from moments.
+/// The committed offsets of one group at a series of sample times.
 #[derive(Debug)]
 pub struct PastCommits {
     group_id: String,
@@ -18,26 +18,26 @@ pub struct PastCommits {
 #[derive(Debug)]
 struct Past {
     now: i64,
-    /// The last commit before each moment and after the one before it. Empty while none was seen: then it was always where
-    /// it is now.
+    /// For each sample time, the last commit since the previous one. Empty if no commit was seen, in which case the
+    /// offset has always been `now`.
     commits: Vec<Option<i64>>,
 }
 
 impl PastCommits {
-    /// Begins with what the group has committed by now. The moments ascend.
+    /// Starts from the group's current committed offsets. `moments_ms` must be ascending.
     pub fn new(group_id: &str, now: BTreeMap<TopicPartition, i64>, moments_ms: Vec<i64>) -> PastCommits {
         let past = |(place, now)| (place, Past { now, commits: Vec::new() });
         PastCommits { group_id: group_id.to_owned(), moments_ms, partitions: now.into_iter().map(past).collect() }
     }
 
-    /// The moments that are asked about.
+    /// The sample times.
     pub fn moments_ms(&self) -> &[i64] {
         &self.moments_ms
     }
 
-    /// Takes a record of `__consumer_offsets`, in the order of the log and from before the first moment on.
+    /// Applies a record of `__consumer_offsets`. Records must be in log order and start before the first sample time.
     pub fn take(&mut self, written_ms: i64, key: &[u8], value: &[u8]) {
-        // Most are of other groups.
+        // Most records belong to other groups, so check the key prefix before decoding.
         let is_ours = key.get(4..).is_some_and(|rest| rest.starts_with(self.group_id.as_bytes()));
         let Some(Ok(key)) = is_ours.then(|| internal::decode::<OffsetCommitKey>(Bytes::copy_from_slice(key))) else {
             return;
@@ -54,8 +54,8 @@ impl PastCommits {
         }
     }
 
-    /// How many records were left to read at each moment, where `end` says how far a partition went then. Nothing of moments
-    /// before all of its first commits: nobody knows where the group was.
+    /// Returns the total lag at each sample time, given each partition's end offset at that time from `end`. The lag
+    /// is `None` until every partition has a known committed offset.
     pub fn lags(&self, end: impl Fn(usize, &TopicPartition) -> Option<i64>) -> Vec<Option<i64>> {
         let mut lags = vec![Some(0); self.moments_ms.len()];
         for (place, past) in &self.partitions {
@@ -96,7 +96,7 @@ mod tests {
             past.take(written_ms, &key, &value);
         }
         past.take(200, b"\0\x02\0\x01g", b"");
-        // Each partition has 100 records more at each moment.
+        // Each partition grows by 100 records between samples.
         let end = |moment: usize, _: &TopicPartition| Some(100 * (moment as i64 + 1));
         assert_eq!(past.lags(end), [90 + 93, 170 + 193, 270 + 293, 350 + 393].map(Some));
     }

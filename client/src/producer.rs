@@ -1,4 +1,4 @@
-//! Sending records: one batch per partition and request.
+//! The producer. Each request carries one batch per partition.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -13,26 +13,26 @@ use protocol::wire::Records;
 use crate::retry::Retries;
 use crate::{ClientError, Cluster, TopicMetadata, TopicPartition};
 
-/// How long a broker may take to make records durable, ms. Below the time that a connection waits for an answer.
+/// The Produce timeout in milliseconds. Must be below the connection's response timeout.
 const TIMEOUT_MS: i32 = 20_000;
-/// The last version that names topics instead of giving their ids.
+/// The last version that identifies topics by name rather than by id.
 const LAST_NAME_VERSION: i16 = 12;
-/// The last version before partitions are added to a transaction by writing to them (KIP-890).
+/// The last version before Produce implicitly adds partitions to the transaction (KIP-890).
 const LAST_VERIFIED_VERSION: i16 = 11;
 
-/// Whom a producer waits for.
+/// The acknowledgment that the producer waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {
-    /// Nobody: a refusal goes unnoticed.
+    /// No acknowledgment; errors go unnoticed.
     None,
-    /// The leader has it.
+    /// The leader has written the batch.
     Leader,
-    /// Every in-sync replica has it; on a single node, the disk.
+    /// All in-sync replicas have the batch; on a single node, it is flushed to disk.
     All,
 }
 
 impl Acks {
-    /// The number that a Produce request carries.
+    /// The `acks` value in a Produce request.
     pub fn on_wire(self) -> i16 {
         match self {
             Acks::None => 0,
@@ -45,22 +45,22 @@ impl Acks {
 /// A record to send.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OutgoingRecord {
-    /// Which records belong together; none for records of their own.
+    /// The record key, if any.
     pub key: Option<Bytes>,
-    /// The payload; none deletes the key on a compacted topic.
+    /// The record value; `None` is a tombstone on a compacted topic.
     pub value: Option<Bytes>,
-    /// Names and values.
+    /// The record headers.
     pub headers: Vec<(String, Option<Bytes>)>,
     /// Milliseconds since 1970-01-01 UTC.
     pub timestamp_ms: i64,
 }
 
-/// Where a batch was written.
+/// The broker's acknowledgment of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Written {
-    /// The offset of its first record; −1 with [`Acks::None`], or when a retry found it written already.
+    /// The offset of the first record; −1 with [`Acks::None`], or if a retry was rejected as a duplicate.
     pub base_offset: i64,
-    /// The broker's time, if the topic takes that; else −1.
+    /// The log append time if the topic uses it, otherwise −1.
     pub log_append_time_ms: i64,
 }
 
@@ -71,18 +71,18 @@ pub struct Producer {
     codec: Codec,
     identity: Option<Identity>,
     transactions: Option<InTransactions>,
-    /// Why records were left out since somebody last asked for some to be written.
+    /// Errors for the oversized records skipped by the last `send_all`.
     refused: Vec<ClientError>,
 }
 
-/// How everything that a producer writes is part of a transaction.
+/// The transaction settings of a transactional producer.
 pub(crate) struct InTransactions {
     pub(crate) id: String,
-    /// Whether the broker adds the partitions; else somebody has done so before.
+    /// Whether Produce adds partitions to the transaction implicitly. If not, the caller must add them first.
     pub(crate) adds_by_writing: bool,
 }
 
-/// What makes retries harmless (KIP-98): the broker knows the sequence number that comes next.
+/// The idempotent producer state (KIP-98): producer id, epoch and next sequence numbers.
 pub(crate) struct Identity {
     producer_id: i64,
     epoch: i16,
@@ -95,20 +95,16 @@ impl Identity {
     }
 }
 
-/// Records of one partition that are still to be written. Several slices when a batch was too large.
+/// Unsent records by partition. A partition has several slices after an oversized batch was split.
 type Pending<'r> = BTreeMap<i32, VecDeque<&'r [OutgoingRecord]>>;
 
 impl Producer {
-    /// A producer that compresses with `codec` and waits for `acks`. After a lost connection it sends again, and so a
-    /// batch may be written twice.
+    /// Creates a non-idempotent producer. It resends after a connection error, so a batch may be written twice.
     pub fn new(cluster: &Cluster, acks: Acks, codec: Codec) -> Producer {
         Producer { cluster: cluster.clone(), acks, codec, identity: None, transactions: None, refused: Vec::new() }
     }
 
-    /// A producer of which each batch is written once, whatever happens to connections; waits for all replicas.
-    ///
-    /// # Errors
-    /// [`ClientError`], after retries.
+    /// Creates an idempotent producer with acks=all, whose retries do not write duplicates.
     pub async fn idempotent(cluster: &Cluster, codec: Codec) -> Result<Producer, ClientError> {
         let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
         let mut retries = Retries::default();
@@ -145,20 +141,20 @@ impl Producer {
         self.transactions.as_ref().is_some_and(|transactions| transactions.adds_by_writing)
     }
 
-    /// The producer id and epoch; −1 without one.
+    /// The producer id and epoch; both −1 if the producer is not idempotent.
     pub(crate) fn identity(&self) -> (i64, i16) {
         self.identity.as_ref().map_or((-1, -1), |identity| (identity.producer_id, identity.epoch))
     }
 
-    /// Goes on as this one, whose sequences begin at 0.
+    /// Switches to a new producer id or epoch, whose sequence numbers start at 0.
     pub(crate) fn identify(&mut self, identity: Identity) {
         self.identity = Some(identity);
     }
 
-    /// Sends `records` to one partition, as one batch unless it is larger than the topic allows.
+    /// Sends `records` to one partition as a single batch, splitting it if it exceeds the topic's size limit.
     ///
     /// # Errors
-    /// As [`Producer::send_all`].
+    /// See [`Producer::send_all`].
     pub async fn send(
         &mut self,
         topic: &str,
@@ -170,7 +166,7 @@ impl Producer {
         Ok(written.get(&partition).copied().unwrap_or(nothing))
     }
 
-    /// Sends records to several partitions, each named once. Answers where the first batch of each was written.
+    /// Sends records to several distinct partitions. Returns the acknowledgment of each partition's first batch.
     ///
     /// # Errors
     /// [`ClientError`], after retries with fresh metadata. Some of the records may have been written.
@@ -199,15 +195,15 @@ impl Producer {
         if self.refused.is_empty() { Ok(written) } else { Err(self.refused.remove(0)) }
     }
 
-    /// Why [`Producer::send_all`] left out more records than the one that it told of.
+    /// Drains the errors for records that [`Producer::send_all`] skipped, other than the error that it returned.
     pub fn further_refusals(&mut self) -> impl Iterator<Item = ClientError> {
         self.refused.drain(..)
     }
 
-    /// Sends a batch that is built already, once.
+    /// Sends an already encoded batch without retrying.
     ///
     /// # Errors
-    /// [`ClientError`]. After a lost connection it is unknown whether the batch was written.
+    /// After a connection error, the batch may or may not have been written.
     pub async fn send_batch(&self, topic: &str, partition: i32, batch: Bytes) -> Result<Written, ClientError> {
         let topic = self.cluster.known_topic(topic).await?;
         let mut answers = self.exchange(&topic, topic.leader(partition)?, vec![(partition, batch)]).await?;
@@ -215,7 +211,7 @@ impl Producer {
         answers.remove(&partition).unwrap_or_else(silent)
     }
 
-    /// Sends the next batch of each partition to its leader, and takes what was written off `pending`.
+    /// Sends the next batch of each partition to its leader and removes acknowledged batches from `pending`.
     async fn send_round(
         &mut self,
         topic: &str,
@@ -234,7 +230,7 @@ impl Producer {
             for (partition, result) in self.exchange(&topic, leader, batches).await? {
                 let place = TopicPartition::new(Arc::clone(&topic.name), partition);
                 if let Err(error) = self.settle(&place, result, pending, written) {
-                    // A final error must not hide behind one that is tried again.
+                    // A fatal error takes precedence over a retriable one.
                     if failure.as_ref().is_none_or(ClientError::is_retriable) {
                         failure = Some(error);
                     }
@@ -265,7 +261,7 @@ impl Producer {
                 slices.push_front(first);
                 return Ok(());
             }
-            // One record that is too large keeps none of the others from being written.
+            // Skip a single oversized record, so that the remaining records are still written.
             Err(error) if code == Some(ErrorCode::MESSAGE_TOO_LARGE) && self.transactions.is_none() => {
                 self.refused.push(error);
                 if slices.is_empty() {
@@ -308,7 +304,7 @@ impl Producer {
         builder.build().freeze()
     }
 
-    /// One request to one broker; the answer says for each partition how it went.
+    /// Sends one Produce request to a broker and returns the result for each partition.
     async fn exchange(
         &self,
         topic: &TopicMetadata,

@@ -1,30 +1,30 @@
-//! Trying again, a bounded number of times.
+//! Bounded retries with exponential backoff.
 
 use std::time::Duration;
 
 use crate::ClientError;
 
-/// Attempts after the first. With the pauses below they take seven seconds, in which a broker restarts.
+/// The maximum number of retries. The backoffs add up to about seven seconds, enough for a broker restart.
 const RETRIES_MAX: u32 = 10;
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
-/// How often something failed in a row.
+/// Counts consecutive failures.
 #[derive(Debug, Default)]
 pub struct Retries {
     failures: u32,
 }
 
 impl Retries {
-    /// Forgets the failures after a success.
+    /// Resets the count after a success.
     pub(crate) fn reset(&mut self) {
         self.failures = 0;
     }
 
-    /// Takes note of a failure and waits until the next attempt.
+    /// Records a failure and sleeps for the backoff.
     ///
     /// # Errors
-    /// The failure itself, when it is not retriable or the last of too many.
+    /// Returns `failure` if it is not retriable or the retries are exhausted.
     pub async fn after(&mut self, failure: ClientError) -> Result<(), ClientError> {
         if !failure.is_retriable() {
             return Err(failure);
@@ -32,24 +32,21 @@ impl Retries {
         self.after_any(failure).await
     }
 
-    /// The same for a failure that the caller knows how to mend, though it is not retriable as it stands.
-    ///
-    /// # Errors
-    /// The failure itself, when it is the last of too many.
+    /// Like `after`, but also retries a non-retriable error that the caller can recover from.
     pub(crate) async fn after_any(&mut self, failure: ClientError) -> Result<(), ClientError> {
         if self.failures == RETRIES_MAX {
             return Err(failure);
         }
         tracing::debug!(error = %failure, attempt = self.failures + 1, "request failed; retrying");
         let pause = pause(self.failures);
-        // Counted first: whoever asked may give up during the pause and come again.
+        // Count first: the caller may be cancelled during the backoff and call again.
         self.failures += 1;
         tokio::time::sleep(pause).await;
         Ok(())
     }
 }
 
-/// Doubles with each failure up to a limit.
+/// Returns the backoff, which doubles with each failure up to a limit.
 fn pause(failures: u32) -> Duration {
     FIRST_PAUSE.saturating_mul(1 << failures.min(16)).min(LONGEST_PAUSE)
 }

@@ -1,4 +1,4 @@
-//! The way to a broker: TCP, and TLS in it where that is wanted.
+//! The transport to a broker: TCP with optional TLS.
 
 use std::io::{self, BufRead, Read, Write};
 use std::sync::Arc;
@@ -19,12 +19,12 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use crate::ClientError;
 use crate::login::Opening;
 
-/// How long to wait for a TCP connection, and for TLS in it.
+/// The timeout for the TCP connection, and separately for the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Tls = Box<TlsStream<TcpStream>>;
 
-/// An open connection for whoever cuts and counts frames himself: what can be read or written at once, and when.
+/// An open connection with non-blocking, readiness-based I/O, for callers that do their own framing.
 pub struct Socket(Stream);
 
 enum Stream {
@@ -32,23 +32,21 @@ enum Stream {
     Tls(Tls),
 }
 
-/// The writing half of a connection.
+/// The write half of a connection.
 pub(crate) enum Outgoing {
     Plain(OwnedWriteHalf),
     Tls(WriteHalf<Tls>),
 }
 
-/// The reading half.
+/// The read half of a connection.
 pub(crate) enum Incoming {
     Plain(OwnedReadHalf),
     Tls(ReadHalf<Tls>),
 }
 
 impl Socket {
-    /// Connects to `host:port`, and logs in if `security` says so. The session may end: see the second of the answer.
-    ///
-    /// # Errors
-    /// [`ClientError`].
+    /// Connects to `host:port` and authenticates as configured in `security`. Also returns the SASL session lifetime,
+    /// if limited.
     pub async fn open(
         address: &str,
         client_id: &str,
@@ -59,13 +57,13 @@ impl Socket {
             return Ok((socket, None));
         }
         let mut opening = Opening::new(socket, address, client_id);
-        // Only with the first answer it is certain that a broker takes our certificate.
+        // Only the first response confirms that the broker accepted the client certificate.
         let versions = opening.negotiate().await?;
         let session = opening.log_in(security, &versions).await?;
         Ok((opening.into_socket().0, session))
     }
 
-    /// Connects, and makes it safe where that is wanted. Nobody has logged in then.
+    /// Connects and performs the TLS handshake if configured, but not SASL.
     pub(crate) async fn connect(address: &str, security: &ClientSecurity) -> Result<Socket, ClientError> {
         let late = |reason| ClientError::NoAnswer { address: address.into(), reason };
         let tcp = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
@@ -82,7 +80,7 @@ impl Socket {
         Ok(Socket(Stream::Tls(Box::new(stream.map_err(|error| broken(address, error))?))))
     }
 
-    /// The certificate that the broker has shown, as DER; none without TLS.
+    /// The broker's certificate in DER; `None` without TLS.
     pub fn peer_certificate(&self) -> Option<&[u8]> {
         match &self.0 {
             Stream::Plain(_) => None,
@@ -103,7 +101,7 @@ impl Socket {
         }
     }
 
-    /// Writes a frame and reads the next one, of at most `max_bytes`, without its length.
+    /// Writes a frame and reads the next one, of at most `max_bytes`. The result excludes the length prefix.
     pub(crate) async fn exchange(&mut self, frame: &[u8], max_bytes: usize) -> io::Result<Vec<u8>> {
         match &mut self.0 {
             Stream::Plain(stream) => exchange(stream, frame, max_bytes).await,
@@ -111,12 +109,9 @@ impl Socket {
         }
     }
 
-    /// Whether there may be something to read.
-    ///
-    /// # Errors
-    /// When the connection is broken.
+    /// Polls for read readiness. Fails if the connection is broken.
     pub fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // What TLS still holds back has to leave before an answer to it can come.
+        // Flush buffered TLS data first, or the response to it will never arrive.
         if let Stream::Tls(stream) = &self.0
             && stream.get_ref().1.wants_write()
             && let Poll::Ready(Err(error)) = self.poll_writable(context)
@@ -126,10 +121,7 @@ impl Socket {
         self.tcp().poll_read_ready(context)
     }
 
-    /// Whether there may be room to write.
-    ///
-    /// # Errors
-    /// When the connection is broken.
+    /// Polls for write readiness. Fails if the connection is broken.
     pub fn poll_writable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while let Stream::Tls(stream) = &mut self.0 {
             let (tcp, session) = stream.get_mut();
@@ -141,10 +133,10 @@ impl Socket {
         self.tcp().poll_write_ready(context)
     }
 
-    /// Writes what can be written at once; answers how many bytes that was.
+    /// Writes without blocking and returns the number of bytes accepted.
     ///
     /// # Errors
-    /// `WouldBlock` when there is no room; any other when the connection is broken.
+    /// `WouldBlock` if the send buffer is full; any other error means that the connection is broken.
     pub fn try_write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let stream = match &mut self.0 {
             Stream::Plain(stream) => return stream.try_write(bytes),
@@ -159,10 +151,10 @@ impl Socket {
         Ok(taken)
     }
 
-    /// Reads what is there; answers how many bytes that was, 0 at the end.
+    /// Reads without blocking and returns the number of bytes read, or 0 at end of stream.
     ///
     /// # Errors
-    /// `WouldBlock` when nothing is there; any other when the connection is broken.
+    /// `WouldBlock` if no data is available; any other error means that the connection is broken.
     pub fn try_read(&mut self, buffer: &mut BytesMut) -> io::Result<usize> {
         let stream = match &mut self.0 {
             Stream::Plain(stream) => return stream.try_read_buf(buffer),
@@ -174,10 +166,10 @@ impl Socket {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 taken => return taken,
             }
-            // At the end of the stream the next look into the session says so.
+            // On end of stream, the next iteration's read from the session reports it.
             session.read_tls(&mut Ready(tcp))?;
             if let Err(error) = session.process_new_packets() {
-                // Sends the fatal alert if there is room. The first error is the one to report.
+                // Try to send the fatal alert, but report the original error.
                 let _ = push(tcp, session);
                 return Err(io::Error::other(error));
             }
@@ -200,7 +192,7 @@ impl Outgoing {
         }
     }
 
-    /// Sees to it that everything leaves.
+    /// Flushes buffered TLS data.
     pub(crate) async fn flush(&mut self) -> io::Result<()> {
         match self {
             Outgoing::Plain(_) => Ok(()),
@@ -209,7 +201,7 @@ impl Outgoing {
     }
 }
 
-/// A socket as blocking code sees it that is never made to wait.
+/// Adapts a socket to `Read` and `Write` without blocking.
 struct Ready<'a>(&'a TcpStream);
 
 impl Read for Ready<'_> {
@@ -228,7 +220,7 @@ impl Write for Ready<'_> {
     }
 }
 
-/// Sends what TLS holds back; answers whether that was everything.
+/// Writes buffered TLS data. Returns whether all of it was written.
 fn push(tcp: &TcpStream, session: &mut rustls::ClientConnection) -> io::Result<bool> {
     while session.wants_write() {
         match session.write_tls(&mut Ready(tcp)) {
@@ -240,7 +232,7 @@ fn push(tcp: &TcpStream, session: &mut rustls::ClientConnection) -> io::Result<b
     Ok(true)
 }
 
-/// Takes all that is deciphered; answers how much that was, 0 at the end.
+/// Moves all decrypted data into `buffer`. Returns the byte count, or 0 at end of stream.
 fn take(session: &mut rustls::ClientConnection, buffer: &mut BytesMut) -> io::Result<usize> {
     let before = buffer.len();
     let mut reader = session.reader();
@@ -250,7 +242,7 @@ fn take(session: &mut rustls::ClientConnection, buffer: &mut BytesMut) -> io::Re
                 buffer.extend_from_slice(chunk);
                 chunk.len()
             }
-            // Whatever it is, the next look says it again.
+            // Return the data first; the next call reports the error again.
             Err(_) if buffer.len() > before => 0,
             Err(error) => return Err(error),
         };
@@ -277,11 +269,11 @@ async fn exchange(
     Ok(answer)
 }
 
-/// What an error of a socket means.
+/// Converts a socket error to a `ClientError`.
 pub(crate) fn broken(address: &str, source: io::Error) -> ClientError {
     match source.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
         Some(error) => ClientError::Tls { address: address.into(), reason: explain_tls(error) },
-        // The library says that it is no socket address, which helps nobody.
+        // The standard library's "invalid socket address" message is not helpful.
         None if source.kind() == io::ErrorKind::InvalidInput => ClientError::Io {
             address: address.into(),
             source: io::Error::new(source.kind(), "not a valid host:port address"),
@@ -290,7 +282,7 @@ pub(crate) fn broken(address: &str, source: io::Error) -> ClientError {
     }
 }
 
-/// The name or address in `host:port`, as a certificate would have it.
+/// Returns the host of `host:port` as it appears in a certificate, without brackets or IPv6 zone.
 pub(crate) fn host_of(address: &str) -> &str {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']');

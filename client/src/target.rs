@@ -1,4 +1,4 @@
-//! Which cluster somebody means, before there is a connection to it.
+//! The connection settings for a cluster.
 
 use std::sync::Arc;
 
@@ -6,26 +6,26 @@ use security::ClientSecurity;
 
 use crate::{ClientError, Cluster};
 
-/// Where a cluster is, and how it lets us in.
+/// A cluster's bootstrap servers and security settings.
 #[derive(Clone)]
 pub struct Target {
-    /// `host:port`, or several with commas between them.
+    /// A comma-separated list of `host:port` addresses.
     pub bootstrap: String,
-    /// For every connection.
+    /// The TLS and SASL settings of all connections.
     pub security: Arc<ClientSecurity>,
 }
 
 impl Target {
-    /// Connects to it, with connections of its own each time.
+    /// Connects to the cluster. Each call opens its own connections.
     ///
     /// # Errors
-    /// As [`Cluster::connect_as`].
+    /// See [`Cluster::connect_as`].
     pub async fn connect(&self, client_id: &str) -> Result<Cluster, ClientError> {
         Cluster::connect_as(&self.bootstrap, client_id, Arc::clone(&self.security)).await
     }
 }
 
-/// In the clear.
+/// Uses plaintext.
 impl From<&str> for Target {
     fn from(bootstrap: &str) -> Target {
         Target { bootstrap: bootstrap.into(), security: ClientSecurity::plaintext() }

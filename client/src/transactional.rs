@@ -1,4 +1,4 @@
-//! Records that count together or not at all (KIP-98).
+//! The transactional producer (KIP-98).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,33 +13,31 @@ use crate::producer::{Identity, InTransactions};
 use crate::retry::Retries;
 use crate::{ClientError, Cluster, Connection, OutgoingRecord, Producer, TopicPartition, Written};
 
-/// Since these versions a partition is added by writing to it, and each transaction has an epoch of its own (KIP-890).
+/// The Produce and EndTxn versions from which Produce adds partitions implicitly and each transaction bumps the epoch
+/// (KIP-890).
 const ADDS_BY_WRITING: (i16, i16) = (12, 5);
-/// The last AddPartitionsToTxn of clients; later versions are between brokers.
+/// The last AddPartitionsToTxn version for clients; later versions are inter-broker only.
 const LAST_ADD_VERSION: i16 = 3;
 
-/// Writes transactions, one after the other: each begins with the first record that is sent after the last has ended.
+/// Writes one transaction at a time. A transaction begins with the first record sent after the previous one ends.
 pub struct TransactionalProducer {
     coordinator: Coordinator,
     producer: Producer,
-    /// What the transaction has records in; none of them when it has not begun.
+    /// The partitions in the current transaction; empty if none is open.
     partitions: BTreeSet<TopicPartition>,
 }
 
-/// Whoever coordinates the transactions of an id.
+/// A handle to the transaction coordinator of a transactional id.
 struct Coordinator {
     cluster: Cluster,
     id: String,
-    /// None until it is known, and after it has failed.
+    /// `None` until the coordinator is discovered, and after a failure.
     connection: Option<Arc<Connection>>,
 }
 
 impl TransactionalProducer {
-    /// Becomes the producer of this transactional id. Whoever was it before can do nothing more, and what it began is aborted;
-    /// so is a transaction of this one that stays open for longer than `timeout`.
-    ///
-    /// # Errors
-    /// [`ClientError`], after retries.
+    /// Initializes the transactional id, which fences the previous producer and aborts its open transaction. The
+    /// coordinator also aborts any transaction that stays open longer than `timeout`.
     pub async fn new(
         cluster: &Cluster,
         codec: Codec,
@@ -68,7 +66,7 @@ impl TransactionalProducer {
     /// Sends `records` to one partition as part of the transaction.
     ///
     /// # Errors
-    /// [`ClientError`], after retries. The transaction can only be aborted then.
+    /// [`ClientError`], after retries. The transaction must then be aborted.
     pub async fn send(
         &mut self,
         topic: &str,
@@ -85,10 +83,10 @@ impl TransactionalProducer {
         self.producer.send(topic, partition, records).await
     }
 
-    /// Ends the transaction, with its records or without them. Does nothing when it has not begun.
+    /// Commits or aborts the transaction. Does nothing if no transaction is open.
     ///
     /// # Errors
-    /// [`ClientError`], after retries; after a lost connection it is unknown whether it has ended.
+    /// [`ClientError`], after retries. After a connection error, the outcome is unknown.
     pub async fn end(&mut self, committed: bool) -> Result<(), ClientError> {
         if self.partitions.is_empty() {
             return Ok(());
@@ -126,7 +124,7 @@ impl TransactionalProducer {
 }
 
 impl Coordinator {
-    /// Asks, again while it is busy or another broker has become the coordinator.
+    /// Sends a request, retrying if the coordinator is busy or has moved.
     async fn ask<R: Request>(
         &mut self,
         request: &R,

@@ -1,5 +1,5 @@
-//! When the next records were written that somebody has still to read: as precisely as the heads of their batches tell, and
-//! for a few requests and bytes.
+//! Finds the timestamp of the next unread record of each partition. Only batch headers are parsed, which limits
+//! precision but keeps the number of requests and bytes low.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,16 +11,16 @@ use protocol::records::Batch;
 use crate::fetch::LAST_NAME_VERSION;
 use crate::{ClientError, Cluster, TopicPartition};
 
-/// Asked of each partition at first. Where nothing comes, the next batch is longer, and more is asked for.
+/// The initial fetch size per partition. It grows each round, for partitions whose next batch did not fit.
 const FIRST_BYTES: i32 = 4096;
 const GROWTH: i32 = 8;
-/// Of one answer.
+/// The maximum size of one response.
 const ANSWER_MAX_BYTES: i32 = 4 << 20;
 
-/// What one broker is asked, and what it has said so far.
+/// The state of a timestamp lookup at one broker.
 #[derive(Debug)]
 pub struct Unread {
-    /// The ids of topics, zero where they are not known, with the offset of each partition.
+    /// The unresolved partitions by topic: the topic id (zero if unknown) and each partition's offset.
     left: BTreeMap<Arc<str>, (Uuid, BTreeMap<i32, i64>)>,
     partition_max_bytes: i32,
     written_ms: BTreeMap<TopicPartition, i64>,
@@ -33,13 +33,13 @@ impl Default for Unread {
 }
 
 impl Unread {
-    /// Adds a partition that the broker leads, and the offset of the next record there.
+    /// Adds a partition that the broker leads, with the offset of its next unread record.
     pub fn add(&mut self, place: &TopicPartition, topic_id: Uuid, offset: i64) {
         let topic = self.left.entry(Arc::clone(&place.topic)).or_insert_with(|| (topic_id, BTreeMap::new()));
         topic.1.insert(place.partition, offset);
     }
 
-    /// What to ask the broker next; nothing when it has said all that it can.
+    /// Returns the next request to send, or `None` when the lookup is complete.
     pub fn request(&self) -> Option<FetchRequest> {
         let partition = |(partition, offset): (&i32, &i64)| FetchPartition {
             partition: *partition,
@@ -56,7 +56,7 @@ impl Unread {
         (!topics.is_empty()).then(|| FetchRequest { max_bytes: ANSWER_MAX_BYTES, topics, ..Default::default() })
     }
 
-    /// Takes the answer to that.
+    /// Processes the response to the last request.
     pub fn take(&mut self, answer: FetchResponse) {
         let names: BTreeMap<Uuid, Arc<str>> = self.left.iter().map(|(name, (id, _))| (*id, Arc::clone(name))).collect();
         let mut is_further = false;
@@ -77,31 +77,28 @@ impl Unread {
             }
         }
         self.left.retain(|_, (_, offsets)| !offsets.is_empty());
-        // One batch comes in any case, however long it is. If none came, there is none.
+        // The broker always returns at least one batch, regardless of size. If it returned none, no records are left.
         if !is_further {
             self.left.clear();
         }
         self.partition_max_bytes = self.partition_max_bytes.saturating_mul(GROWTH).min(ANSWER_MAX_BYTES);
     }
 
-    /// What was found, ms since 1970-01-01 UTC. Partitions without a next record, and those that may not be read, are left
-    /// out.
+    /// Returns the timestamps as Unix time in milliseconds. Partitions that have no next record or cannot be read are
+    /// omitted.
     pub fn written_ms(self) -> BTreeMap<TopicPartition, i64> {
         self.written_ms
     }
 }
 
-/// When the batch was written that has the record at `offset`, or the next one.
+/// Returns a timestamp of the batch that contains `offset`, or of the following batch.
 fn written_ms(data: &PartitionData, offset: i64) -> Option<i64> {
     let (batch, _) = Batch::parse_header(data.records.as_ref()?.chunks().first()?).ok()?;
     Some(if batch.base_offset() >= offset { batch.base_timestamp() } else { batch.max_timestamp() })
 }
 
-/// When the records at these offsets were written, or the next ones there are, in ms since 1970-01-01 UTC; as
-/// [`Unread::written_ms`].
-///
-/// # Errors
-/// When a broker does not answer.
+/// Returns the timestamp of the first record at or after each offset; see [`Unread::written_ms`]. Fails if a broker is
+/// unreachable.
 pub async fn written_at(
     cluster: &Cluster,
     offsets: &BTreeMap<TopicPartition, i64>,
@@ -111,7 +108,7 @@ pub async fn written_at(
     for (place, offset) in offsets {
         let topic = cluster.known_topic(&place.topic).await?;
         has_ids &= !topic.id.is_zero();
-        // Where nobody leads, nothing can be read.
+        // Skip partitions without a leader.
         if let Ok(leader) = topic.leader(place.partition) {
             brokers.entry(leader).or_default().add(place, topic.id, *offset);
         }
@@ -138,7 +135,7 @@ mod tests {
 
     use super::*;
 
-    /// What a broker answers that has these batches, each at the offset of its partition.
+    /// Builds the response of a broker that has these batches at the requested offsets.
     fn answer(request: &FetchRequest, batches: &BTreeMap<i32, Bytes>) -> FetchResponse {
         let mut is_first = true;
         let mut data = |asked: &FetchPartition| {
@@ -166,7 +163,7 @@ mod tests {
             builder.append(7500 + base, None, None, &[]);
             Bytes::from(builder.build())
         };
-        // Nothing is in 3, and 9 refuses.
+        // Partition 3 is empty, and partition 9 returns an error.
         let batches =
             BTreeMap::from([(0, batch(100_000, 5)), (1, batch(10, 5)), (2, batch(20_000, 4)), (4, batch(100_000, 5))]);
         let mut unread = Unread::default();
@@ -179,7 +176,7 @@ mod tests {
             rounds += 1;
         }
         let found: Vec<(i32, i64)> = unread.written_ms().iter().map(|(place, ms)| (place.partition, *ms)).collect();
-        // The batch of 2 began before, so that it is the time of its last record.
+        // The batch of partition 2 starts before the offset, so its max timestamp is used.
         assert_eq!(found, [(0, 7005), (1, 7005), (2, 7504), (4, 7005)]);
         assert_eq!(rounds, 4);
     }

@@ -1,11 +1,11 @@
-//! What a broker serves, as it says itself.
+//! The API versions that a broker advertises.
 
 use std::collections::BTreeMap;
 
 use protocol::api::Request;
 use protocol::messages::ApiVersionsResponse;
 
-/// The first and the last version of each API, by its key.
+/// The minimum and maximum version by API key.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Versions(BTreeMap<i16, (i16, i16)>);
 
@@ -14,7 +14,7 @@ impl Versions {
         Versions(answer.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect())
     }
 
-    /// The newest version of an API, no newer than `newest`, that both sides know.
+    /// Returns the highest version of an API, up to `newest`, that both sides support.
     pub(crate) fn up_to<R: Request>(&self, newest: i16) -> Option<i16> {
         let (min, max) = *self.0.get(&R::KEY)?;
         let version = max.min(*R::VERSIONS.end()).min(newest);

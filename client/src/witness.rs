@@ -1,4 +1,4 @@
-//! What a server shows of itself to somebody who does not trust it yet: for telling why not.
+//! Retrieves an untrusted server's certificate chain, to diagnose TLS failures.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -13,8 +13,8 @@ use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, Signature
 
 use crate::socket::host_of;
 
-/// The certificates that the server at `host:port` shows, its own first, as DER; none when it shows none in this time. The
-/// handshake ends there, so nothing is ever said to whom nobody has checked.
+/// Returns the DER certificate chain of the server at `host:port`, leaf first, or an empty list if none arrives within
+/// `limit`. The handshake is then aborted, so no data is sent to the unverified server.
 pub async fn shown_certificates(address: &str, limit: Duration) -> Vec<Vec<u8>> {
     let witness = Arc::new(Witness { seen: Mutex::default(), provider: Arc::new(provider()) });
     let _ = timeout(limit, shake_hands(address, &witness)).await;
@@ -38,7 +38,7 @@ async fn shake_hands(address: &str, witness: &Arc<Witness>) -> Option<()> {
     TlsConnector::from(Arc::new(config)).connect(name, stream).await.ok().map(drop)
 }
 
-/// Remembers what it is asked to trust, and trusts nothing.
+/// A verifier that records the certificate chain and always rejects it.
 #[derive(Debug)]
 struct Witness {
     seen: Mutex<Vec<Vec<u8>>>,

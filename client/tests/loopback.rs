@@ -1,4 +1,4 @@
-//! The client against a broker that says what each test tells it to.
+//! Tests the client against a scripted mock broker.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -27,15 +27,15 @@ use security::ClientSecurity;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// What the broker does with a request.
+/// The mock broker's reaction to a request.
 enum Reply {
     Answer(Vec<Bytes>),
-    /// Keeps the request, as one that is parked.
+    /// Sends no response, as for a delayed request.
     Silence,
     Hangup,
 }
 
-/// A request as it came in.
+/// A received request.
 struct Call {
     header: RequestHeader,
     body: Bytes,
@@ -53,8 +53,8 @@ impl Call {
         Reply::Answer(encode_response(api_key, api_version, correlation_id, message))
     }
 
-    /// Answers ApiVersions and Metadata as a broker that has topic `t` with one partition, and leaves the rest to
-    /// `others`.
+    /// Responds to ApiVersions and Metadata as a broker with a single-partition topic `t`, and passes other requests
+    /// to `others`.
     fn answer_or(&self, others: impl FnOnce(&Call) -> Reply) -> Reply {
         match self.header.api_key {
             ApiVersionsRequest::KEY => self.answer(&versions()),
@@ -64,7 +64,7 @@ impl Call {
     }
 }
 
-/// Serves every connection with `script` until the test's runtime ends. Answers the address.
+/// Serves every connection with `script` until the test's runtime ends. Returns the address.
 async fn broker(script: impl FnMut(&Call) -> Reply + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -122,7 +122,7 @@ fn record(value: &str) -> OutgoingRecord {
     OutgoingRecord { value: Some(value.to_string().into()), ..Default::default() }
 }
 
-/// How many records the batch of a produce request has, and the sequence number of the first.
+/// Returns the record count and base sequence of the batch in a Produce request.
 fn batch_of(call: &Call) -> (i32, i32) {
     let request: ProduceRequest = call.decode();
     let bytes = request.topic_data[0].partition_data[0].records.clone().unwrap().into_bytes();
@@ -138,7 +138,7 @@ async fn an_old_broker_is_asked_for_its_versions_in_version_0() {
         seen.lock().unwrap().push(call.header.api_version);
         let code = if call.header.api_version > 0 { ErrorCode::UNSUPPORTED_VERSION } else { ErrorCode::NONE };
         let answer = ApiVersionsResponse { error_code: code, ..versions() };
-        // In version 0, whatever was asked.
+        // Always respond in version 0.
         let id = call.header.correlation_id;
         Reply::Answer(encode_response(ApiVersionsRequest::KEY, 0, id, &answer))
     })
@@ -156,7 +156,7 @@ async fn answers_find_whoever_asked() {
     let mut waiting = VecDeque::new();
     let address = broker(move |call| {
         call.answer_or(|call| {
-            // Keeps the first and answers both at once when the second comes, the other way around.
+            // Hold the first response, then send both in reverse order when the second request arrives.
             let asked: ListOffsetsRequest = call.decode();
             let answer = ListOffsetsResponse { throttle_time_ms: asked.replica_id, ..Default::default() };
             let Reply::Answer(chunks) = call.answer(&answer) else { unreachable!() };
@@ -267,7 +267,7 @@ async fn the_bootstrap_list_is_tried_to_its_end() {
     assert!(matches!(Cluster::connect(" , ", "test").await, Err(ClientError::NoBroker { .. })));
 }
 
-/// As a file of properties has it that people give to Kafka's tools.
+/// SASL/PLAIN settings, as in a client properties file for Kafka's tools.
 fn alice() -> Arc<ClientSecurity> {
     let login =
         "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"alice\" password=\"secret\";";
@@ -300,7 +300,7 @@ async fn a_login_is_renewed_before_its_end_and_what_is_under_way_goes_on() {
             _ => call.answer_or(|call| call.answer(&ListOffsetsResponse::default())),
         };
         let Reply::Answer(chunks) = reply else { unreachable!() };
-        // The first question after the login is parked until somebody wants to know more.
+        // Hold the ListOffsets response until the next request arrives.
         kept.extend(chunks);
         if key == ListOffsetsRequest::KEY { Reply::Silence } else { Reply::Answer(std::mem::take(&mut kept)) }
     })

@@ -1,4 +1,4 @@
-//! The client's connections over TLS, against a server that says which versions it knows, and then sends back what it gets.
+//! Tests the client's TLS connections against a server that responds to ApiVersions and then echoes its input.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -16,10 +16,10 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-/// More than any buffer on the way holds.
+/// Larger than any buffer along the path.
 const MUCH: usize = 5 << 20;
 
-/// A server whose certificate has this name, and the certificate of who signed it.
+/// Starts an echo server with a certificate for `name`. Returns its address and the CA certificate.
 async fn echo(name: &str) -> (String, String) {
     let authority = Authority::create("test", 1).unwrap();
     let issued = authority.issue("server", &[name.to_owned()], 1).unwrap();
@@ -49,7 +49,7 @@ async fn echo(name: &str) -> (String, String) {
     (address, authority.certificate_pem().to_owned())
 }
 
-/// Answers the client's first request, which is about versions.
+/// Responds to the client's initial ApiVersions request.
 async fn greet(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<()> {
     let mut request = vec![0; usize::try_from(stream.read_i32().await?).unwrap()];
     stream.read_exact(&mut request).await?;

@@ -1,15 +1,16 @@
-//! Certificates: whose they are, and for how long.
+//! Health check of TLS certificate expiry.
 
 use security::CertificateFacts;
 
 use super::Finding;
 
 const CHECK: &str = "tls";
-/// One that ends so soon is warned of, in seconds.
+/// A certificate that expires within this many seconds produces a warning.
 const SOON: i64 = 14 * DAY;
 const DAY: i64 = 86_400;
 
-/// Whether a certificate holds for a while yet. `whose` says where it was seen; now is in seconds since 1970.
+/// Checks whether a certificate has expired or expires soon. `whose` describes where it was seen; `now_seconds` is
+/// Unix time.
 #[must_use]
 pub fn certificate(whose: &str, facts: &CertificateFacts, now_seconds: i64) -> Finding {
     let what = format!("{whose}; {}", describe_certificate(facts, now_seconds));
@@ -24,7 +25,7 @@ pub fn certificate(whose: &str, facts: &CertificateFacts, now_seconds: i64) -> F
     }
 }
 
-/// A certificate in words.
+/// Describes a certificate's host names, issuer and expiry.
 #[must_use]
 pub fn describe_certificate(facts: &CertificateFacts, now_seconds: i64) -> String {
     let names = if facts.names.is_empty() { "no host names".into() } else { facts.names.join(", ") };

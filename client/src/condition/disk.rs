@@ -1,4 +1,4 @@
-//! The disks of brokers: whether they work, and how full they are.
+//! Health check of the brokers' log directories.
 
 use protocol::ErrorCode;
 use protocol::messages::describe_log_dirs::DescribeLogDirsResult;
@@ -6,13 +6,13 @@ use protocol::messages::describe_log_dirs::DescribeLogDirsResult;
 use super::Finding;
 
 const CHECK: &str = "disk";
-/// Free room in percent of the volume, below which there is a warning, and below which it is as good as full unless
-/// what is left is much by itself.
+/// Free space thresholds, in percent of the volume. The check fails only if free space is also below
+/// `ROOM_FAIL_BYTES`.
 const ROOM_WARN_PERCENT: i64 = 15;
 const ROOM_FAIL_PERCENT: i64 = 3;
 const ROOM_FAIL_BYTES: u64 = 2 << 30;
 
-/// Whether a log directory of a broker works, and how full its volume is.
+/// Checks that a log directory is online and that its volume has enough free space.
 #[must_use]
 pub fn log_dir(broker_id: i32, directory: &DescribeLogDirsResult) -> Finding {
     let what = format!("broker {broker_id}: {}", directory.log_dir);
@@ -35,7 +35,7 @@ pub fn log_dir(broker_id: i32, directory: &DescribeLogDirsResult) -> Finding {
     }
 }
 
-/// Bytes, as people read them.
+/// Formats a byte count with binary units.
 #[must_use]
 pub fn size(bytes: u64) -> String {
     let (mut value, mut unit) = (bytes as f64, "bytes");

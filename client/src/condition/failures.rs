@@ -1,4 +1,4 @@
-//! What is lost or stops if one node fails, for each node of a cluster.
+//! Single-node failure analysis: the data or availability that the failure of each node would cost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,32 +10,32 @@ use super::partitions::some;
 use super::quorum::{Voter, VoterState};
 
 const CHECK: &str = "failure";
-/// Internal topics, and what they hold.
+/// Internal topics and a description of their contents.
 const INTERNAL: [(&str, &str); 3] = [
     ("__consumer_offsets", "consumer group offsets"),
     ("__transaction_state", "transaction state"),
     ("_schemas", "schemas"),
 ];
 
-/// A cluster, as far as a client can see it.
+/// The cluster state that is visible to a client.
 #[derive(Clone, Copy, Debug)]
 pub struct Topology<'a> {
-    /// All topics.
+    /// Metadata for all topics.
     pub metadata: &'a MetadataResponse,
     /// `min.insync.replicas` by topic.
     pub min_isrs: &'a BTreeMap<String, usize>,
-    /// Including the fenced ones.
+    /// All brokers, including fenced ones.
     pub brokers: &'a [DescribeClusterBroker],
     /// Empty if the quorum could not be described.
     pub voters: &'a [Voter],
 }
 
-/// What the failure of a node does to a partition, the worst first.
+/// The effect of a node's failure on a partition, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Impact {
     OnlyReplica,
     OnlyInSync,
-    /// It has no leader, and this node is one of the replicas that are down.
+    /// The partition has no leader, and this node is one of its offline replicas.
     MaybeOnlyComplete,
     BelowMinIsr,
     UnknownMinIsr,
@@ -87,11 +87,11 @@ impl Impact {
     }
 }
 
-/// The partitions that one impact hits.
+/// The partitions that share one `Impact`.
 #[derive(Default)]
 struct Affected {
     count: usize,
-    /// What the internal topics among them hold.
+    /// Descriptions of the affected internal topics.
     internal: BTreeSet<String>,
     others: Vec<String>,
 }
@@ -120,7 +120,7 @@ impl Topology<'_> {
         brokers.chain(self.voters.iter().map(|voter| voter.node_id)).collect()
     }
 
-    /// One finding for each node. It is ok only if the failure of that node loses nothing and stops nothing.
+    /// Returns one finding per node, which is ok only if the node's failure would lose neither data nor availability.
     #[must_use]
     pub fn failures(&self) -> Vec<Finding> {
         self.nodes().into_iter().map(|node_id| self.failure_of(node_id)).collect()
@@ -167,7 +167,7 @@ impl Topology<'_> {
         impacts
     }
 
-    /// The consequence for the quorum, and its remedy.
+    /// Returns the effect of the node's failure on the metadata quorum, and the remedy.
     fn quorum_impact(&self, node_id: i32) -> Option<(&'static str, &'static str)> {
         const STOPS: &str = "the metadata quorum would lose its majority, and the whole cluster would reject writes";
         let others = self.voters.iter().filter(|voter| voter.node_id != node_id);
@@ -192,7 +192,7 @@ mod tests {
     /// A topic with one partition: name, replicas, ISR.
     type Row<'a> = (&'a str, &'a [i32], &'a [i32]);
 
-    /// The findings for brokers 1 to 3 and these voters, with min.insync.replicas=2.
+    /// Returns the findings for brokers 1 to 3 and these voters, with min.insync.replicas=2.
     fn failures(topics: &[Row<'_>], voters: &[(i32, VoterState)]) -> Vec<Finding> {
         let topic = |(name, replicas, isr): &Row<'_>| MetadataResponseTopic {
             name: Some((*name).to_owned()),

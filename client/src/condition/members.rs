@@ -1,4 +1,4 @@
-//! Who leads a cluster, and who is missing.
+//! Health check of cluster membership: the active controller and fenced brokers.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +9,15 @@ use super::Finding;
 
 const CHECK: &str = "cluster";
 
-/// What it means that nobody can change the cluster, and the cure.
+/// The problem and remedy reported when there is no active controller.
 pub const NO_CONTROLLER: (&str, &str) = (
     "the controller quorum has no leader, so topics cannot be created or changed and partitions cannot fail over",
     "start the stopped nodes, because the quorum requires a majority; if all nodes are running, wait for the \
      election to finish, or check the network between them",
 );
 
-/// For how long the leader of the metadata quorum has not heard its members, milliseconds, as far as it says so.
+/// Returns the milliseconds since the quorum leader last heard from each member. Members without a timestamp are
+/// omitted.
 #[must_use]
 pub fn silences(quorum: &PartitionData) -> BTreeMap<i32, i64> {
     let members = quorum.current_voters.iter().chain(&quorum.observers);
@@ -26,7 +27,7 @@ pub fn silences(quorum: &PartitionData) -> BTreeMap<i32, i64> {
     known.map(|member| (member.replica_id, (now_ms - member.last_fetch_timestamp).max(0))).collect()
 }
 
-/// What the brokers of a cluster, those that do not serve among them, and its controller say of it.
+/// Checks that there is a controller and warns about each fenced broker in `brokers`.
 #[must_use]
 pub fn members(
     brokers: &[DescribeClusterBroker],
@@ -56,7 +57,7 @@ pub fn members(
     findings
 }
 
-/// As people say it, to the precision that matters.
+/// Formats a duration in a single unit: seconds, minutes, hours or days.
 #[must_use]
 pub fn duration(ms: i64) -> String {
     const MINUTE: i64 = 60;

@@ -1,6 +1,7 @@
-//! What the answers of a cluster say of its condition: what is wrong, and what to do about it.
+//! Cluster health checks: turns broker responses into findings with remedies.
 //!
-//! `ottla doctor`, `ottla cluster` and the broker's console ask, each in its own way, and say the same. Nothing here asks.
+//! `ottla doctor`, `ottla cluster` and the web console each send their own requests and share this analysis. This
+//! module does no I/O.
 
 mod certificate;
 mod disk;
@@ -21,7 +22,7 @@ pub use quorum::{Voter, VoterState, quorum, voters};
 /// A read-only entry in the configuration of a broker that authenticates other nodes only by address.
 pub const NODE_AUTHENTICATION_KEY: &str = "ottla.cluster.authentication";
 
-/// How good it is.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Level {
@@ -30,32 +31,32 @@ pub enum Level {
     Fail,
 }
 
-/// The outcome of one check of one thing.
+/// The result of one check on one resource.
 #[derive(Clone, Debug, Serialize)]
 pub struct Finding {
-    /// One word: disk, cluster, partitions, and whatever else somebody looks at.
+    /// The one-word name of the check, such as `disk`, `cluster` or `partitions`.
     pub check: &'static str,
     pub level: Level,
-    /// What was looked at, and what came out.
+    /// The checked resource and the result.
     pub what: String,
-    /// What to do about it; none when it is well.
+    /// The remedy; `None` if the check passed.
     pub cure: Option<String>,
 }
 
 impl Finding {
-    /// All is well there.
+    /// A check that passed.
     #[must_use]
     pub fn ok(check: &'static str, what: impl Into<String>) -> Finding {
         Finding { check, level: Level::Ok, what: what.into(), cure: None }
     }
 
-    /// It works, and will not for ever.
+    /// A problem that does not affect clients yet.
     #[must_use]
     pub fn warn(check: &'static str, what: impl Into<String>, cure: impl Into<String>) -> Finding {
         Finding { check, level: Level::Warn, what: what.into(), cure: Some(cure.into()) }
     }
 
-    /// Clients notice it.
+    /// A problem that affects clients.
     #[must_use]
     pub fn fail(check: &'static str, what: impl Into<String>, cure: impl Into<String>) -> Finding {
         Finding { check, level: Level::Fail, what: what.into(), cure: Some(cure.into()) }

@@ -1,4 +1,4 @@
-//! Partitions that are in danger, who is missing there, and what to do.
+//! Health check of partitions: offline, below `min.insync.replicas`, or under-replicated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -9,16 +9,16 @@ use serde::Serialize;
 use super::Finding;
 use super::members::duration;
 
-/// Names that one line shows.
+/// The maximum number of names listed in one finding.
 const SHOWN: usize = 5;
 const MIN_ISR: &str = "min.insync.replicas";
 const CHECK: &str = "partitions";
 
-/// What else keeps replicas behind where all brokers say that they are at localhost.
+/// Appended to the remedy for lagging replicas if all brokers advertise a loopback address.
 const LOST: &str = "; all brokers advertise localhost, so they cannot replicate across machines or containers: advertise each \
      broker's own host name on the inter-broker listener (docs/clusters.md)";
 
-/// What is wrong with partitions, the worst first.
+/// A partition problem, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Trouble {
@@ -27,20 +27,20 @@ pub enum Trouble {
     UnderReplicated,
 }
 
-/// Partitions that are in danger for the same reason.
+/// A set of partitions with the same problem.
 #[derive(Debug, Serialize)]
 pub struct Danger {
     pub trouble: Trouble,
     pub partitions: Vec<String>,
-    /// Brokers that should have them, and are not in sync.
+    /// The brokers whose replicas are down or out of sync.
     pub missing: BTreeSet<i32>,
-    /// The same in a sentence.
+    /// A description of the problem and its cause.
     pub what: String,
     pub cure: String,
 }
 
-/// All partitions that are in danger. `min_isrs` is `min.insync.replicas` by topic, 1 for those that are not there, and
-/// `silences` for how many milliseconds brokers were not heard.
+/// Groups the unhealthy partitions by problem. `min_isrs` is `min.insync.replicas` by topic (1 if absent), and
+/// `silences` is the milliseconds since each broker was last seen.
 #[must_use]
 pub fn dangers(
     metadata: &MetadataResponse,
@@ -69,7 +69,7 @@ pub fn dangers(
             let (places, missing) = found.entry(trouble).or_default();
             places.push(format!("{name}-{}", partition.partition_index));
             let is_missing = |id: &&i32| match trouble {
-                // Of those that serve nobody may lead.
+                // A live replica would have been elected if it were eligible.
                 Trouble::NoLeader => !serving.contains(*id),
                 _ => !isr.contains(id),
             };
@@ -90,7 +90,7 @@ pub fn dangers(
     found.into_iter().map(danger).collect()
 }
 
-/// The same as findings; one that says how many there are where all is well.
+/// Converts `dangers` to findings. If there are none, returns one ok finding with the topic and partition counts.
 #[must_use]
 pub fn partitions(dangers: Vec<Danger>, topics: usize, partitions: usize) -> Vec<Finding> {
     if dangers.is_empty() {
@@ -104,7 +104,7 @@ pub fn partitions(dangers: Vec<Danger>, topics: usize, partitions: usize) -> Vec
     dangers.into_iter().map(finding).collect()
 }
 
-/// Whether every machine takes the name, or the address, for itself.
+/// Whether `host` is `localhost` or a loopback address.
 #[must_use]
 pub fn is_own_machine(host: &str) -> bool {
     host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
@@ -135,7 +135,7 @@ fn cause(away: &[i32], late: &[i32], silences: &BTreeMap<i32, i64>) -> String {
     if !away.is_empty() {
         let since = |id: &i32| silences.get(id).map(|ms| format!(", last seen {} ago", duration(*ms)));
         let since: Vec<String> = away.iter().filter_map(since).collect();
-        // Of several the one that was heard last would say little of the others.
+        // A single last-seen time would be misleading for several brokers.
         let since = if away.len() == 1 { since.concat() } else { String::new() };
         cause.push_str(&format!("; {} down{since}", brokers(away, "is", "are")));
     }
@@ -160,7 +160,7 @@ fn cure(trouble: Trouble, away: &[i32], late: &[i32]) -> String {
     }
 }
 
-/// "broker 3 is", "brokers 2 and 3 are".
+/// Formats a subject and verb: "broker 3 is", "brokers 2 and 3 are".
 fn brokers(ids: &[i32], is: &str, are: &str) -> String {
     match ids {
         [only] => format!("broker {only} {is}"),
@@ -178,7 +178,7 @@ mod tests {
 
     use super::*;
 
-    /// What is found when brokers 1 and 2 serve, and a topic "t" has these leaders and ISRs.
+    /// Returns the problems of a topic "t" with these leaders and ISRs while brokers 1 and 2 are up.
     fn found(partitions: &[(i32, &[i32])], min_isr: usize) -> Vec<Danger> {
         let partition = |(index, (leader_id, isr)): (usize, &(i32, &[i32]))| MetadataResponsePartition {
             partition_index: index as i32,
@@ -205,7 +205,7 @@ mod tests {
         assert!(
             found[1].what.ends_with("; broker 3 is down, last seen 1 min ago; broker 2 is running but out of sync")
         );
-        // Who alone could lead is who is in sync and does not serve.
+        // Only the replica that is down could be elected.
         assert_eq!(found[0].missing, BTreeSet::from([3]), "{}", found[0].what);
     }
 

@@ -28,14 +28,14 @@ pub enum VoterState {
     Lagging {
         entries: i64,
     },
-    /// `silent_ms` is `None` if the current leader has never heard from it.
+    /// `silent_ms` is `None` if the current leader has never heard from the voter.
     Down {
         silent_ms: Option<i64>,
     },
 }
 
 impl VoterState {
-    /// What is wrong, to follow "is"; `None` if it is caught up.
+    /// Describes the problem, to complete "voter N is ..."; `None` if the voter is caught up.
     #[must_use]
     pub fn problem(self) -> Option<String> {
         match self {
@@ -48,7 +48,7 @@ impl VoterState {
 }
 
 impl Voter {
-    /// A warning, unless it is caught up.
+    /// Returns a warning unless the voter is caught up.
     #[must_use]
     pub fn finding(&self) -> Option<Finding> {
         let remedy = match self.state {
@@ -70,7 +70,7 @@ pub fn voters(quorum: &PartitionData, brokers: &[DescribeClusterBroker]) -> Vec<
         let node_id = replica.replica_id;
         let (broker, silent_ms) =
             (brokers.iter().find(|one| one.broker_id == node_id), silences.get(&node_id).copied());
-        // A broker that was killed is fenced at once, long before its silence shows.
+        // A killed broker is fenced immediately, long before `SILENCE_MAX_MS` passes.
         let is_down = broker.map_or(silent_ms.is_none_or(|ms| ms > SILENCE_MAX_MS), |broker| broker.is_fenced);
         let entries = quorum.high_watermark - replica.log_end_offset.max(0);
         let state = match entries {
