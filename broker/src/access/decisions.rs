@@ -1,5 +1,5 @@
-//! What the log says of decisions, in the words of Kafka's authorizer, for whoever searches for them; and what would
-//! allow what was refused.
+//! Logs authorization decisions in the format of Kafka's authorizer, so that existing log searches work. A denial also
+//! includes the command that would allow the operation.
 
 use std::collections::HashMap;
 use std::fmt::{self, Display};
@@ -15,16 +15,16 @@ use tracing::{Level, debug, enabled, info};
 use super::{BY_HTTP, Caller, Rules};
 use crate::mutex::lock;
 
-/// Kafka calls the logger `kafka.authorizer.logger`; `logging/` knows it by that name.
+/// The log target. `logging/` maps Kafka's logger name, `kafka.authorizer.logger`, to it.
 const LOGGER: &str = "kafka::authorizer";
 
-/// Refusals of one kind that are told in a while.
+/// The maximum number of denials of one `Kind` that are logged per `WHILE`.
 const LINES: u32 = 10;
 const WHILE: Duration = Duration::from_secs(60);
-/// Kinds that are remembered. What comes beyond is not told until others are forgotten.
+/// The maximum number of tracked kinds. Further kinds are not logged at INFO until tracked ones expire.
 const KINDS_MAX: usize = 1_000;
 
-/// Who was refused what: a client that is will go on asking.
+/// The key for rate limiting denials, which is needed because a denied client keeps retrying.
 type Kind = (String, Operation, ResourceType);
 
 #[derive(Default)]
@@ -36,7 +36,7 @@ struct Told {
 }
 
 impl Decisions {
-    /// Refusals at INFO, so many of a kind; everything at DEBUG.
+    /// Logs a decision. Denials are logged at INFO up to the rate limit, and everything else at DEBUG.
     pub(super) fn tell(
         &self,
         is_allowed: bool,
@@ -67,7 +67,8 @@ impl Decisions {
         }
     }
 
-    /// Whether a refusal of that kind is told; if so, how many were not since the last one.
+    /// Applies the rate limit. Returns `None` to suppress the denial, or else the number of denials suppressed since
+    /// the last logged one.
     fn admit(&self, kind: Kind, now: Instant) -> Option<u32> {
         let mut kinds = lock(&self.0);
         let is_over = |told: &Told| now.saturating_duration_since(told.since) >= WHILE;
@@ -88,26 +89,26 @@ impl Decisions {
     }
 }
 
-/// What is decided, for people who ask.
+/// An authorization decision with its explanation.
 pub(crate) struct Verdict {
     pub(crate) is_allowed: bool,
-    /// Why, in a sentence without its end.
+    /// The reason, as a sentence without final punctuation.
     pub(crate) reason: String,
-    /// The ACL that decides, if one does.
+    /// The ACL that determined the result, if any.
     pub(crate) rule: Option<AclBinding>,
-    /// What would allow what is refused.
+    /// For a denial, the command that would allow the operation.
     pub(crate) cure: Option<String>,
 }
 
 impl Verdict {
-    /// Where there is no authorizer.
+    /// The verdict when no authorizer is configured.
     pub(super) fn open() -> Verdict {
         let reason = "no authorizer is configured, so all operations are allowed".to_owned();
         Verdict { is_allowed: true, reason, rule: None, cure: None }
     }
 }
 
-/// A line of Kafka's authorizer.
+/// A decision that displays as a log line of Kafka's authorizer.
 pub(super) struct Decision<'a> {
     is_allowed: bool,
     caller: Caller<'a>,
@@ -116,16 +117,16 @@ pub(super) struct Decision<'a> {
     rule: Rule<'a>,
 }
 
-/// What decided, as Kafka calls it.
+/// The rule that determined a decision, named as in Kafka.
 enum Rule<'a> {
     SuperUser,
     MatchingAcl(&'a AclBinding),
-    /// There was none.
+    /// No ACL matched.
     Default,
 }
 
 impl<'a> Decision<'a> {
-    /// Looks for the rule among all there are: only for what people read.
+    /// Finds the deciding rule by scanning all ACLs, so use this only for logs and explanations.
     pub(super) fn new(
         is_allowed: bool,
         rules: &'a Rules,
@@ -162,7 +163,8 @@ impl<'a> Decision<'a> {
         Verdict { is_allowed: self.is_allowed, reason, rule, cure: (!self.is_allowed).then(|| self.cure(rules)) }
     }
 
-    /// The command that would allow what was refused, and a rule that was probably meant to.
+    /// Returns the command that would allow the denied operation, and mentions any ACL that was probably meant for
+    /// this principal.
     fn cure(&self, rules: &Rules) -> String {
         let principal = self.caller.principal.as_str();
         if let Rule::MatchingAcl(acl) = self.rule {
@@ -171,7 +173,7 @@ impl<'a> Decision<'a> {
             return format!("`kafka-acls --remove {who} {host} {what}` would remove the deny ACL");
         }
         let Resource { kind, name } = self.resource;
-        // Where any of them would do, one is enough.
+        // The wildcard means that any resource would do, so an ACL for a single name is enough.
         let name = if name == WILDCARD { "NAME" } else { name };
         let what = Flags { operation: self.operation, kind, name, pattern: PatternType::Literal };
         let mut cure =
@@ -217,14 +219,14 @@ impl Display for Decision<'_> {
     }
 }
 
-/// A rule in one line, in the words of `kafka-acls`.
+/// Formats an ACL on one line, using the terms of `kafka-acls`.
 fn sentence(acl: &AclBinding) -> String {
     let AclBinding { permission, principal, operation, kind, name, pattern, host } = acl;
     let (permission, operation, kind, pattern) = (permission.name(), operation.name(), kind.name(), pattern.name());
     format!("{permission} {principal} {operation} on {kind} {name} ({pattern}) from host {host}")
 }
 
-/// As Kafka's enumeration has it.
+/// Returns the name of Kafka's `ResourceType` constant.
 fn constant(kind: ResourceType) -> &'static str {
     match kind {
         ResourceType::Topic => "TOPIC",
@@ -236,15 +238,14 @@ fn constant(kind: ResourceType) -> &'static str {
     }
 }
 
-/// What people mean by a principal: the common name of a certificate, whatever stands around it and however it is
-/// spelled.
+/// Extracts a principal's lowercase common name (or its whole name, if it has no CN) for approximate matching.
 fn common_name(principal: &str) -> String {
     let name = principal.split_once(':').map_or(principal, |(_, name)| name).to_lowercase();
     let common = name.split([',', '/']).find_map(|part| part.trim().strip_prefix("cn="));
     common.unwrap_or(&name).trim().to_owned()
 }
 
-/// What a rule says, in the flags of `kafka-acls`.
+/// Displays an ACL's operation and resource as `kafka-acls` flags.
 struct Flags<'a> {
     operation: Operation,
     kind: ResourceType,
@@ -354,7 +355,7 @@ mod tests {
         assert!(cure.unwrap().starts_with("`kafka-acls --add --allow-principal User:b --operation Read --topic t1`"));
     }
 
-    /// Names come from clients.
+    /// Clients choose the names, so they must be escaped.
     #[test]
     fn names_are_one_line_and_one_word() {
         let line = told(Vec::new(), "it's $(me)", Resource::group("a\nPrincipal = User:b"));

@@ -1,7 +1,7 @@
-//! Who may do what. While there is no authorizer everybody may do everything.
+//! Authorization. Without an authorizer, every operation is allowed.
 //!
-//! `state::authorizer` decides; here are the rules in force, which follow the cluster's image, and `decisions.rs` says
-//! in the log what was refused and what would allow it.
+//! `state::authorizer` evaluates ACLs. This module keeps the current ACLs in sync with the metadata image, and
+//! `decisions.rs` logs denials.
 
 mod decisions;
 
@@ -20,32 +20,32 @@ use crate::principal::Principal;
 pub(crate) use decisions::Verdict;
 use decisions::{Decision, Decisions};
 
-/// What brokers do among themselves.
+/// The operations that are always allowed for brokers.
 const OF_BROKERS: u16 = Operation::ClusterAction.bit() | Operation::Describe.bit();
 
-/// In place of an API: HTTP, which has none.
+/// A placeholder API key for HTTP requests.
 pub(crate) const BY_HTTP: i16 = -1;
 
-/// Who asks, and by which API.
+/// The origin and API of a request being authorized.
 #[derive(Clone, Copy)]
 pub(crate) struct Caller<'a> {
     pub(crate) principal: &'a Principal,
-    /// An IPv4 address where it can be.
+    /// The client's address, as IPv4 where possible.
     pub(crate) host: IpAddr,
     pub(crate) api_key: i16,
 }
 
-/// The rules in force.
+/// The broker's authorizer, with the current ACLs.
 pub(crate) struct Access {
     is_open: AtomicBool,
-    /// None while there is no authorizer.
+    /// `None` if no authorizer is configured.
     rules: ArcSwapOption<Rules>,
     decisions: Decisions,
 }
 
 struct Rules {
     authorizer: Authorizer,
-    /// What the authorizer is made of.
+    /// The config and image from which `authorizer` was built.
     config: AuthorizerConfig,
     image: Image,
 }
@@ -65,7 +65,7 @@ impl Access {
         access
     }
 
-    /// Makes the rules of an image those in force, for open connections too.
+    /// Applies the ACLs of a metadata image. They also take effect on open connections.
     pub(crate) fn follow(&self, image: &Image, config: Option<&AuthorizerConfig>) {
         let Some(config) = config else {
             self.is_open.store(true, Ordering::Relaxed);
@@ -81,12 +81,12 @@ impl Access {
         self.is_open.store(false, Ordering::Relaxed);
     }
 
-    /// Whether nobody is asked for anything. What comes next costs nothing then.
+    /// Whether authorization is disabled. This is a cheap check that lets callers skip the others.
     pub(crate) fn is_open(&self) -> bool {
         self.is_open.load(Ordering::Relaxed)
     }
 
-    /// Whether the caller may do that. Says so in the log if not.
+    /// Returns whether the caller may perform the operation, and logs the decision.
     pub(crate) fn may(&self, caller: Caller<'_>, operation: Operation, resource: Resource<'_>) -> bool {
         let rules = self.rules.load();
         let Some(rules) = &*rules else { return true };
@@ -95,13 +95,13 @@ impl Access {
         is_allowed
     }
 
-    /// The same for lists that merely leave out what the caller must not see: no log line.
+    /// Like `may`, but does not log. Used to filter listings.
     pub(crate) fn may_see(&self, caller: Caller<'_>, operation: Operation, resource: Resource<'_>) -> bool {
         let rules = self.rules.load();
         rules.as_ref().is_none_or(|rules| rules.operations(caller, resource) & operation.bit() != 0)
     }
 
-    /// What would be decided, and by which rule, for people who ask: no log line.
+    /// Returns the decision and the rule behind it, without logging.
     pub(crate) fn explain(&self, caller: Caller<'_>, operation: Operation, resource: Resource<'_>) -> Verdict {
         let rules = self.rules.load();
         let Some(rules) = &*rules else { return Verdict::open() };
@@ -109,8 +109,8 @@ impl Access {
         Decision::new(is_allowed, rules, caller, operation, resource).verdict(rules)
     }
 
-    /// Whether the caller may do that with any resource of a kind: a producer without a transactional id may have a
-    /// producer id if it may write to some topic.
+    /// Returns whether the caller may perform the operation on any resource of a type. For example, a
+    /// non-transactional producer may get a producer id if it may write to some topic.
     pub(crate) fn may_with_any(&self, caller: Caller<'_>, operation: Operation, kind: ResourceType) -> bool {
         let rules = self.rules.load();
         let Some(rules) = &*rules else { return true };
@@ -120,19 +120,20 @@ impl Access {
         is_allowed
     }
 
-    /// All that the caller may do with it, one bit each (KIP-430).
+    /// Returns the caller's authorized operations on the resource as a bit field (KIP-430).
     pub(crate) fn operations(&self, caller: Caller<'_>, resource: Resource<'_>) -> i32 {
         let all = operations_of(resource.kind).iter().fold(0, |bits, operation| bits | operation.bit());
         let rules = self.rules.load();
         let allowed = rules.as_ref().map_or(all, |rules| rules.operations(caller, resource) & all);
         match resource.kind {
-            // As Kafka has it: who must not look at the cluster is told nothing.
+            // As in Kafka, a caller without Describe on the cluster gets an empty set.
             ResourceType::Cluster if allowed & Operation::Describe.bit() == 0 => 0,
             _ => allowed.into(),
         }
     }
 
-    /// Whether a new rule ends that everybody may use all resources of its kind.
+    /// Whether adding this wildcard ACL would end the open access that `allow.everyone.if.no.acl.found` gives to
+    /// resources of its type.
     pub(crate) fn closes_to_others(&self, acl: &AclBinding) -> bool {
         let rules = self.rules.load();
         let Some(rules) = rules.as_ref().filter(|rules| rules.config.everyone_if_no_acl_found) else { return false };
@@ -142,7 +143,7 @@ impl Access {
     }
 }
 
-/// What can be done with a resource of that kind.
+/// Returns the operations that apply to a resource type.
 fn operations_of(kind: ResourceType) -> &'static [Operation] {
     use Operation::*;
     match kind {

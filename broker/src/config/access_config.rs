@@ -1,4 +1,4 @@
-//! Who may do what, as the settings say it, and delegation tokens. Rules themselves are in the cluster's metadata.
+//! Settings for authorization and delegation tokens. The ACLs themselves are stored in the cluster metadata.
 
 use std::collections::BTreeSet;
 
@@ -7,22 +7,22 @@ use security::Secret;
 use super::key::Value;
 use super::layers::Layers;
 
-/// How ACLs are switched on.
+/// The setting that enables ACLs.
 pub(super) const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
-/// There is one when rules are asked at all.
+/// The authorizer's settings. Present only if ACLs are enabled.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AuthorizerConfig {
-    /// Who may do everything, `User:alice`, letter for letter.
+    /// Principals such as `User:alice` that may perform any operation. They are matched exactly.
     pub(crate) super_users: BTreeSet<String>,
-    /// Whether everybody may do what no rule speaks of.
+    /// Whether all users may access a resource that has no ACLs.
     pub(crate) everyone_if_no_acl_found: bool,
 }
 
-/// Delegation tokens; there are some when there is a secret to make them with.
+/// Delegation token settings. Present only if a secret key is configured.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TokenConfig {
-    /// The same on every node.
+    /// Must be the same on every node.
     pub(crate) secret: Secret,
     pub(crate) max_lifetime_ms: i64,
     pub(crate) expiry_ms: i64,
@@ -30,10 +30,10 @@ pub(crate) struct TokenConfig {
 }
 
 impl AuthorizerConfig {
-    /// Reads `super.users` and its companions. Without an authorizer everybody may do everything.
+    /// Reads `super.users` and related settings. Returns `None` if no authorizer is configured.
     ///
     /// # Errors
-    /// A sentence with the cure.
+    /// A message that includes the remedy.
     pub(super) fn read(layers: &Layers) -> Result<Option<AuthorizerConfig>, String> {
         let source = layers.source();
         let text = |key| layers.value(key).map(|value| value.to_string()).unwrap_or_default();
@@ -62,7 +62,7 @@ impl AuthorizerConfig {
     }
 }
 
-/// Names may have commas, as those of certificates do, so semicolons separate them.
+/// Splits on semicolons, because names such as certificate subjects may contain commas.
 fn parse_super_users(text: &str) -> Result<BTreeSet<String>, String> {
     let mut users = BTreeSet::new();
     for user in text.split(';').map(str::trim).filter(|user| !user.is_empty()) {

@@ -1,16 +1,16 @@
-//! The keys that say who may do what, in Kafka's names, and those of delegation tokens.
+//! Config keys for authorization and delegation tokens, with Kafka's names.
 
 use super::key::Kind::{Boolean, Long, Password, String};
 use super::key::{Check, ConfigKey as Key};
 
-/// Since Kafka 3.0, and those before it, which asked the same rules.
+/// Kafka's authorizer class since 3.0, followed by its predecessors, which enforced the same ACLs.
 const AUTHORIZERS: &[&str] = &[
     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "kafka.security.authorizer.AclAuthorizer",
     "kafka.security.auth.SimpleAclAuthorizer",
 ];
 
-/// Every one of them, by name.
+/// The keys, sorted by name.
 pub(crate) static ACCESS_KEYS: &[Key] = &[
     Key::broker(
         "allow.everyone.if.no.acl.found",

@@ -1,4 +1,5 @@
-//! Accounts that settings name: `ottla.users`, and the users of Bitnami's image. They log in on every listener with SASL.
+//! Accounts defined in the configuration: `ottla.users` and the users of Bitnami's image. They can authenticate on
+//! every SASL listener.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,40 +8,40 @@ use security::Secret;
 
 use super::source::{ConfigSource, visible};
 
-/// A file of users is not larger.
+/// The maximum size of a users file.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
-/// How comments begin in other kinds of files.
+/// Comment markers of other file formats.
 const COMMENT_MARKS: [&str; 9] = ["#", ";", "!", "//", "/*", "--", "<!--", "REM ", "rem "];
 
-/// A name and a password.
+/// A user name and password.
 pub(super) type Account = (String, Secret);
 
-/// Who may log in, and as whom nodes do.
+/// The configured client accounts, and the accounts that nodes authenticate with.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Accounts {
-    /// By mechanisms that take passwords.
+    /// Passwords by user name, for password-based mechanisms.
     pub(super) users: BTreeMap<String, Secret>,
-    /// Whether `ottla.users` names them: then everything is as safe as its one line promises, unless somebody says otherwise.
+    /// Whether the users come from `ottla.users`, which also turns on secure defaults unless they are overridden.
     pub(super) are_owners: bool,
-    /// As whom brokers log in to each other, where no JAAS text says it.
+    /// The account for inter-broker authentication, if no JAAS config provides one.
     pub(super) inter_broker: Option<Account>,
-    /// The same of controllers.
+    /// The account for controller authentication, if no JAAS config provides one.
     pub(super) controllers: Option<Account>,
 }
 
 impl Accounts {
-    /// Whether anybody at all can log in with them.
+    /// Whether at least one user or controller account exists.
     pub(super) fn are_some(&self) -> bool {
         !self.users.is_empty() || self.controllers.is_some()
     }
 }
 
 impl ConfigSource {
-    /// Reads `ottla.users` and the file that `ottla.users.file` names.
+    /// Reads `ottla.users` and the file named by `ottla.users.file`.
     ///
     /// # Errors
-    /// What is wrong, with its place, and without a password.
+    /// A message with the location of the problem. It never contains a password.
     pub(super) fn read_users(&self, warnings: &mut Vec<String>) -> Result<Option<BTreeMap<String, Secret>>, String> {
         let (listed, file) = ("ottla.users", "ottla.users.file");
         let is_set = |key: &str| self.get(key).filter(|setting| !setting.value.trim().is_empty());
@@ -85,7 +86,7 @@ fn add_lines(users: &mut BTreeMap<String, Secret>, text: &str) -> Result<(), Str
     )
 }
 
-/// Adds entries such as `alice:secret`. What follows the first colon is the password, whatever it holds.
+/// Adds entries such as `alice:secret`. Everything after the first colon is the password.
 fn add<'a>(
     users: &mut BTreeMap<String, Secret>,
     unit: &str,
@@ -93,7 +94,7 @@ fn add<'a>(
 ) -> Result<(), String> {
     for (index, entry) in entries.enumerate().filter(|(_, entry)| !declared::is_blank(entry)) {
         let place = format!("{unit} {}", index + 1);
-        // No word of a malformed entry is logged: it may be the rest of a password.
+        // Never log the text of a malformed entry: it may be the rest of a password.
         let (name, password) = entry.split_once(':').ok_or_else(|| {
             format!(
                 "{place} is not in the form name:password; if a password contains a comma, use ottla.users.file, with \
@@ -117,7 +118,8 @@ fn add<'a>(
     Ok(())
 }
 
-/// Why a text with a colon was probably not meant as an account. By default each account is a super user.
+/// Returns why an entry was probably not meant as an account. The check matters because accounts are super users by
+/// default.
 fn not_an_account(name: &str, password: &str) -> Option<&'static str> {
     let is_sentence = name.contains(' ') && password.starts_with(' ');
     if COMMENT_MARKS.iter().any(|mark| name.starts_with(mark)) || is_sentence {

@@ -1,4 +1,4 @@
-//! The configuration in force: every key of the broker, typed, and checked against the others.
+//! The effective broker configuration: every key parsed into a typed field and validated against the others.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -29,44 +29,44 @@ use super::table;
 use super::topic_config::{TopicConfig, TopicValues};
 
 const SELECTOR_KEY: &str = "replica.selector.class";
-/// The only one that comes with Kafka.
+/// The only replica selector that ships with Kafka.
 const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
-/// How logs are compacted.
+/// Log cleaner (compaction) settings.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CleanerConfig {
     pub(crate) enable: bool,
-    /// Between two searches for something to do.
+    /// The pause between checks for a log to compact.
     pub(crate) backoff: Duration,
-    /// For the keys of the log that is compacted.
+    /// The memory for the key-to-offset map of the log being compacted.
     pub(crate) map_bytes: usize,
-    /// Read and written, at least 1.
+    /// The limit on combined read and write I/O; at least 1.
     pub(crate) bytes_per_second: f64,
 }
 
-/// How the disk's free space, latency and contents are watched.
+/// Settings for monitoring the disk's free space, latency and data integrity.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DiskConfig {
     /// `ottla.log.reserve.bytes`; `None` derives it from the size of the volume.
     pub(crate) reserve_bytes: Option<u64>,
     /// `ottla.disk.stall.timeout.ms`.
     pub(crate) stall_timeout: Duration,
-    /// `ottla.log.scrub.bytes.per.second`; 0 is off.
+    /// `ottla.log.scrub.bytes.per.second`; 0 disables scrubbing.
     pub(crate) scrub_bytes_per_second: u64,
     /// `ottla.log.scrub.interval.ms`.
     pub(crate) scrub_interval: Duration,
 }
 
-/// How leaders move back by themselves.
+/// Settings for automatic preferred leader election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LeaderRebalance {
-    /// Between two looks.
+    /// The time between imbalance checks.
     pub(crate) interval: Duration,
-    /// The share of a broker's partitions that others may go on leading.
+    /// The percentage of a broker's preferred partitions that other brokers may lead.
     pub(crate) tolerated_percent: usize,
 }
 
-/// How `__transaction_state` is created.
+/// The settings with which `__transaction_state` is created.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TransactionsTopic {
     pub(crate) partitions: i32,
@@ -79,38 +79,38 @@ pub(crate) struct TransactionsTopic {
 #[derive(Clone, Debug)]
 pub(crate) struct BrokerConfig {
     pub(crate) node_id: i32,
-    /// Whether somebody said so.
+    /// Whether the node id was configured explicitly.
     pub(super) has_node_id: bool,
-    /// `None`: this node is alone.
+    /// `None` on a single node.
     pub(crate) membership: Option<Arc<Membership>>,
     pub(crate) rack: Option<String>,
     pub(crate) listeners: Vec<Arc<Listener>>,
-    /// On which brokers reach each other; `None` is the first that each has.
+    /// The name of the inter-broker listener. `None` means each broker's first listener.
     pub(crate) inter_broker_listener: Option<String>,
-    /// With what this broker reaches others there.
+    /// The client security settings for connections to other brokers.
     pub(crate) inter_broker: PeerSecurity,
-    /// `None`: everybody may do everything.
+    /// `None` if authorization is disabled.
     pub(crate) authorizer: Option<AuthorizerConfig>,
-    /// Accounts for SCRAM and PLAIN on every listener with SASL, besides those in the cluster's metadata.
+    /// SCRAM and PLAIN accounts for every SASL listener, in addition to those in the cluster metadata.
     pub(crate) users: BTreeMap<String, Secret>,
-    /// How long a client waits to hear that its login failed.
+    /// The delay before responding to a failed authentication.
     pub(crate) failed_authentication_delay: Duration,
-    /// `None`: there are no delegation tokens.
+    /// `None` if delegation tokens are disabled.
     pub(crate) tokens: Option<TokenConfig>,
-    /// To be made before the listeners' stores are read.
+    /// Certificates to generate before the listeners' key stores are loaded.
     pub(crate) certificates: Option<MadeCertificates>,
-    /// `None`: no health, no metrics.
+    /// The listener for health checks and metrics, if enabled.
     pub(crate) http: Option<HttpListener>,
-    /// `None`: no Schema Registry on this broker.
+    /// The Schema Registry listener, if enabled on this broker.
     pub(crate) registry: Option<HttpListener>,
     cluster_id: Option<String>,
     data_dir: PathBuf,
     pub(crate) limits: Limits,
 
     pub(crate) socket_request_max_bytes: usize,
-    /// `None` leaves it to the kernel.
+    /// `None` uses the kernel's default.
     pub(crate) socket_send_buffer_bytes: Option<u32>,
-    /// `Duration::MAX` keeps idle connections for ever.
+    /// `Duration::MAX` disables the idle timeout.
     pub(crate) connections_max_idle: Duration,
     pub(crate) max_connections: usize,
     pub(crate) max_connections_per_ip: ConnectionsPerIp,
@@ -138,17 +138,17 @@ pub(crate) struct BrokerConfig {
     pub(crate) session_timeout_ms: u64,
     pub(crate) replica_lag_time_max_ms: u64,
     pub(crate) replica_fetch_backoff_ms: u64,
-    /// Of one partition.
+    /// The limit per partition.
     pub(crate) replica_fetch_max_bytes: i32,
     pub(crate) replica_fetch_min_bytes: i32,
-    /// Of all partitions.
+    /// The limit across all partitions.
     pub(crate) replica_fetch_response_max_bytes: i32,
     pub(crate) replica_fetch_wait_max_ms: i32,
-    /// Bytes per second that replicas may copy from here which their topics throttle.
+    /// The outbound replication limit for throttled replicas, in bytes per second.
     pub(crate) leader_throttle: Option<u64>,
-    /// The same to here.
+    /// The inbound replication limit for throttled replicas, in bytes per second.
     pub(crate) follower_throttle: Option<u64>,
-    /// `replica.selector.class`: whether consumers are sent to replicas in their own rack.
+    /// `replica.selector.class`: whether consumers are redirected to a replica in their own rack.
     pub(crate) selects_by_rack: bool,
 
     pub(crate) cleaner: CleanerConfig,
@@ -156,23 +156,24 @@ pub(crate) struct BrokerConfig {
     pub(crate) disk: DiskConfig,
     /// `ottla.log.retention.total.bytes`, if it is set.
     pub(crate) log_retention_total: Option<VolumeShare>,
-    /// Groups and partitions that `/metrics` tells of one by one.
+    /// The maximum numbers of groups and partitions that `/metrics` reports individually.
     pub(crate) metrics_groups_max: usize,
     pub(crate) metrics_partitions_max: usize,
-    /// What a client may push at a time, compressed as it comes.
+    /// The maximum compressed size of one client telemetry push.
     pub(crate) telemetry_max_bytes: i32,
     pub(crate) producer_id_expiration_ms: u64,
     pub(crate) topic_defaults: TopicConfig,
     pub(crate) topic_values: TopicValues,
-    /// What everything above came from, for those who describe it.
+    /// The raw settings behind the fields above, kept for describing the configuration.
     pub(crate) layers: Layers,
 }
 
 impl BrokerConfig {
-    /// Puts typed fields together out of layers of texts.
+    /// Builds the typed configuration from the layers of raw settings.
     ///
     /// # Errors
-    /// What single values cannot show: listeners, directories, numbers that contradict each other; one sentence each.
+    /// One message per problem that validating single values cannot find: invalid listeners or directories, and
+    /// conflicting numbers.
     pub(crate) fn build(layers: Layers) -> Result<BrokerConfig, Vec<String>> {
         let (values, mut problems) = (Reader(&layers), Vec::new());
         let node_id = or_told(values.node_id(), &mut problems);
@@ -246,13 +247,13 @@ impl BrokerConfig {
         if problems.is_empty() { Ok(config) } else { Err(problems) }
     }
 
-    /// Everything to warn about at startup.
+    /// Returns all warnings to log at startup.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let [_, of_security] = self.strays();
         self.doubts().into_iter().chain(of_security).chain(self.cleartext_password_warnings()).collect()
     }
 
-    /// What is allowed and probably not meant; one sentence each.
+    /// Returns one warning for each setting that is valid but probably unintended.
     pub(crate) fn doubts(&self) -> Vec<String> {
         let mut doubts = Vec::new();
         let selector = self.layers.value(SELECTOR_KEY).map(|value| value.to_string()).unwrap_or_default();
@@ -298,18 +299,18 @@ impl BrokerConfig {
         doubts
     }
 
-    /// Whether `text` may be advertised for the listeners there are.
+    /// Checks that `text` is a valid `advertised.listeners` value for the current listeners.
     ///
     /// # Errors
-    /// A sentence that names the entry and the cure.
+    /// A message that names the entry and the remedy.
     pub(crate) fn check_advertised(&self, text: &str) -> Result<(), String> {
         let unadvertised = |listener: &Arc<Listener>| Listener { advertised: None, ..(**listener).clone() };
         let mut listeners: Vec<_> = self.listeners.iter().map(unadvertised).collect();
         listeners::advertise(text, &mut listeners, &self.layers.source().controller_listeners())
     }
 
-    /// The settings of a topic with these overrides. Overrides that an older release accepted and this one does not are
-    /// passed over.
+    /// Returns the configuration of a topic with these overrides. Overrides that an older release accepted but this
+    /// one rejects are ignored.
     pub(crate) fn of_topic(&self, overrides: Option<&Arc<BTreeMap<String, String>>>) -> TopicConfig {
         let Some(overrides) = overrides.filter(|overrides| !overrides.is_empty()) else {
             return self.topic_defaults.clone();
@@ -325,7 +326,7 @@ impl BrokerConfig {
         TopicConfig::of(&values, self.producer_id_expiration_ms)
     }
 
-    /// How the metadata quorum is set up. `members` are missing when this node is alone.
+    /// Returns the metadata quorum's configuration. `members` is `None` on a single node.
     pub(crate) fn quorum(&self, members: Option<Members>) -> QuorumConfig {
         let min_insync_replicas = match self.topic_values.get("min.insync.replicas") {
             Some(Value::Integer(number)) => i32::try_from(*number).ok().filter(|_| members.is_some()),
@@ -349,8 +350,8 @@ impl BrokerConfig {
         }
     }
 
-    /// A broker whose connections broke, and whose machine does not say that it is gone, has the time to connect again and
-    /// to say at the next turn that it lives.
+    /// The suspicion timeout applies to a broker whose connections broke but whose host does not refuse new ones. It
+    /// is 1.5 heartbeat intervals, enough to reconnect and send the next heartbeat.
     fn liveness(&self) -> LivenessConfig {
         LivenessConfig {
             heartbeat_interval_ms: self.heartbeat_interval_ms,
@@ -359,7 +360,7 @@ impl BrokerConfig {
         }
     }
 
-    /// `None`: leaders stay where they are.
+    /// Returns `None` if automatic leader rebalancing is disabled.
     pub(crate) fn leader_rebalance(&self) -> Option<LeaderRebalance> {
         let values = Reader(&self.layers);
         values.flag("auto.leader.rebalance.enable").then(|| LeaderRebalance {
@@ -368,12 +369,11 @@ impl BrokerConfig {
         })
     }
 
-    /// Where the data lies.
     pub(crate) fn data_dir(&self) -> &PathBuf {
         &self.data_dir
     }
 
-    /// What all logs share.
+    /// Returns the resource limits shared by all logs.
     pub(crate) fn shared_limits(&self) -> SharedLimits {
         SharedLimits {
             tail_cache_bytes: self.limits.tail_cache_bytes,
@@ -384,7 +384,7 @@ impl BrokerConfig {
     }
 }
 
-/// What is wrong with the settings of groups, each of which may be right by itself.
+/// Returns the conflicts between group settings that are individually valid.
 fn contradictions(group: &GroupConfig) -> Vec<&'static str> {
     let checks = [
         (
@@ -437,7 +437,7 @@ mod tests {
 
     #[test]
     fn what_holds_anyway_may_be_written_down() {
-        // Who says that nobody may come in has to say who looks to it.
+        // Setting this key to false explicitly requires an authorizer.
         let keys = table::broker_keys().filter(|key| key.name != "allow.everyone.if.no.acl.found");
         let all: Vec<String> = keys.filter_map(|key| Some(format!("{}={}", key.name, key.default?))).collect();
         let all: Vec<&str> = all.iter().map(String::as_str).collect();

@@ -1,5 +1,5 @@
-//! The keys of the broker, in Kafka's names. A key is here because something acts on it; names that Kafka knows and we
-//! do not act on are in `idle_keys.rs` and `unenforced.rs`.
+//! The broker config keys that have an effect, with Kafka's names. Kafka keys without an effect are in `idle_keys.rs`
+//! and `unenforced.rs`.
 
 use state::group::MigrationPolicy;
 
@@ -15,7 +15,7 @@ const ASSIGNORS: &[&str] = &[
     "org.apache.kafka.coordinator.group.assignor.RangeAssignor",
 ];
 
-/// Who the broker is, where it listens, where its data lies, and what clients may do to it.
+/// Keys for the broker's identity, listeners, data directory and client limits.
 pub(crate) static SERVER_KEYS: &[Key] = &[
     Key::unset(
         "advertised.listeners",
@@ -194,7 +194,7 @@ pub(crate) static SERVER_KEYS: &[Key] = &[
     .at_least(1),
 ];
 
-/// Consumer groups and what they commit.
+/// Keys for consumer groups and committed offsets.
 pub(crate) static GROUP_KEYS: &[Key] = &[
     Key::broker(
         "group.consumer.assignors",
@@ -303,7 +303,7 @@ pub(crate) static GROUP_KEYS: &[Key] = &[
     .at_least(1),
 ];
 
-/// In any case, as in Kafka.
+/// Case-insensitive, as in Kafka.
 fn migration_policy(policy: &str) -> Result<(), std::string::String> {
     match MigrationPolicy::from_name(policy) {
         Some(_) => Ok(()),

@@ -1,5 +1,7 @@
-//! Certificates for a broker whose users are named and whose listeners have no store: an authority of its own, made once
-//! below the data directory, and with it at each start a certificate for the names that this machine has by then.
+//! Generates certificates for a broker that has configured users but no key store.
+//!
+//! A CA is created once in the data directory. At every startup it issues a server certificate for the machine's
+//! current names and addresses.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -11,28 +13,29 @@ use security::{Authority, Secret};
 
 use super::listeners::Listener;
 
-/// Below the data directory.
+/// Relative to the data directory.
 const DIRECTORY: &str = "certificates";
 const AUTHORITY: &str = "ca.pem";
 const AUTHORITY_KEY: &str = "ca.key";
 const STORE: &str = "broker.pem";
-/// Whoever trusts the authority should not have to do it again soon.
+/// A long validity, so that clients rarely have to install a new CA certificate.
 const DAYS: u32 = 3650;
-/// A file of keys and certificates is not larger.
+/// The maximum size of a key or certificate file.
 const MAX_FILE_BYTES: u64 = 1 << 20;
-/// A certificate with thousands of names, as machines that balance loads have them, is of no use.
+/// The maximum number of names in the certificate. Load balancer hosts can have thousands of addresses, which would
+/// make it unusable.
 const NAMES_MAX: usize = 100;
 
-/// Where they lie, and for whom they are.
+/// The location and host names of the generated certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct MadeCertificates {
     directory: PathBuf,
-    /// What clients call this broker, as far as settings say it.
+    /// The configured host names by which clients reach this broker.
     hosts: Vec<String>,
 }
 
 impl MadeCertificates {
-    /// With the names by which clients reach these listeners, as far as settings say them.
+    /// Uses the advertised and bound host names of these listeners.
     pub(super) fn for_listeners<'a>(
         data_dir: &Path,
         listeners: impl Iterator<Item = &'a Listener>,
@@ -45,12 +48,12 @@ impl MadeCertificates {
         MadeCertificates { directory: data_dir.join(DIRECTORY), hosts }
     }
 
-    /// The file that clients need to trust this broker.
+    /// Returns the path of the CA certificate that clients must trust.
     pub(crate) fn authority(&self) -> PathBuf {
         self.directory.join(AUTHORITY)
     }
 
-    /// What Kafka's settings would say of them.
+    /// Returns the value of an `ssl.*` setting that refers to the generated files.
     pub(super) fn setting(&self, key: &str) -> Option<String> {
         let path = |name: &str| Some(self.directory.join(name).to_string_lossy().into_owned());
         match key {
@@ -61,10 +64,10 @@ impl MadeCertificates {
         }
     }
 
-    /// Makes what is missing. Blocks on the disk.
+    /// Creates the CA if it is missing, and issues the server certificate. Blocks on disk I/O.
     ///
     /// # Errors
-    /// The disk's, and what is wrong with an authority that is there; with the file.
+    /// An I/O error or an invalid existing CA, with the file's path.
     pub(crate) fn make(&self) -> Result<(), String> {
         fs::create_dir_all(&self.directory).map_err(|error| format!("{}: {error}", self.directory.display()))?;
         let authority = match self.read(AUTHORITY)?.zip(self.read(AUTHORITY_KEY)?) {
@@ -79,7 +82,7 @@ impl MadeCertificates {
         };
         let machine = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         let mut names: Vec<String> = Vec::new();
-        // The last is what containers on this machine call it.
+        // Containers on this machine reach the host by the last name.
         let usual = ["localhost", "127.0.0.1", "::1", machine.trim(), "host.docker.internal"].map(str::to_owned);
         for name in self.hosts.iter().cloned().chain(usual).chain(addresses().map(|address| address.to_string())) {
             if !name.is_empty() && !names.contains(&name) && names.len() < NAMES_MAX {
@@ -90,7 +93,7 @@ impl MadeCertificates {
         self.write(STORE, &format!("{}{}", issued.key_pem.reveal(), issued.certificate_pem), 0o600)
     }
 
-    /// The text of a file; nothing when it is missing or a power cut left it empty.
+    /// Reads a file. Returns `None` if it is missing or empty, as it can be after a power failure.
     fn read(&self, name: &str) -> Result<Option<String>, String> {
         let path = self.directory.join(name);
         let told = |problem: String| format!("{}: {problem}", path.display());
@@ -103,7 +106,7 @@ impl MadeCertificates {
         Ok(Some(text).filter(|text| !text.is_empty()))
     }
 
-    /// Replaces a file as a whole.
+    /// Replaces a file atomically.
     fn write(&self, name: &str, text: &str, mode: u32) -> Result<(), String> {
         let (path, unfinished) = (self.directory.join(name), self.directory.join(format!("{name}.new")));
         let write = || {
@@ -117,12 +120,13 @@ impl MadeCertificates {
     }
 }
 
-/// Whether a certificate may have it: no wildcard address.
+/// Whether the host can appear in a certificate, which a wildcard address cannot.
 fn is_name(host: &str) -> bool {
     !host.is_empty() && host.parse().map_or(true, |address: IpAddr| !address.is_unspecified())
 }
 
-/// The addresses of this machine that others may reach it by: clients are told the one by which they came.
+/// Returns this machine's addresses. The certificate needs them because the broker advertises the address that a
+/// client connected to.
 fn addresses() -> impl Iterator<Item = IpAddr> {
     let read = |path| fs::read_to_string(path).unwrap_or_default();
     let (routes, interfaces) = (read("/proc/net/fib_trie"), read("/proc/net/if_inet6"));
@@ -131,7 +135,7 @@ fn addresses() -> impl Iterator<Item = IpAddr> {
     ipv4.into_iter().chain(ipv6)
 }
 
-/// An address stands on the line before the one that says that it is the machine's.
+/// Parses `/proc/net/fib_trie`, where a local address is followed by a `/32 host LOCAL` line.
 fn ipv4(routes: &str) -> impl Iterator<Item = Ipv4Addr> {
     let lines = routes.lines().zip(routes.lines().skip(1));
     let own = lines.filter(|(_, kind)| kind.trim() == "/32 host LOCAL");

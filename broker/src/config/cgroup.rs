@@ -1,11 +1,11 @@
-//! How much memory the cgroup grants, v2 or v1.
+//! Reads the cgroup memory limit (v1 or v2).
 
 use std::path::Path;
 
-/// A v1 cgroup without a limit says a number close to `i64::MAX`.
+/// An unlimited v1 cgroup reports a value close to `i64::MAX`.
 const UNLIMITED: u64 = 1 << 60;
 
-/// The limit of the cgroup that this process is in, or of one around it, whichever is less. `root` is `/`.
+/// Returns the lowest memory limit of this process's cgroup and its ancestors. `root` is the filesystem root.
 pub(crate) fn memory_limit(root: &Path) -> Option<u64> {
     let membership = std::fs::read_to_string(root.join("proc/self/cgroup")).ok()?;
     let mount = root.join("sys/fs/cgroup");
@@ -23,8 +23,8 @@ pub(crate) fn memory_limit(root: &Path) -> Option<u64> {
     limits.min()
 }
 
-/// The least limit on the way from the cgroup at `path` up to the mount. Inside a container the path may not be visible:
-/// then the mount itself is the container's cgroup.
+/// Returns the lowest limit from the cgroup at `path` up to the mount point. In a container `path` may not be visible,
+/// and the mount point itself is then the container's cgroup.
 fn least(mount: &Path, path: &str, file: &str) -> Option<u64> {
     let leaf = mount.join(path.trim_start_matches('/'));
     let around = leaf.ancestors().take_while(|directory| directory.starts_with(mount));

@@ -1,16 +1,16 @@
-//! What Kafka asks of a change beyond the range of a key: numbers of threads change by steps, what is kept here is a part of
-//! what is kept, and nobody shuts everybody out.
+//! Validates dynamic config changes beyond each key's range. As in Kafka, thread counts change in bounded steps and
+//! local retention cannot exceed total retention. Connection limits must not block all clients.
 
 use super::broker_config::BrokerConfig;
 use super::key::{ConfigKey, Value};
 use super::layers::Layers;
 use super::one_listener::listener_key;
 
-/// Keys that may not become less than 1: nobody could come in to set them right.
+/// Keys that must be at least 1. Otherwise no client could connect to revert the change.
 const DOORS: &[&str] = &["max.connection.creation.rate", "max.connections"];
 
 const NETWORK_THREADS: &str = "num.network.threads";
-/// Who changes one of these at most halves or doubles it.
+/// Keys that one change may at most halve or double.
 const THREADS: &[&str] = &[
     "background.threads",
     "num.io.threads",
@@ -23,19 +23,19 @@ const THREADS: &[&str] = &[
     "remote.log.reader.threads",
 ];
 
-/// What is kept here, and what is kept altogether: a broker's key and the topic's that it is a default of.
+/// Each entry is a local retention key, the broker's total retention key, and the topic key that defaults to it.
 const LOCAL: &[(&str, &str, &str)] = &[
     ("log.local.retention.bytes", "log.retention.bytes", "retention.bytes"),
     ("log.local.retention.ms", "log.retention.ms", "retention.ms"),
 ];
-/// As much as altogether.
+/// Local retention equals total retention.
 const ALL: i64 = -2;
 const FOR_EVER: i64 = -1;
 
-/// Reads what somebody sets while a broker runs.
+/// Parses the value of a dynamic config change.
 ///
 /// # Errors
-/// Kafka's sentence.
+/// An error message in Kafka's wording.
 pub(super) fn parse(key: &ConfigKey, text: &str) -> Result<Value, String> {
     match key.parse_supported(text)? {
         Value::Integer(number) if number < 1 && DOORS.contains(&key.name) => Err(format!(
@@ -46,7 +46,7 @@ pub(super) fn parse(key: &ConfigKey, text: &str) -> Result<Value, String> {
     }
 }
 
-/// What Kafka has against going from what holds to `after`, one sentence each.
+/// Returns one message for each of Kafka's rules that changing from `before` to `after` violates.
 pub(super) fn objections(before: &Layers, after: &BrokerConfig) -> Vec<String> {
     let (mut found, layers) = (Vec::new(), &after.layers);
     found.extend(THREADS.iter().filter_map(|name| step(name, number(before, name), number(layers, name))));
@@ -101,7 +101,8 @@ fn cleaners(before: i64, after: i64) -> Option<String> {
     too_far(before, after, [none, few, many])
 }
 
-/// Which of these it is, if any: to none at all, to less than half, to more than twice as many.
+/// Returns `none` if the new count is below 1, `few` if it is less than half the old count, and `many` if it is more
+/// than double.
 fn too_far(before: i64, after: i64, [none, few, many]: [String; 3]) -> Option<String> {
     match after {
         _ if after == before => None,
@@ -127,7 +128,7 @@ mod tests {
         BTreeMap::from([(name.to_owned(), value.to_owned())])
     }
 
-    /// Sets one key on a broker where another was set already, if any.
+    /// Sets `after` on a broker whose dynamic config is `before`.
     fn set(resource: &ConfigResource, before: (&str, &str), after: (&str, &str)) -> Result<(), Refusal> {
         let set = vec!["log.retention.ms=1000".to_owned()];
         let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
@@ -141,7 +142,7 @@ mod tests {
 
     const NOTHING: (&str, &str) = ("log.retention.bytes", "-1");
 
-    /// As an Apache Kafka 4.3.1 answers that runs with its defaults.
+    /// The expected results are those of Apache Kafka 4.3.1 with default settings.
     #[test]
     fn threads_change_by_steps_and_the_door_stays_open() {
         for resource in [ConfigResource::Broker(1), ConfigResource::DefaultBroker] {
@@ -179,11 +180,11 @@ mod tests {
         let resource = ConfigResource::DefaultBroker;
         assert_eq!(set(&resource, ("num.io.threads", "16"), ("num.io.threads", "32")), Ok(()));
         assert!(set(&resource, ("num.io.threads", "4"), ("num.io.threads", "9")).is_err());
-        // To take a setting back is a step, too.
+        // Removing an override also counts as a change.
         assert!(set(&resource, ("num.io.threads", "32"), NOTHING).is_err());
     }
 
-    /// Earlier releases took it, and then nobody could take it back.
+    /// Earlier releases accepted `max.connections=0`, which then could not be reverted.
     #[test]
     fn a_door_that_was_shut_is_open_again() {
         let closed = overrides("max.connections", "0");

@@ -1,9 +1,9 @@
-//! What to paste into clients when a broker was made safe in one line. Passwords are left to whoever has them.
+//! Sample client settings for a broker secured with `ottla.users`. Passwords appear only as placeholders.
 
 use super::broker_config::BrokerConfig;
 
 impl BrokerConfig {
-    /// For a broker that makes its own certificates and listens on `port`; nothing for others, who know what they set up.
+    /// Returns client settings for connecting to `port`, or `None` unless the broker generates its own certificates.
     pub(crate) fn client_lines(&self, port: u16) -> Option<String> {
         let authority = std::path::absolute(self.certificates.as_ref()?.authority()).ok()?;
         let (authority, user) = (authority.display(), self.users.keys().next()?);

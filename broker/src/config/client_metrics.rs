@@ -1,4 +1,4 @@
-//! The keys of a subscription to what clients measure (KIP-714), a resource of type CLIENT_METRICS.
+//! The config keys of a client metrics subscription (KIP-714, resource type CLIENT_METRICS).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ const METRICS: &str = "metrics";
 const INTERVAL_MS: &str = "interval.ms";
 const MATCH: &str = "match";
 const INTERVALS_MS: std::ops::RangeInclusive<i64> = 100..=3_600_000;
-/// Longer values are refused, bytes: each is told to every client, or compared with it.
+/// The maximum length of a value, in bytes. Each value is sent to, or matched against, every client.
 const VALUE_BYTES_MAX: usize = 16 << 10;
 
 static KEYS: [ConfigKey; 3] = [
@@ -32,20 +32,21 @@ static KEYS: [ConfigKey; 3] = [
     ),
 ];
 
-/// What a subscription says.
+/// A parsed subscription.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ClientMetricsConfig {
-    /// Prefixes of names.
+    /// Metric name prefixes.
     pub(crate) metrics: Vec<String>,
     pub(crate) interval_ms: u32,
-    /// `selector=expression`, not yet looked into.
+    /// Unparsed `selector=expression` entries.
     pub(crate) matches: Vec<String>,
 }
 
-/// Checks the settings of a subscription, and reads them.
+/// Validates and parses the settings of a subscription.
 ///
 /// # Errors
-/// `INVALID_REQUEST` for an unknown key and an interval out of range, `INVALID_CONFIG` for what has the wrong type.
+/// `INVALID_REQUEST` for an unknown key or an interval out of range, and `INVALID_CONFIG` for a value of the wrong
+/// type.
 pub(crate) fn validate_client_metrics(configs: &BTreeMap<String, String>) -> Result<ClientMetricsConfig, Refusal> {
     let mut config = ClientMetricsConfig { metrics: Vec::new(), interval_ms: 300_000, matches: Vec::new() };
     for (name, text) in configs {
@@ -67,7 +68,7 @@ pub(crate) fn validate_client_metrics(configs: &BTreeMap<String, String>) -> Res
     Ok(config)
 }
 
-/// A value as Kafka understands it: what stands twice in a list counts once, and nothing in it is empty.
+/// Parses a value as Kafka does: duplicate list items are dropped, and empty items are rejected.
 fn parse(key: &ConfigKey, text: &str) -> Result<Value, String> {
     let mut list = match key.parse(text)? {
         Value::List(list) => list,
@@ -89,7 +90,7 @@ fn checked_interval(interval_ms: i64) -> Result<u32, Refusal> {
     })
 }
 
-/// All keys of a subscription with these settings.
+/// Describes all keys of a subscription with these settings.
 pub(crate) fn describe_client_metrics(configs: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
     let describe = |key: &'static ConfigKey| {
         let own = configs.get(key.name).and_then(|text| parse(key, text).ok());

@@ -1,14 +1,15 @@
-//! The keys of clusters, in Kafka's names: who takes part, who counts as alive, and how replicas follow.
+//! Config keys for cluster membership, liveness and replication, with Kafka's names.
 
 use super::key::Kind::{Boolean, Int, List, Long, String};
 use super::key::{Check, ConfigKey as Key};
 
-/// Who takes part in the cluster, and how replicas are kept.
+/// Keys for cluster membership and replication.
 ///
-/// The times decide how long clients notice a dead broker. One whose process ended is found out at once, since its machine
-/// refuses connections: they count only for one that is silent, as after a power cut. A broker that is fenced by mistake
-/// costs a change of leaders, some milliseconds; so a session is much shorter than Kafka's 9 s. It still has room for ten
-/// heartbeats: a pause of a few hundred milliseconds, as a busy machine makes them, fences nobody.
+/// The timeouts determine how long a dead broker affects clients. A broker whose process has exited is detected
+/// immediately, because its host refuses connections, so they matter only for an unresponsive broker, as after a power
+/// failure. Fencing a broker by mistake costs only a leader change of a few milliseconds, so the session timeout is
+/// much shorter than Kafka's 9 s. It still covers ten heartbeats, so a pause of a few hundred milliseconds on a busy
+/// machine does not cause fencing.
 pub(crate) static CLUSTER_KEYS: &[Key] = &[
     Key::broker(
         "auto.leader.rebalance.enable",
@@ -186,7 +187,7 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
 ];
 
 fn role(role: &str) -> Result<(), std::string::String> {
-    // A comma at the end is no role.
+    // The empty string allows a trailing comma.
     if ["", "broker", "controller"].contains(&role) {
         Ok(())
     } else {

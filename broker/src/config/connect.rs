@@ -1,4 +1,4 @@
-//! Clusters of Kafka Connect, as `ottla.connect.urls` names them.
+//! The Kafka Connect clusters listed in `ottla.connect.urls`.
 
 use std::sync::Arc;
 
@@ -9,26 +9,26 @@ use super::key::split_list;
 
 const URLS: &str = "ottla.connect.urls";
 
-/// Where they are, and what they ask of whoever comes.
+/// The URLs of the Connect clusters and the credentials for accessing them.
 pub(crate) struct ConnectClusters {
     pub(crate) places: Vec<HttpPlace>,
-    /// The header Authorization.
+    /// The value of the `Authorization` header.
     pub(crate) authorization: Option<Secret>,
     tls: Result<TlsSettings, String>,
 }
 
 impl ConnectClusters {
-    /// For those that are asked by https. Reads files.
+    /// Loads the TLS client configuration for https URLs. Reads files.
     ///
     /// # Errors
-    /// A sentence with the setting, and the cure.
+    /// A message that names the setting and the remedy.
     pub(crate) fn tls(&self) -> Result<ClientTls, String> {
         ClientTls::load(self.tls.as_ref().map_err(String::clone)?)
     }
 }
 
 impl BrokerConfig {
-    /// The clusters of Kafka Connect that people may look at through this broker.
+    /// Returns the Connect clusters that users can view through this broker.
     pub(crate) fn connect_clusters(&self) -> Arc<ConnectClusters> {
         let text = |name| self.layers.value(name).map(|value| value.to_string());
         let places = split_list(&text(URLS).unwrap_or_default()).into_iter();
@@ -41,7 +41,7 @@ impl BrokerConfig {
         };
         let login = text("ottla.connect.login").map(|login| basic_authorization(&login));
         Arc::new(ConnectClusters {
-            // All of them were checked.
+            // The URLs have already been validated.
             places: places.filter_map(|url| HttpPlace::parse(URLS, &url).ok()).collect(),
             authorization: login,
             tls: TlsSettings::of_client(&trusted),
@@ -49,12 +49,12 @@ impl BrokerConfig {
     }
 }
 
-/// For the table of keys.
+/// Validates `ottla.connect.urls`.
 pub(super) fn check_urls(text: &str) -> Result<(), String> {
     split_list(text).iter().try_for_each(|url| HttpPlace::parse(url, url).map(drop))
 }
 
-/// The same.
+/// Validates `ottla.connect.login`.
 pub(super) fn check_login(text: &str) -> Result<(), String> {
     let has_name = text.split_once(':').is_some_and(|(name, _)| !name.is_empty());
     if has_name { Ok(()) } else { Err("use the form name:password".to_owned()) }

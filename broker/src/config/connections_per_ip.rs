@@ -1,30 +1,30 @@
-//! `max.connections.per.ip.overrides`: how many connections single hosts may have.
+//! Per-host connection limits (`max.connections.per.ip.overrides`).
 //!
-//! A configuration is put together anew whenever the cluster changes, so a name is looked up when it is first met, and what
-//! was found holds until the broker stops.
+//! The configuration is rebuilt whenever the cluster metadata changes, so each host name is resolved once and cached
+//! until the broker stops.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// A name without an address is not looked up again before that: a server of names that is away takes seconds each time.
+/// How long a failed lookup is cached. With an unreachable DNS server, every attempt takes seconds.
 const UNKNOWN_FOR: Duration = Duration::from_secs(10);
 
-/// Every name that was looked up, its addresses, and when.
+/// The lookup cache: each name's addresses and the time of the lookup.
 static NAMES: Mutex<BTreeMap<String, (Vec<IpAddr>, Instant)>> = Mutex::new(BTreeMap::new());
 
-/// Limits of single addresses; others have `max.connections.per.ip`.
+/// Connection limits by address. Addresses without an override get `max.connections.per.ip`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ConnectionsPerIp {
     pub(crate) others: usize,
     overrides: BTreeMap<IpAddr, usize>,
-    /// Names that have no address.
+    /// Host names that could not be resolved.
     unknown: Vec<String>,
 }
 
 impl ConnectionsPerIp {
-    /// Of a text that passed [`check`].
+    /// `overrides` must have passed [`check`].
     pub(super) fn new(others: usize, overrides: &str) -> ConnectionsPerIp {
         ConnectionsPerIp::with_names(others, overrides, known_addresses)
     }
@@ -47,23 +47,23 @@ impl ConnectionsPerIp {
         limits
     }
 
-    /// What cannot be limited, as nobody knows where it is.
+    /// Returns the host names that could not be resolved, whose overrides do not apply.
     pub(super) fn unknown_names(&self) -> &[String] {
         &self.unknown
     }
 
-    /// How many connections an address may have.
+    /// Returns the connection limit for an address.
     pub(crate) fn of(&self, ip: IpAddr) -> usize {
         self.overrides.get(&ip.to_canonical()).copied().unwrap_or(self.others)
     }
 
-    /// Whether nobody may connect.
+    /// Whether the limits block all connections.
     pub(super) fn is_closed(&self) -> bool {
         self.others == 0 && self.overrides.is_empty()
     }
 }
 
-/// Says what is wrong with a list such as `10.0.0.7:100,batch.example:200`.
+/// Validates a list such as `10.0.0.7:100,batch.example:200`.
 pub(super) fn check(text: &str) -> Result<(), String> {
     entries(text).try_for_each(|entry| parse(entry).map(|_| ()))
 }
@@ -72,13 +72,13 @@ fn entries(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|entry| !entry.is_empty())
 }
 
-/// What connections come from.
+/// The host part of an entry.
 enum Host<'a> {
     Addresses(Vec<IpAddr>),
     Name(&'a str),
 }
 
-/// An entry, which ends in `:` and a number; an IPv6 address may stand in brackets.
+/// Parses `host:count`. An IPv6 address may be in brackets.
 fn parse(entry: &str) -> Result<(Host<'_>, usize), String> {
     let malformed = || format!("{entry} is not in the form host:count, such as 10.0.0.7:100");
     let (address, count) = entry.rsplit_once(':').ok_or_else(malformed)?;
@@ -96,7 +96,7 @@ fn parse(entry: &str) -> Result<(Host<'_>, usize), String> {
     }
 }
 
-/// Whether a host may be called so. Underscores are against the rules, and in use.
+/// Whether `text` is a valid host name. Underscores are accepted because they are common, although not standard.
 fn is_name(text: &str) -> bool {
     let is_label = |label: &str| {
         !label.is_empty() && label.chars().all(|letter| letter.is_alphanumeric() || letter == '-' || letter == '_')
@@ -104,7 +104,7 @@ fn is_name(text: &str) -> bool {
     text.strip_suffix('.').unwrap_or(text).split('.').all(is_label)
 }
 
-/// The addresses of a name, which may have to be asked for.
+/// Resolves a host name through the cache. May block on DNS.
 fn known_addresses(name: &str) -> Vec<IpAddr> {
     let names = || NAMES.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some((ips, asked)) = names().get(name)
@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn the_system_knows_what_names_stand_for() {
-        // A way to write an address that only the system's resolver reads, which asks nobody for it.
+        // Only the system resolver parses this address notation, and it does so without a DNS query.
         let limits = ConnectionsPerIp::new(7, "127.2:5");
         assert_eq!((limits.of("127.0.0.2".parse().unwrap()), limits.unknown_names().len()), (5, 0));
     }

@@ -1,12 +1,13 @@
-//! Settings each of which is right by itself, and which cannot be meant together. Kafka looks for the same at its start, and
-//! before it takes a dynamic setting. What is in force already is not asked again: it must not keep a broker from starting.
+//! Detects conflicts between settings that are individually valid. Kafka runs the same checks at startup and before it
+//! accepts a dynamic change. Dynamic settings that are already applied are not rechecked, because they must not
+//! prevent startup.
 
 use super::broker_config::BrokerConfig;
 use super::key::Value;
 use super::log_keys::RETENTION_RANGE;
 
 impl BrokerConfig {
-    /// One sentence each.
+    /// Returns one message per conflict.
     pub(super) fn contradictions(&self) -> Vec<String> {
         let number = |name| match self.topic_values.get(name) {
             Some(Value::Integer(number)) => *number,

@@ -1,4 +1,4 @@
-//! What DescribeConfigs tells of a key: its value, who set it, what else was set, and what it means.
+//! Builds DescribeConfigs results: each key's value, source, synonyms and documentation.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -12,24 +12,24 @@ use super::one_listener::{listener_key, own_key};
 use super::source::ConfigSource;
 use super::{table, unread};
 
-/// One key.
+/// One entry of a DescribeConfigs result.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct DescribedConfig {
-    /// Of a key, perhaps for one listener.
+    /// The key's name, possibly with a listener prefix.
     pub(crate) name: Cow<'static, str>,
     pub(crate) value: Option<String>,
     pub(crate) read_only: bool,
     pub(crate) is_default: bool,
     pub(crate) source: Source,
     pub(crate) is_sensitive: bool,
-    /// Every value that was set, the one in force first (KIP-226).
+    /// All configured values in order of precedence, the effective one first (KIP-226).
     pub(crate) synonyms: Vec<ConfigSynonym>,
-    /// None of a key that is not known.
+    /// `None` for an unknown key.
     pub(crate) config_type: Option<Kind>,
     pub(crate) documentation: Option<&'static str>,
 }
 
-/// A value under the name by which it was set.
+/// A value and the name under which it was set.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ConfigSynonym {
     pub(crate) name: Cow<'static, str>,
@@ -37,7 +37,7 @@ pub(crate) struct ConfigSynonym {
     pub(crate) source: Source,
 }
 
-/// All keys of a topic with these overrides.
+/// Describes all keys of a topic with these overrides.
 pub(crate) fn describe_topic(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
     let describe = |key: &'static ConfigKey| {
         let strongest = key.synonyms.first().and_then(|synonym| table::broker_key(synonym.broker_key));
@@ -47,7 +47,8 @@ pub(crate) fn describe_topic(broker: &BrokerConfig, overrides: &BTreeMap<String,
     table::topic_keys().map(describe).collect()
 }
 
-/// The same as CreateTopics tells it: by whom a value was set counts whatever its name, and there are no synonyms.
+/// Describes a topic for a CreateTopics response. There are no synonyms, and the source reflects a broker setting
+/// under any of its names.
 pub(crate) fn describe_new_topic(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
     let describe = |key: &'static ConfigKey| {
         let names = key.synonyms.iter().filter_map(|synonym| table::broker_key(synonym.broker_key));
@@ -76,9 +77,8 @@ fn topic_row(
     row(key, own.or_else(|| broker.topic_values.get(key.name).cloned()), synonyms, false)
 }
 
-/// What was set for a key under all names of its setting, as Kafka lists it: layer by layer, in each the strongest name
-/// first, and nothing before the key's own name. So `log.retention.hours` does not show in `log.retention.ms`, though it
-/// counts.
+/// Returns a key's synonyms in Kafka's order: by source, then by the precedence of their names. Entries before the
+/// key's own name are dropped, so `log.retention.hours` is not listed for `log.retention.ms` although it takes effect.
 fn synonyms_of(key: &'static ConfigKey, layers: &Layers) -> Vec<ConfigSynonym> {
     let relatives = table::family(key.name).flat_map(|relative| {
         layers.values(relative).into_iter().map(|(value, source)| synonym(relative.name, &value, source))
@@ -89,7 +89,7 @@ fn synonyms_of(key: &'static ConfigKey, layers: &Layers) -> Vec<ConfigSynonym> {
     synonyms.split_off(own)
 }
 
-/// All keys of broker `node_id`, and what is set for its single listeners.
+/// Describes all keys of broker `node_id`, including per-listener settings.
 pub(crate) fn describe_broker(source: &ConfigSource, image: &Image, node_id: i32) -> Vec<DescribedConfig> {
     let layers = Layers::new(source, image, node_id);
     let describe = |key: &'static ConfigKey| {
@@ -97,7 +97,7 @@ pub(crate) fn describe_broker(source: &ConfigSource, image: &Image, node_id: i32
         row(key, value, synonyms_of(key, &layers), matches!(key.update, Update::ReadOnly))
     };
     let of_listeners = layers.names_of_listeners().into_iter().filter_map(|name| listener_row(name, &layers));
-    // A few have no default in Kafka either, and are there only if somebody set them.
+    // Some keys have no default in Kafka either, and are listed only when set.
     let is_optional = |key: &ConfigKey| {
         (key.idle.is_some() || key.name.ends_with(".replication.throttled.rate")) && key.default.is_none()
     };
@@ -133,7 +133,7 @@ fn node_authentication_row() -> DescribedConfig {
     }
 }
 
-/// A key for one listener: what is set for all of them counts after it.
+/// Describes a listener-prefixed key. The unprefixed key's values are synonyms of lower precedence.
 fn listener_row(name: &str, layers: &Layers) -> Option<DescribedConfig> {
     let key = table::broker_key(listener_key(name)?)?;
     let own = layers.of_listener(name).into_iter().map(|(text, source)| ConfigSynonym {
@@ -149,7 +149,7 @@ fn listener_row(name: &str, layers: &Layers) -> Option<DescribedConfig> {
     Some(DescribedConfig { name: name.to_owned().into(), value, ..row(key, None, synonyms, read_only) })
 }
 
-/// What was set for all brokers while running, and nothing else, as Kafka answers for the empty broker name.
+/// Describes only the dynamic cluster-wide defaults, as Kafka does for an empty broker name.
 pub(crate) fn describe_default_broker(image: &Image) -> Vec<DescribedConfig> {
     let Some(configs) = image.configs(&ConfigResource::DefaultBroker) else { return Vec::new() };
     let known = |(name, text): (&String, &String)| {
@@ -167,7 +167,8 @@ pub(crate) fn describe_default_broker(image: &Image) -> Vec<DescribedConfig> {
     configs.iter().filter_map(known).chain(unread).collect()
 }
 
-/// A key that only its resource sets, to `own`, while running. Its default is no synonym.
+/// Describes a key that is set only dynamically on its own resource, here to `own`. The default is not listed as a
+/// synonym.
 pub(super) fn own_row(key: &'static ConfigKey, own: Option<Value>, dynamic: Source) -> DescribedConfig {
     match own {
         Some(value) => {
@@ -185,7 +186,7 @@ fn synonym(name: &'static str, value: &Value, source: Source) -> ConfigSynonym {
     ConfigSynonym { name: name.into(), value: Some(value.to_string()), source }
 }
 
-/// The first of the synonyms says who set it.
+/// The first synonym determines the source.
 fn row(
     key: &'static ConfigKey,
     value: Option<Value>,
@@ -241,7 +242,7 @@ mod tests {
         (describe_topic(&broker, &none), describe_new_topic(&broker, &none), of_broker)
     }
 
-    /// The answers are Apache Kafka's.
+    /// The expected values come from Apache Kafka.
     #[test]
     fn a_setting_with_several_names_is_shown_under_the_one_that_was_used() {
         let (topic, new, broker) =
@@ -294,7 +295,7 @@ mod tests {
         assert_eq!(shown(&broker, name), (Some("5".into()), Source::StaticBroker, threads));
     }
 
-    /// The answers are Apache Kafka's.
+    /// The expected values come from Apache Kafka.
     #[test]
     fn of_keys_that_nobody_knows_only_the_names_are_shown() {
         let own = BTreeMap::from([("my.key".to_owned(), "secret".to_owned()), ("num.io.threads".into(), "9".into())]);

@@ -1,16 +1,16 @@
-//! Environment variables as configuration.
+//! Reads settings from environment variables.
 //!
-//! `KAFKA_LOG_DIRS` is `log.dirs`, as in Kafka's own image: after the prefix, `___` is a hyphen, `__` an underscore and
-//! `_` a dot. `OTTLA_LOG_LEVEL` is `ottla.log.level` by the same rule, and `KAFKA_CFG_LOG_DIRS`, Bitnami's spelling, is
-//! `log.dirs` too.
+//! As in Kafka's image, `KAFKA_LOG_DIRS` sets `log.dirs`: after the prefix, `___` is a hyphen, `__` an underscore and
+//! `_` a dot. By the same rule, `OTTLA_LOG_LEVEL` sets `ottla.log.level`, and Bitnami's `KAFKA_CFG_LOG_DIRS` sets
+//! `log.dirs`.
 //!
-//! Kubernetes puts variables of its own into every pod: where a Service is called `kafka`, there is `KAFKA_PORT`. Those
-//! describe other pods and are nobody's settings.
+//! Kubernetes injects service variables into every pod, such as `KAFKA_PORT` for a Service named `kafka`. They
+//! describe other pods and are ignored.
 //!
-//! `docker --env-file` hands on the quotes that a shell would have taken off, so they are taken off here, with a warning.
+//! Unlike a shell, `docker --env-file` does not strip quotes, so they are stripped here with a warning.
 //!
-//! Four images gave variables of their own a meaning, and people's Compose files carry them along: what can be kept is
-//! kept, what cannot is refused with the cure.
+//! Existing Compose files contain variables specific to four Kafka images. These are honored where possible, and
+//! otherwise rejected with a remedy.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use super::image_security::{self, LOGIN_FILE};
 use super::secured::JAAS;
 use super::{indirect, registry_environment, table, unenforced};
 
-/// Variables of Kafka's images that configure the JVM, the logging library or the image itself, and those that are read
+/// Variables that are not config keys: they configure the JVM, the logging library or the image itself, or are read
 /// elsewhere.
 const NOT_KEYS: &[&str] = &[
     "KAFKA_VERSION",
@@ -48,13 +48,13 @@ const NOT_KEYS: &[&str] = &[
 ];
 const NOT_KEY_PREFIXES: &[&str] = &["KAFKA_CONFLUENT_", "KAFKA_EXPORTER_", "KAFKA_REST_"];
 
-/// What a JVM would be started with.
+/// The JVM options variable.
 const OPTIONS: &str = "KAFKA_OPTS";
 
-/// Names under which images pass the cluster id.
+/// The variables that images use for the cluster id.
 const CLUSTER_ID: &[&str] = &["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"];
 
-/// Shell commands of the wurstmeister image, whose output was to be the setting named here.
+/// The wurstmeister image's variables that hold shell commands, each with the replacement to suggest.
 const COMMANDS: &[(&str, &str)] = &[
     (
         "HOSTNAME_COMMAND",
@@ -66,12 +66,12 @@ const COMMANDS: &[(&str, &str)] = &[
     ("CUSTOM_INIT_SCRIPT", "a script in /docker-entrypoint-initdb.d, which the image runs before the broker"),
 ];
 
-/// The variable of the wurstmeister image that says what clients connect to, and its companions.
+/// The wurstmeister image's variable for the advertised host, followed by its port variables.
 const HOST_NAME: &str = "KAFKA_ADVERTISED_HOST_NAME";
 const HOST_PORT: &str = "KAFKA_ADVERTISED_PORT";
 const LISTEN_PORT: &str = "KAFKA_PORT";
 
-/// A setting out of the environment.
+/// A setting read from an environment variable.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Found {
     pub(crate) key: String,
@@ -79,24 +79,24 @@ pub(crate) struct Found {
     pub(crate) variable: String,
 }
 
-/// Variables whose names do not say which key they set, if any.
+/// Returns the variables that do not follow the usual mapping from name to key.
 pub(crate) fn special() -> impl Iterator<Item = &'static str> {
     NOT_KEYS.iter().chain(CLUSTER_ID).chain(&[HOST_NAME, HOST_PORT, LISTEN_PORT]).copied()
 }
 
-/// What the environment says.
+/// The result of reading the environment.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Environment {
     pub(crate) found: Vec<Found>,
-    /// Settings that are not as they were written, one sentence each.
+    /// One message for each value that was altered.
     pub(crate) warnings: Vec<String>,
-    /// What cannot be a setting, the same.
+    /// One message for each invalid variable.
     pub(crate) problems: Vec<String>,
 }
 
-/// Every setting among `variables`.
+/// Extracts all settings from `variables`.
 pub(crate) fn settings(variables: &[(String, String)]) -> Environment {
-    // Sorted, so that the outcome does not depend on the order of the environment when two variables mean one key.
+    // Sorted, so that the result does not depend on the environment's order when two variables map to the same key.
     let written: BTreeMap<&str, &str> = variables.iter().map(|(name, value)| (name_of(name), &**value)).collect();
     let unquoted: BTreeMap<&str, Option<String>> =
         written.iter().map(|(name, value)| (*name, unquote(value))).collect();
@@ -139,14 +139,13 @@ pub(crate) fn settings(variables: &[(String, String)]) -> Environment {
     Environment { found, warnings, problems }
 }
 
-/// The name without an editor's byte-order mark, and without a blank before the equals sign, which some readers of env files
-/// leave in it.
+/// Strips a byte-order mark and whitespace before the equals sign, which some env file parsers leave in the name.
 fn name_of(variable: &str) -> &str {
     variable.trim_matches(|c: char| c <= ' ' || c == '\u{feff}')
 }
 
-/// The value without the quotes around it, if it has such: the same at both ends, and none between them but behind a
-/// backslash. `a "b"` and `"a" "b"` have quotes of their own.
+/// Strips enclosing quotes. Returns `None` unless both ends have the same quote and every such quote between them is
+/// escaped, so `a "b"` and `"a" "b"` are not unquoted.
 fn unquote(value: &str) -> Option<String> {
     let value = value.trim();
     let quote = value.chars().next().filter(|c| ['"', '\''].contains(c))?;
@@ -161,9 +160,9 @@ fn unquote(value: &str) -> Option<String> {
     (!is_escaped).then(|| inside.replace(&format!("\\{quote}"), &quote.to_string()))
 }
 
-/// The text of a login without the backslashes that join its lines or stand before its quotes. Kafka's images write
-/// variables into a file of properties, which takes one level of them off. Where all stand inside of quotes, they belong to
-/// passwords.
+/// Removes one level of backslash escapes (line continuations, escaped quotes) from a JAAS config. Kafka's images
+/// write variables to a properties file, which has that effect. If all backslashes are inside quotes, they belong to
+/// passwords and are kept.
 fn without_escapes(jaas: &str) -> String {
     let (mut quote, mut characters) = (None, jaas.chars());
     let is_for_a_file = loop {
@@ -192,15 +191,15 @@ fn without_escapes(jaas: &str) -> String {
     plain
 }
 
-/// The key for which `key` names a file with the value, as Bitnami's variables that end in `_FILE` do.
+/// If `key` names a file that holds another key's value, as Bitnami's `_FILE` variables do, returns that other key.
 fn value_in_file(key: &str) -> Option<String> {
     let is_key = |name: &str| table::broker_key(name).is_some() || image_security::is_known(name);
     let bare = key.strip_suffix(".file")?;
     (!is_key(key) && (is_key(bare) || unenforced::verdict(bare, "").is_some())).then(|| bare.to_owned())
 }
 
-/// `KAFKA_ADVERTISED_HOST_NAME`, with ports or without, in the words of today. Where `KAFKA_ADVERTISED_LISTENERS` is set
-/// too, that is what holds.
+/// Translates `KAFKA_ADVERTISED_HOST_NAME` and its port variables to listener settings. `KAFKA_ADVERTISED_LISTENERS`
+/// takes precedence if it is set.
 fn translate_host_name(variables: &BTreeMap<&str, &str>, found: &mut Vec<Found>) {
     let has = |found: &[Found], key: &str| found.iter().any(|setting| setting.key == key);
     let Some(host) = variables.get(HOST_NAME).filter(|host| !host.is_empty()) else { return };
@@ -220,16 +219,16 @@ fn translate_host_name(variables: &BTreeMap<&str, &str>, found: &mut Vec<Found>)
     }
 }
 
-/// The file in which a JVM would find who logs in how, among the options that it would be given.
+/// Extracts the path of the JAAS file from JVM options.
 fn login_file(options: &str) -> Option<&str> {
     let option = options.split_whitespace().find_map(|option| option.strip_prefix("-D")?.strip_prefix(LOGIN_FILE));
     option?.strip_prefix('=').map(|path| path.trim_matches(['"', '\''])).filter(|path| !path.is_empty())
 }
 
-/// The key that a variable sets, or `None` when it is no setting.
+/// Returns the key that a variable sets, or `None` if it is not a setting.
 fn key_of(variable: &str, value: &str) -> Option<String> {
     if CLUSTER_ID.contains(&variable) {
-        // Confluent's images set it to nothing where nobody sets it.
+        // Confluent's images set it to the empty string by default.
         return (!value.is_empty()).then(|| "ottla.cluster.id".into());
     }
     if is_service_link(variable, value)
@@ -260,7 +259,7 @@ fn dotted(rest: &str) -> Option<String> {
             underscores += 1;
             continue;
         }
-        // Runs of more than three are read from the left: a hyphen, then what remains.
+        // A run of more than three underscores is read from the left: a hyphen, then the remainder.
         while underscores > 0 {
             let run = underscores.min(3);
             key.push(['.', '_', '-'][run - 1]);
@@ -273,7 +272,7 @@ fn dotted(rest: &str) -> Option<String> {
     (!rest.is_empty()).then_some(key)
 }
 
-/// Whether the kubelet (or Docker's old links) made this variable for a Service.
+/// Whether the kubelet (or a legacy Docker link) generated this variable for a Service.
 pub(super) fn is_service_link(variable: &str, value: &str) -> bool {
     let address = value.starts_with("tcp://") || value.starts_with("udp://") || value.starts_with("sctp://");
     if variable.ends_with("_SERVICE_HOST")
@@ -332,7 +331,7 @@ mod tests {
         ] {
             assert_eq!(key_of(variable, value), None, "{variable}");
         }
-        // A number is what somebody wrote; it is refused later, with the cure.
+        // A plain number was set by the user. It is rejected later, with a remedy.
         assert_eq!(key_of("KAFKA_PORT", "9092").as_deref(), Some("port"));
     }
 

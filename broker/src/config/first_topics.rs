@@ -1,11 +1,11 @@
-//! Topics to create at start, as the wurstmeister image takes them: `KAFKA_CREATE_TOPICS=orders:3:1,log:1:1:compact`.
+//! Topics to create at startup, in the wurstmeister image's format: `KAFKA_CREATE_TOPICS=orders:3:1,log:1:1:compact`.
 
 use state::cluster::check_topic_name;
 
-/// What asks for them, and what stands between two. Neither is a setting: it is work to do once.
+/// The keys for the topic list and its separator. They describe a one-time action and are not broker settings.
 pub(crate) const KEYS: [&str; 2] = ["create.topics", "create.topics.separator"];
 
-/// A topic that should be there when the broker is ready.
+/// A topic that should exist when the broker is ready.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FirstTopic {
     pub(crate) name: String,
@@ -14,10 +14,11 @@ pub(crate) struct FirstTopic {
     pub(crate) cleanup_policy: Option<String>,
 }
 
-/// Reads `name:partitions:replicas[:cleanup.policy]`, several with any character of `separators` between them; a name alone
-/// gets the broker's defaults. Answers what is no topic, too, a sentence each: the others are of use without it.
+/// Parses `name:partitions:replicas[:cleanup.policy]` entries separated by any character in `separators`. A bare name
+/// uses the broker's defaults. Returns the valid topics and one message per invalid entry, so that a bad entry does
+/// not affect the others.
 pub(crate) fn parse(text: &str, separators: Option<&str>) -> (Vec<FirstTopic>, Vec<String>) {
-    // How a Compose file writes a line feed for a shell to read.
+    // Compose files write a newline in the shell's `$'\n'` notation.
     let separators = match separators {
         None | Some("") => ",",
         Some("$'\\n'") => "\n",
@@ -39,7 +40,7 @@ fn parse_entry(entry: &str) -> Result<FirstTopic, String> {
         |what: &str| format!("{entry}: {what}; use name:partitions:replicas or name:partitions:replicas:policy");
     let fields: Vec<_> = entry.split(':').map(str::trim).collect();
     let (name, partitions, replicas, policy) = match fields[..] {
-        // What other images take for a switch.
+        // Other images treat this variable as a boolean.
         ["true" | "false"] => return Err(malformed("invalid topic specification")),
         [name] => {
             check_topic_name(name).map_err(|refusal| malformed(&refusal.message))?;

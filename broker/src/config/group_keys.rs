@@ -1,6 +1,6 @@
-//! The keys of a group, a resource of type GROUP: what the broker's own keys say of all groups, for one.
+//! The config keys of a group (resource type GROUP), which override the broker's defaults for that group.
 //!
-//! Kafka also has bounds that the broker's settings draw around them; here any interval does that is one.
+//! Unlike in Kafka, the intervals are not bounded by broker settings: any positive value is accepted.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ const fn idle(name: &'static str, kind: Kind, default: &'static str, reason: &'s
     Key::broker(name, kind, default, IDLE_DOC).idle(reason)
 }
 
-/// Every one of them, by name.
+/// The keys, sorted by name.
 static KEYS: &[Key] = &[
     idle("consumer.assignment.interval.ms", Int, "1000", AT_ONCE).at_least(0),
     Key::broker(HEARTBEAT_INTERVAL_MS, Int, "5000", HEARTBEAT_DOC).at_least(1),
@@ -48,7 +48,7 @@ static KEYS: &[Key] = &[
     idle("streams.session.timeout.ms", Int, "45000", STREAMS).at_least(1),
 ];
 
-/// Those that no key of brokers sets for all groups.
+/// Keys that have no broker-level default.
 const OF_GROUPS_ALONE: [&str; 3] =
     ["share.auto.offset.reset", "share.isolation.level", "share.renew.acknowledge.enable"];
 
@@ -61,12 +61,12 @@ fn key(name: &str) -> Option<&'static Key> {
     KEYS.iter().find(|key| key.name == name)
 }
 
-/// Why setting this key changes nothing, if so.
+/// Returns why this key has no effect, if it has none.
 pub(super) fn idle_reason(name: &str) -> Option<&'static str> {
     key(name)?.idle
 }
 
-/// What a group says itself of its members of the consumer protocol.
+/// A group's overrides for members that use the consumer protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GroupIntervals {
     pub(crate) session_timeout_ms: Option<i32>,
@@ -86,15 +86,15 @@ impl GroupIntervals {
     }
 }
 
-/// The intervals that are set for one group.
+/// Returns the intervals that are overridden for a group.
 pub(crate) fn group_intervals(image: &Image, group_id: &str) -> GroupIntervals {
     image.configs(&ConfigResource::Group(group_id.to_owned())).map(|set| GroupIntervals::of(set)).unwrap_or_default()
 }
 
-/// Checks the settings of a group.
+/// Validates the settings of a group.
 ///
 /// # Errors
-/// `INVALID_CONFIG` with Kafka's sentence.
+/// `INVALID_CONFIG` with Kafka's message.
 pub(crate) fn validate_group_configs(broker: &BrokerConfig, configs: &BTreeMap<String, String>) -> Result<(), Refusal> {
     let invalid = |message: String| Refusal::new(ErrorCode::INVALID_CONFIG, message);
     for (name, text) in configs {
@@ -112,7 +112,7 @@ pub(crate) fn validate_group_configs(broker: &BrokerConfig, configs: &BTreeMap<S
     Ok(())
 }
 
-/// All keys of a group with these settings.
+/// Describes all keys of a group with these settings.
 pub(crate) fn describe_group(broker: &BrokerConfig, configs: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
     let describe = |key: &'static Key| {
         let own = configs.get(key.name).and_then(|text| key.parse(text).ok());
@@ -129,7 +129,7 @@ pub(crate) fn describe_group(broker: &BrokerConfig, configs: &BTreeMap<String, S
     KEYS.iter().map(describe).collect()
 }
 
-/// What holds for a group that says nothing, and by whose word.
+/// Returns the values, with their sources, that apply to a group without an override.
 fn inherited(key: &'static Key, broker: &BrokerConfig) -> Vec<ConfigSynonym> {
     let name = match OF_GROUPS_ALONE.contains(&key.name) {
         true => key.name.to_owned(),
@@ -171,7 +171,7 @@ mod tests {
         assert_eq!(validate_group_configs(&broker(&[]), &configs(&[])), Ok(()));
     }
 
-    /// The sentences are Apache Kafka's.
+    /// The expected messages are Apache Kafka's.
     #[test]
     fn what_makes_no_sense_is_refused() {
         let broker = broker(&[]);

@@ -1,4 +1,4 @@
-//! Where HTTP is served, such as `ottla.http.listener`.
+//! Configuration of HTTP listeners, such as `ottla.http.listener`.
 
 mod security;
 
@@ -11,20 +11,20 @@ use super::registry_keys::CorsConfig;
 
 pub(super) use security::HttpWish;
 
-/// Something that is served over HTTP.
+/// A service offered over HTTP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct HttpService {
-    /// The setting that says where.
+    /// The setting that holds the service's address.
     pub(crate) key: &'static str,
-    /// Of its listener, whose own settings are `listener.name.http.ssl.…`.
+    /// The listener name, as used in per-listener settings such as `listener.name.http.ssl.…`.
     pub(super) listener: &'static str,
     pub(super) usual_port: u16,
-    /// For the log: what there is, and what there is not.
+    /// Log text for when the service is enabled (`offers`) or disabled (`lacks`).
     pub(crate) offers: &'static str,
     pub(crate) lacks: &'static str,
 }
 
-/// Port 8080 is what Prometheus, Kubernetes and people try first.
+/// Port 8080 is the conventional choice for Prometheus, Kubernetes and users.
 pub(super) const HEALTH: HttpService = HttpService {
     key: "ottla.http.listener",
     listener: "HTTP",
@@ -32,7 +32,7 @@ pub(super) const HEALTH: HttpService = HttpService {
     offers: "health and metrics",
     lacks: "health checks and metrics are disabled",
 };
-/// The port is that of all schema registries.
+/// Port 8081 is the standard Schema Registry port.
 pub(super) const SCHEMAS: HttpService = HttpService {
     key: "ottla.registry.listener",
     listener: "REGISTRY",
@@ -40,41 +40,41 @@ pub(super) const SCHEMAS: HttpService = HttpService {
     offers: "the Schema Registry",
     lacks: "the Schema Registry is disabled",
 };
-/// What those settings are called that say who has to log in, weakest first.
+/// The values of the settings that control HTTP authentication, least strict first.
 pub(super) const LOGINS: &[&str] = &["none", "pages", "all"];
 
-/// Where to listen for HTTP, and what is asked of clients there.
+/// The address and security settings of an HTTP listener.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct HttpListener {
     pub(crate) service: HttpService,
-    /// Clients log in if it has SASL.
+    /// Clients must authenticate if this listener has SASL settings.
     pub(crate) listener: Arc<Listener>,
-    /// Whether somebody asked for it, so that the broker must not start without it.
+    /// Whether the listener was configured explicitly. If so, the broker must not start without it.
     pub(crate) is_explicit: bool,
     login: HttpLogin,
-    /// Names by which browsers may come, besides those that are advertised.
+    /// Host names that browsers may use, in addition to the advertised ones.
     pub(crate) hosts: Vec<String>,
     pub(crate) cors: CorsConfig,
     /// Client certificates are trusted only on behalf of loopback-only Kafka listeners, so remote clients cannot use them.
     pub(crate) has_loopback_only_certificates: bool,
-    /// To be made before it is opened, where no store is configured.
+    /// Certificates to generate before the listener opens, if no key store is configured.
     certificates: Option<MadeCertificates>,
 }
 
-/// For what clients have to log in.
+/// The endpoints that require authentication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum HttpLogin {
     Nothing,
-    /// All but health and metrics.
+    /// All except health checks and metrics.
     Pages,
-    /// All but health.
+    /// All except health checks.
     All,
 }
 
-/// What the text of such a setting says.
+/// The parsed value of an HTTP listener setting.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct HttpAddress {
-    /// A name or address; empty for every address of the machine.
+    /// A host name or address; empty for all interfaces.
     pub(super) host: String,
     /// 0 for any free port.
     pub(super) port: u16,
@@ -92,17 +92,17 @@ impl fmt::Display for HttpListener {
 }
 
 impl HttpListener {
-    /// Whether clients have to log in for its pages.
+    /// Whether the listener's pages require authentication.
     pub(crate) fn asks_for_pages(&self) -> bool {
         self.login >= HttpLogin::Pages
     }
 
-    /// The same for metrics.
+    /// Whether metrics require authentication.
     pub(crate) fn asks_for_metrics(&self) -> bool {
         self.login >= HttpLogin::All
     }
 
-    /// One that asks for nothing.
+    /// Creates a listener without authentication.
     pub(super) fn open(service: HttpService, address: &HttpAddress, is_explicit: bool) -> HttpListener {
         let listener = Arc::new(Listener::new(service.listener, &address.host, address.port));
         HttpListener {
@@ -117,7 +117,7 @@ impl HttpListener {
         }
     }
 
-    /// The same, which browsers may reach by these names, too.
+    /// Sets the additional host names that browsers may use.
     pub(super) fn by_names(self, hosts: Vec<String>) -> HttpListener {
         HttpListener { hosts, ..self }
     }
@@ -131,16 +131,17 @@ impl HttpLogin {
 }
 
 impl HttpAddress {
-    /// The usual port beside a Kafka listener: any free port where that takes any, too.
+    /// Returns `usual_port` on the Kafka listener's host, or port 0 if that listener uses port 0.
     pub(super) fn beside(kafka: &Listener, usual_port: u16) -> HttpAddress {
         let port = if kafka.port == 0 { 0 } else { usual_port };
         HttpAddress { host: kafka.host.clone(), port, has_tls: false }
     }
 
-    /// Reads `host:port`, `:port`, `port`, each also behind `http://` or `https://`, and nothing or `none` for no listener.
+    /// Parses `host:port`, `:port` or `port`, optionally prefixed with `http://` or `https://`. An empty value or
+    /// `none` disables the listener.
     ///
     /// # Errors
-    /// A sentence with the cure.
+    /// A message that includes the remedy.
     pub(super) fn parse(text: &str) -> Result<Option<HttpAddress>, String> {
         let text = text.trim();
         if text.is_empty() || text.eq_ignore_ascii_case("none") {
@@ -163,7 +164,7 @@ impl HttpAddress {
     }
 }
 
-/// For the table of keys.
+/// Validates an HTTP listener setting.
 pub(super) fn check(text: &str) -> Result<(), String> {
     HttpAddress::parse(text).map(|_| ())
 }

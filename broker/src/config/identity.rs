@@ -1,5 +1,5 @@
-//! Which node of its cluster this one is, where nobody says so: all are told the same list, and the machine's name and
-//! addresses tell who is meant.
+//! Determines this node's identity when it is not configured. All nodes get the same controller list, and each finds
+//! its own entry by host name and address.
 
 use std::net::{IpAddr, ToSocketAddrs, UdpSocket};
 use std::path::Path;
@@ -15,37 +15,37 @@ use super::membership::{Membership, Unlisted, VOTERS, parse_node};
 use super::roles::Roles;
 use super::source::{ConfigSource, Origin, Setting};
 
-/// The name of the machine, or of the container or pod.
+/// Holds the host name of the machine, container or pod.
 const NAME_FILE: &str = "/proc/sys/kernel/hostname";
-/// A larger file of ids is something else.
+/// The maximum size of a file that stores ids.
 const MAX_IDS_BYTES: u64 = 64 << 10;
 
-/// What tells this machine from others.
+/// The name and addresses that identify this machine.
 struct Machine<'a> {
     name: &'a str,
-    /// Whether a host's address is one of its own.
+    /// Returns whether a host resolves to one of this machine's addresses.
     has: &'a dyn Fn(&str) -> bool,
 }
 
-/// What is known of this node before it looks around.
+/// The parts of this node's identity that are configured or stored.
 #[derive(Clone, Copy, Default)]
 struct Known<'a> {
     /// `node.id`.
     node_id: Option<i32>,
-    /// The number that its data directory has.
+    /// The node id stored in the data directory.
     stored_id: Option<i32>,
-    /// The port of its controller listener.
+    /// The port of the controller listener.
     port: Option<u16>,
-    /// The host of that listener, as it is written.
+    /// The host of the controller listener, as configured.
     host: &'a str,
 }
 
 impl ConfigSource {
-    /// Finds this node among those of its cluster, and its number if it was given none. A node that is alone needs neither.
-    /// Blocks on the resolver.
+    /// Finds this node in the controller list, and derives its id if none is configured. Does nothing on a single
+    /// node. Blocks on DNS.
     ///
     /// # Errors
-    /// When the number cannot be found; with the cure.
+    /// If the id cannot be determined. The message includes the remedy.
     pub(crate) fn find_itself(mut self) -> Result<ConfigSource, String> {
         let config = self.resolve(&Image::default(), -1)?;
         let Some(membership) = &config.membership else { return Ok(self) };
@@ -108,13 +108,13 @@ impl ConfigSource {
 }
 
 impl BrokerConfig {
-    /// `node.id`, or else the id in the data directory.
+    /// Returns `node.id` if it is set, or else the id stored in the data directory.
     pub(crate) fn configured_or_stored_node_id(&self) -> i32 {
         if self.has_node_id { self.node_id } else { stored_id(self.data_dir()).unwrap_or(self.node_id) }
     }
 }
 
-/// The id of a member that is not in the list.
+/// Returns the id of a node that is not in the controller list.
 fn unlisted_id(membership: &Membership, known: Known<'_>, machine: &Machine<'_>) -> Result<i32, String> {
     let is_free = |id: &i32| membership.nodes.iter().all(|node| node.node_id != Some(*id));
     let by_name = || ordinal(machine.name).map(|n| n + 1).filter(is_free);
@@ -123,7 +123,8 @@ fn unlisted_id(membership: &Membership, known: Known<'_>, machine: &Machine<'_>)
     })
 }
 
-/// Where a member that is not in the list listens for the controllers, and how they find it.
+/// Chooses the bind address and advertised host of the controller listener for a node that is not in the controller
+/// list.
 fn unlisted(config: &BrokerConfig, membership: &Membership, machine: &Machine<'_>) -> Unlisted {
     let first = &membership.nodes[0];
     let is_inter_broker = |name: &str| config.inter_broker_listener.as_deref().is_none_or(|wanted| wanted == name);
@@ -132,8 +133,8 @@ fn unlisted(config: &BrokerConfig, membership: &Membership, machine: &Machine<'_
     let is_routable = |host: &&str| !is_wildcard(host) && (all_loopback || !is_loopback(host));
     let bound = membership.listeners.first().or(inter_broker).map(|listener| &*listener.host).filter(is_routable);
     let bound = bound.or(all_loopback.then_some("localhost"));
-    // An advertised name may belong to a proxy or to the Docker host, which forward only the client port. A certificate is
-    // checked against the name, though, so with TLS an address is of no use.
+    // An advertised name may belong to a proxy or the Docker host, which forward only the client port. With TLS it is
+    // still preferred, because certificates are verified against the name rather than the address.
     let has_tls = membership.listeners().iter().any(|listener| listener.security.tls.is_some());
     let advertised = inter_broker.and_then(|listener| listener.advertised.as_ref()).map(|(host, _)| &**host);
     let advertised = advertised.filter(is_routable).filter(|host| has_tls || (machine.has)(host));
@@ -149,7 +150,8 @@ fn unlisted(config: &BrokerConfig, membership: &Membership, machine: &Machine<'_
     }
 }
 
-/// The address from which this machine reaches a controller, or else the address of its name. No packet is sent.
+/// Returns the local address used to reach a controller, or else the address of this machine's host name. No packet is
+/// sent.
 fn own_address(membership: &Membership, machine_name: &str) -> Option<String> {
     let route_to = |address: IpAddr| {
         let any = if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
@@ -174,7 +176,7 @@ fn is_wildcard(host: &str) -> bool {
     host.is_empty() || host.parse().is_ok_and(|address: IpAddr| address.is_unspecified())
 }
 
-/// The number of this node, and its entry in the list, if it has one.
+/// Returns this node's id and its entry in the controller list, if it has one.
 fn find(
     membership: &Membership,
     known: Known<'_>,
@@ -184,7 +186,7 @@ fn find(
     let own = place(nodes, known, machine);
     let entry = own.map(|at| nodes[at].clone());
     let numbered = own.map(|at| nodes[at].node_id.unwrap_or(i32::try_from(at + 1).unwrap_or(i32::MAX)));
-    // A list may change; what the directory says stays.
+    // The stored id takes precedence over the position in the list, because the list may change.
     let node_id = known.node_id.or(known.stored_id).or(numbered).or_else(|| ordinal(machine.name).map(|n| n + 1));
     match node_id {
         Some(node_id) => Ok((node_id, entry)),
@@ -196,8 +198,8 @@ fn find(
     }
 }
 
-/// Which entry is meant: by its number, or else the one with this machine's name or address. Of several on one machine it is
-/// the one where it listens, or the one that stands where the number says.
+/// Returns the index of this node's entry. It is matched by id if possible, or else by this machine's name or address.
+/// Several entries on one machine are told apart by the listener's port, or by the position that the node id implies.
 fn place(nodes: &[MemberAddress], known: Known<'_>, machine: &Machine<'_>) -> Option<usize> {
     if let Some(node_id) = known.node_id.or(known.stored_id)
         && nodes[0].node_id.is_some()
@@ -226,24 +228,24 @@ fn place(nodes: &[MemberAddress], known: Known<'_>, machine: &Machine<'_>) -> Op
     by_number(&by_port).or(by_port.first().copied()).or_else(|| by_number(&own))
 }
 
-/// Whether `host` is the machine `name`, one of them perhaps with its domain.
+/// Whether `host` and `name` are the same host name, ignoring domains.
 fn is_named(host: &str, name: &str) -> bool {
     let first = |name: &str| name.split('.').next().unwrap_or_default().to_lowercase();
     let is_address = host.parse::<IpAddr>().is_ok();
     !is_address && !name.is_empty() && first(host) == first(name)
 }
 
-/// The number at the end of a pod's name.
+/// Returns the ordinal at the end of a pod name.
 fn ordinal(name: &str) -> Option<i32> {
     name.split('.').next()?.rsplit_once('-')?.1.parse().ok().filter(|n| (0..i32::MAX).contains(n))
 }
 
 fn is_local(host: &str) -> bool {
-    // Whoever may use an address has it.
+    // An address is local if it can be bound.
     (host, 0).to_socket_addrs().is_ok_and(|mut all| all.any(|address| UdpSocket::bind(address).is_ok()))
 }
 
-/// What `meta.properties` says; whether it may is for the start to find out.
+/// Reads the node id from `meta.properties`. Startup validates it later.
 fn stored_id(data_dir: &Path) -> Option<i32> {
     let file = std::fs::File::open(data_dir.join("meta.properties")).ok()?;
     let bytes = declared::read_small(file, MAX_IDS_BYTES).ok()??;
@@ -264,7 +266,7 @@ mod tests {
         source.resolve(&Image::default(), -1).unwrap().membership.unwrap().as_ref().clone()
     }
 
-    /// On a machine with the address 10.0.0.2.
+    /// Runs `find` on a machine with the address 10.0.0.2.
     fn found(list: &str, known: Known<'_>, name: &str) -> Result<(i32, Option<String>), String> {
         let machine = Machine { name, has: &|host| ["10.0.0.2", "localhost", "two.example"].contains(&host) };
         let (node_id, own) = find(&membership(list), known, &machine)?;
@@ -284,7 +286,7 @@ mod tests {
         assert_eq!(found("10.0.0.1:1,10.0.0.2:1,10.0.0.3:1", nothing, "10"), told(2, "10.0.0.2:1"));
         assert_eq!(found("one.example,two.example", nothing, "x"), told(2, "two.example:9093"));
         assert_eq!(found("7@a:1,9@b:1", nothing, "b"), told(9, "b:1"));
-        // A pod that came when the list was written already.
+        // A pod that was added after the list was written.
         assert_eq!(found("k-0.k,k-1.k,k-2.k", nothing, "k-3"), told(4, ""));
         let error = found("a,b,c", nothing, "x").unwrap_err();
         assert!(error.contains("a:9093, b:9093, c:9093 is this machine (x): set a unique node.id"), "{error}");

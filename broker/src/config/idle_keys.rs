@@ -1,7 +1,7 @@
-//! Keys that Kafka lets people change while a broker runs, and of which nothing can be made here. Tools set them and read
-//! them back, so they are taken in Kafka's range, kept and shown; each time somebody sets one it is said to do nothing.
+//! Kafka's dynamic config keys that have no effect here. Tools set them and read them back, so they are validated
+//! against Kafka's range, stored and described. Setting one produces a warning.
 //!
-//! Keys that Kafka reads at its start only are in `unenforced.rs`.
+//! Kafka's static keys without an effect are in `unenforced.rs`.
 
 use super::key::Kind::{Boolean, Double, Int, List, Long};
 use super::key::{ConfigKey as Key, Kind};
@@ -18,12 +18,12 @@ const fn idle(name: &'static str, kind: Kind, default: &'static str, reason: &'s
     Key::broker(name, kind, default, IDLE).cluster_wide().idle(reason)
 }
 
-/// Bytes per second, which no file of settings has: there only while somebody set it.
+/// A dynamic-only rate in bytes per second. It is described only while it is set.
 const fn idle_rate(name: &'static str, reason: &'static str) -> Key {
     Key::unset(name, Long, IDLE).at_least(0).cluster_wide().idle(reason)
 }
 
-/// Every one of them, by name.
+/// The keys, sorted by name.
 pub(crate) static IDLE_KEYS: &[Key] = &[
     idle("background.threads", Int, "10", THREADS).at_least(1),
     idle("follower.fetch.last.tiered.offset.enable", Boolean, "false", TIERED),

@@ -1,7 +1,7 @@
-//! What Kafka's images make of variables of their own about security, in Kafka's words.
+//! Translates the security variables of Kafka's container images into Kafka settings.
 //!
-//! Apache's image and Confluent's name files below `/etc/kafka/secrets`, and the JVM the file of its logins. Bitnami's lists
-//! users with their passwords, and finds stores where they are mounted.
+//! The Apache and Confluent images name files in `/etc/kafka/secrets`, and pass the JAAS file as a JVM option.
+//! Bitnami's image lists users with passwords, and looks for key stores at fixed mount points.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,21 +13,21 @@ use super::accounts::Account;
 use super::secured::STORES;
 use super::source::{ConfigSource, Origin, Setting};
 
-/// `KAFKA_OPTS=-Djava.security.auth.login.config=FILE` names it.
+/// Set by `KAFKA_OPTS=-Djava.security.auth.login.config=FILE`.
 pub(super) const LOGIN_FILE: &str = "java.security.auth.login.config";
 const SECRETS: &str = "/etc/kafka/secrets";
-/// Where Bitnami's finds it without being told.
+/// The default locations of the JAAS file in Bitnami's image.
 const LOGIN_FILES: [&str; 2] = ["/opt/bitnami/kafka/config/kafka_jaas.conf", "/bitnami/kafka/config/kafka_jaas.conf"];
-/// Where stores are mounted, and whether clients are then asked for certificates.
+/// The directories where stores are mounted, each with whether client certificates are then required.
 const PLACES: [(&str, bool); 3] =
     [("/opt/bitnami/kafka/config/certs", true), ("/bitnami/kafka/config/certs", true), (SECRETS, false)];
-/// What they are called, and the key if it has a file of its own. The last is cert-manager's.
+/// Key store file names, each with its separate private key file, if any. The last is cert-manager's.
 const MOUNTED: [(&str, Option<&str>); 3] =
     [("kafka.keystore.jks", None), ("kafka.keystore.pem", Some("kafka.keystore.key")), ("tls.crt", Some("tls.key"))];
 const TRUSTED: [&str; 3] = ["kafka.truststore.jks", "kafka.truststore.pem", "ca.crt"];
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
-/// Names under which they come; none of them is a key of Kafka.
+/// The image-specific keys. None of them is a Kafka key.
 const KEYS: &[&str] = &[
     LOGIN_FILE,
     "ssl.keystore.filename",
@@ -47,13 +47,13 @@ const KEYS: &[&str] = &[
     "controller.password",
 ];
 
-/// Whether a variable of that name says something here.
+/// Whether `key` is handled by this module.
 pub(super) fn is_known(key: &str) -> bool {
     KEYS.contains(&key)
 }
 
-/// Takes them out of the settings, and puts in what they come to, where nobody says it in Kafka's words. Answers what is
-/// wrong, a sentence each.
+/// Replaces the image-specific keys in `given` with equivalent Kafka settings, unless those are already set. Returns
+/// one message per problem.
 pub(super) fn translate(given: &mut BTreeMap<String, Setting>, config: &mut ConfigSource) -> Vec<String> {
     let taken = KEYS.iter().filter_map(|key| Some((*key, given.remove(*key)?)));
     let taken: BTreeMap<&str, Setting> = taken.filter(|(_, setting)| !setting.value.trim().is_empty()).collect();
@@ -67,7 +67,7 @@ pub(super) fn translate(given: &mut BTreeMap<String, Setting>, config: &mut Conf
 }
 
 fn is_there(path: &Path) -> bool {
-    // What cannot be looked at is told when it is read.
+    // An inaccessible path counts as present, so that reading it reports the error.
     path.try_exists().unwrap_or(true)
 }
 
@@ -82,7 +82,7 @@ impl Image<'_> {
         self.given.entry(key.to_owned()).or_insert(Setting { value, origin });
     }
 
-    /// The text of a file that a setting names.
+    /// Reads a file named by a setting, and records a problem on failure.
     fn read(&mut self, key: &str, path: &Path) -> Option<String> {
         let problem = match declared::read_file(path, MAX_FILE_BYTES).and_then(|bytes| declared::decode(&bytes)) {
             Ok(text) => return Some(text),
@@ -93,15 +93,15 @@ impl Image<'_> {
         None
     }
 
-    /// Whether listeners may have a protocol with `part` in its name.
+    /// Whether any listener setting contains `part` of a protocol name.
     fn speaks_of(&self, part: &str) -> bool {
         ["listeners", "advertised.listeners", "listener.security.protocol.map"]
             .iter()
             .any(|key| self.given.get(*key).is_some_and(|setting| setting.value.to_uppercase().contains(part)))
     }
 
-    /// Files below `secrets`. Where a listener is advertised whose name ends in SSL, the images look at them, and they count
-    /// for more than the keys that they stand for; a trust store only where clients show certificates.
+    /// Handles files in `secrets`. As in the images, they override the equivalent Kafka keys if an advertised
+    /// listener's name ends in SSL. The trust store overrides only if clients are also asked for certificates.
     fn named_files(&mut self, secrets: &Path) {
         let says = |key: &str, part: &str| self.given.get(key).is_some_and(|setting| setting.value.contains(part));
         let asks_clients = says("ssl.client.auth", "requ");
@@ -133,7 +133,7 @@ impl Image<'_> {
                 continue;
             }
             if !is_there(&path) {
-                // Its name may be the password itself.
+                // Do not log the value: it may be the password itself.
                 self.problems.push(format!(
                     "{name} ({origin}) must name a password file in {}, but no such file exists; to set the password \
                      directly, use {key}",
@@ -146,7 +146,7 @@ impl Image<'_> {
         }
     }
 
-    /// `KAFKA_TLS_EXTERNAL_CLIENT_AUTH`, as Bitnami's image has it.
+    /// Translates Bitnami's per-listener variables such as `KAFKA_TLS_EXTERNAL_CLIENT_AUTH`.
     fn certificates_of_clients(&mut self) {
         let listener = |key: &str| Some(key.strip_prefix("tls.")?.strip_suffix(".client.auth")?.to_owned());
         let named: Vec<_> = self.given.keys().filter_map(|key| Some((key.clone(), listener(key)?))).collect();
@@ -157,7 +157,8 @@ impl Image<'_> {
         }
     }
 
-    /// Images and charts mount stores where they are found without a word. Bitnami's then wants certificates of clients.
+    /// Detects stores that images and Helm charts mount at well-known paths without configuring them. Bitnami's image
+    /// then also requires client certificates.
     fn mounted_stores(&mut self, places: &[(&str, bool)]) {
         if !self.speaks_of("SSL") || STORES.iter().any(|key| self.given.contains_key(*key)) {
             return;
@@ -224,13 +225,13 @@ impl Image<'_> {
         accounts.users.extend(users.into_iter().zip(passwords.into_iter().map(Secret::new)));
         accounts.inter_broker = one("inter.broker.user", "inter.broker.password", "user");
         accounts.controllers = one("controller.user", "controller.password", "controller_user");
-        // Where clients have a user of the same name, theirs is the password.
+        // If a client user has the same name, that user's password takes precedence.
         if let Some((name, password)) = accounts.inter_broker.clone() {
             accounts.users.entry(name).or_insert(password);
         }
     }
 
-    /// The file of logins that the JVM is told of, or else one that is mounted.
+    /// Loads the JAAS file named in the JVM options, or else a mounted one.
     fn logins(&mut self, config: &mut ConfigSource, places: &[&str]) {
         let named = self.taken.get(LOGIN_FILE).map(|setting| PathBuf::from(&setting.value));
         let mounted = || places.iter().map(PathBuf::from).find(|path| path.exists() && self.speaks_of("SASL"));
@@ -271,11 +272,11 @@ mod tests {
             ([location, value("ssl.keystore.password")], problems)
         };
         let counts = |location: &str, password: &str| ([location.to_owned(), password.to_owned()], String::new());
-        // Some name the file of the password under both names.
+        // Some deployments put the password file's name in both variables.
         assert_eq!(read("SSL://a:1", "creds", Some("creds")), counts("/store", "opened"));
         assert_eq!(read("OUTER://a:1", "creds", Some("said")), counts("/said", "said"));
         assert_eq!(read("OUTER://a:1", "creds", None), counts("/said", "opened"));
-        // Others write the password under both.
+        // Others put the password itself in both.
         assert_eq!(read("SSL://a:1", "hunter2", Some("hunter2")), counts("/store", "hunter2"));
         let (_, problems) = read("SSL://a:1", "hunter2", None);
         assert!(

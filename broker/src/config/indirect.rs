@@ -12,7 +12,7 @@ use super::key::Kind;
 use super::source::{Origin, Setting};
 use super::{first_topics, image_security, one_listener, table};
 
-/// A file that holds one value is not larger.
+/// The maximum size of a file that holds one value.
 const VALUE_FILE_MAX_BYTES: u64 = 64 << 10;
 /// An empty password is normal for an unencrypted key, and cannot open a store that has a password.
 const STORE_PASSWORDS: [&str; 4] =
@@ -34,7 +34,7 @@ fn guards_access(key: &str) -> bool {
 /// Reads the value of `key` from a file.
 ///
 /// # Errors
-/// An unreadable file, and an empty one: that is a secret that failed to mount, not a wish to have none.
+/// If the file is unreadable or empty. An empty file usually means that a secret failed to mount.
 pub(super) fn read_value(key: &str, path: &str) -> Result<String, String> {
     let text = declared::decode(&declared::read_file(Path::new(path), VALUE_FILE_MAX_BYTES)?)?;
     if declared::is_blank(&text) && !is_store_password(key) {
@@ -43,10 +43,10 @@ pub(super) fn read_value(key: &str, path: &str) -> Result<String, String> {
     Ok(declared::without_blank_end(&text).to_owned())
 }
 
-/// What [`resolve`] did.
+/// The result of [`resolve`].
 #[derive(Default)]
 pub(super) struct Resolution {
-    /// Settings in which any remaining `${...}` is part of a provided value, and so no forgotten placeholder.
+    /// Settings in which any remaining `${...}` is part of a provided value, not an unresolved placeholder.
     pub(super) complete: Vec<Setting>,
     pub(super) problems: Vec<String>,
 }

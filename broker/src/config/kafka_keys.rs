@@ -1,4 +1,5 @@
-//! Every key of Apache Kafka 2.0 to 4.3 has a fate here, and those that are enforced have Kafka's type and range.
+//! Tests that every config key of Apache Kafka 2.0 to 4.3 is handled, and that enforced keys have Kafka's type and
+//! range.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ use super::unenforced::{self, Verdict};
 
 const KEYS: &str = include_str!("kafka_keys.txt");
 
-/// Where an enforced key takes other values than Kafka, or at other times, and why.
+/// Enforced keys whose range or update mode differs from Kafka's, each with the reason.
 const DIFFERENT: &[(&str, &str)] = &[
     ("advertised.listeners", "a broker behind a port that others choose learns of it while it runs"),
     ("broker.id", "Kafka refuses what is below -1 as a number that is not node.id"),
@@ -43,7 +44,7 @@ const DIFFERENT: &[(&str, &str)] = &[
 
 struct Known {
     name: &'static str,
-    /// Type, time and range; none of a key that is gone.
+    /// The type, update mode and range. `None` for a key that Kafka has removed.
     facts: Option<(&'static str, &'static str, &'static str)>,
 }
 
@@ -68,7 +69,7 @@ fn facts_of(key: &ConfigKey) -> (String, &'static str, String) {
     (key.kind.name().to_lowercase(), time, key.check.to_string())
 }
 
-/// What is different about a key.
+/// Reports a key that differs from Kafka without being in `DIFFERENT`, or the reverse.
 fn compare(key: &ConfigKey, (kind, time, range): (&str, &str, &str)) -> Option<String> {
     let ours = facts_of(key);
     let is_same = ours == (kind.to_owned(), time, range.to_owned());
@@ -118,7 +119,7 @@ fn every_key_of_a_topic_is_taken_or_refused_with_a_cure() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// What was applied comes back as a broker writes it, and has to be known again.
+/// The broker returns values in normalized form, which must compare equal to the declared value.
 #[test]
 fn declared_topics_mean_by_a_value_what_brokers_do() {
     for key in table::topic_keys() {

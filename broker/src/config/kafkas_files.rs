@@ -1,10 +1,10 @@
-//! What Kafka's releases and images say in their settings starts this broker, and the log says what is not so yet.
+//! Tests that the broker starts with the settings shipped in Kafka's releases and images.
 
 use super::broker_config::BrokerConfig;
 use super::layers::Layers;
 use super::{ConfigInput, ConfigSource, Roles};
 
-/// What every file that Kafka ships sets, besides who the node is and where it listens.
+/// The settings common to all of Kafka's sample files, apart from identity and listeners.
 const ALL: &str = "\
 num.network.threads=3
 num.io.threads=8
@@ -25,13 +25,13 @@ log.retention.check.interval.ms=300000
 const PROTOCOLS: &str =
     "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL";
 
-/// What came of settings.
+/// The result of loading a configuration.
 struct Outcome {
     /// Bound and advertised addresses: for clients, or on a controller-only node for the quorum.
     listeners: Vec<String>,
-    /// The roles that it runs with.
+    /// The node's effective roles.
     roles: Roles,
-    /// What the log says of names that nobody knows.
+    /// Warnings about unknown keys.
     unknown: Vec<String>,
 }
 
@@ -134,7 +134,7 @@ const MAP: &str = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAIN
 const VOTER: &str = "1@controller-1:9093";
 const TOLD: &[&str] = &["PLAINTEXT_HOST://:9092 told localhost:9092", "PLAINTEXT://:19092 told broker:19092"];
 
-/// Variables, what clients find then, and the roles of the node.
+/// An image's name and variables, with the expected listeners and roles.
 type Image = (&'static str, &'static [(&'static str, &'static str)], &'static [&'static str], Roles);
 
 const IMAGES: &[Image] = &[
@@ -289,8 +289,8 @@ fn what_has_no_end_is_no_file_of_settings() {
     assert!(error.contains("larger than 1048576 bytes"), "{error}");
 }
 
-/// The compose file of three nodes that Apache's image comes with, and the quick start of a node that knows the others'
-/// addresses only.
+/// Covers the three-node Compose file of Apache's image, and a quick start that configures only the controllers'
+/// addresses.
 #[test]
 fn three_nodes_are_a_cluster() {
     let map = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT";

@@ -1,28 +1,30 @@
-//! What a configuration key is: its type, its range, who may change it, and how its text becomes a value.
+//! The definition of a config key: its type, range, update mode and parsing.
 //!
-//! Texts of errors are Kafka's, because tools and people search for them.
+//! Error messages match Kafka's, because tools and users search for them.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// One row of the table.
+/// An entry in the table of config keys.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ConfigKey {
     pub(crate) name: &'static str,
     pub(crate) kind: Kind,
-    /// The value when nobody sets one; `None` is Kafka's null.
+    /// The default value. `None` corresponds to Kafka's null.
     pub(crate) default: Option<&'static str>,
-    /// Whether `limits.rs` gives a better default, once it knows how much memory there is.
+    /// Whether `limits.rs` derives the actual default from the memory limit.
     pub(crate) from_memory: bool,
     pub(crate) check: Check,
     pub(crate) update: Update,
-    /// For a topic key, the broker keys that give its default, the strongest first.
+    /// For a topic key, the broker keys that provide its default, in order of precedence.
     pub(crate) synonyms: &'static [Synonym],
-    /// Why only the default is accepted, for keys that Kafka's tools expect to see and we do not act on.
+    /// If set, the reason that only the default is accepted. Used for unimplemented keys that Kafka's tools expect to
+    /// see.
     pub(crate) default_only: Option<&'static str>,
-    /// Why nothing here acts on it, for keys that Kafka lets people change while it runs: they are taken, kept and shown.
+    /// If set, the reason that the key has no effect. Used for Kafka's dynamic keys, which are still accepted, stored
+    /// and described.
     pub(crate) idle: Option<&'static str>,
-    /// For people; also what DescribeConfigs answers as documentation (KIP-569).
+    /// User documentation, also returned by DescribeConfigs (KIP-569).
     pub(crate) doc: &'static str,
 }
 
@@ -39,32 +41,32 @@ pub(crate) enum Kind {
     List = 7,
     /// The name of a Java class.
     Class = 8,
-    /// Told to nobody.
+    /// A secret that is never disclosed.
     Password = 9,
 }
 
-/// Who may change a key while the broker runs (KIP-226).
+/// The dynamic update mode of a key (KIP-226).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Update {
-    /// Only before start.
+    /// Static: read only at startup.
     ReadOnly,
-    /// While running, for one broker or for all of them at once.
+    /// Dynamic, per broker or as a cluster-wide default.
     ClusterWide,
-    /// While running, for one broker.
+    /// Dynamic, per broker only.
     PerBroker,
-    /// While running: a topic's own setting.
+    /// Dynamic, per topic.
     Topic,
 }
 
-/// A broker key that gives a topic key its default.
+/// A broker key that provides the default of a topic key.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Synonym {
     pub(crate) broker_key: &'static str,
-    /// The topic's unit counted in the broker key's: minutes to milliseconds is 60,000.
+    /// Converts the broker key's unit to the topic key's, such as 60,000 for minutes to milliseconds.
     pub(crate) factor: i64,
 }
 
-/// Which values of the type are allowed.
+/// A constraint on the values of a key.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Check {
     Any,
@@ -74,16 +76,16 @@ pub(crate) enum Check {
     BetweenOr(i64, i64, i64),
     /// 0.0 to 1.0.
     Ratio,
-    /// Says what is wrong with a number.
+    /// A validator for numbers, and a description of the valid range.
     Number(fn(i64) -> Result<(), String>, &'static str),
     OneOf(&'static [&'static str]),
-    /// Every element of the list.
+    /// Every element of the list must be one of these.
     EachOneOf(&'static [&'static str]),
-    /// Says what is wrong with a text.
+    /// A validator for strings, and a description of the valid values.
     Text(fn(&str) -> Result<(), String>, &'static str),
 }
 
-/// A value that has its type and passed its check.
+/// A parsed and validated value.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Value {
     Boolean(bool),
@@ -95,7 +97,7 @@ pub(crate) enum Value {
 }
 
 impl ConfigKey {
-    /// A broker key, read at start unless a later call says otherwise.
+    /// Creates a broker key that is static unless a builder method makes it dynamic.
     pub(crate) const fn broker(name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> ConfigKey {
         let mut key = ConfigKey::unset(name, kind, doc);
         key.default = Some(default);
@@ -156,22 +158,22 @@ impl ConfigKey {
         self
     }
 
-    /// Refuses every value but the default, for `reason`.
+    /// Rejects every value except the default, citing `reason`.
     pub(crate) const fn default_only(mut self, reason: &'static str) -> ConfigKey {
         self.default_only = Some(reason);
         self
     }
 
-    /// Takes every value that Kafka takes, and makes nothing of it, for this reason.
+    /// Accepts every value that Kafka accepts, but marks the key as having no effect, for `reason`.
     pub(crate) const fn idle(mut self, reason: &'static str) -> ConfigKey {
         self.idle = Some(reason);
         self
     }
 
-    /// Reads a text as a value of this key.
+    /// Parses and validates a value of this key.
     ///
     /// # Errors
-    /// Kafka's sentence about what is wrong, naming key and value.
+    /// Kafka's error message, with the key and the value.
     pub(crate) fn parse(&self, text: &str) -> Result<Value, String> {
         let mut value = self.kind.parse(text).map_err(|why| self.invalid(&text, &why))?;
         self.check.test(&value).map_err(|why| self.invalid(&value, &why))?;
@@ -182,10 +184,10 @@ impl ConfigKey {
         Ok(value)
     }
 
-    /// As [`ConfigKey::parse`], and refuses what we would not act on.
+    /// Like [`ConfigKey::parse`], but also rejects values that are not implemented.
     ///
     /// # Errors
-    /// As [`ConfigKey::parse`], or the reason why only the default is accepted.
+    /// The errors of [`ConfigKey::parse`], or the reason that only the default is accepted.
     pub(crate) fn parse_supported(&self, text: &str) -> Result<Value, String> {
         let value = self.parse(text)?;
         match self.default_only {
@@ -194,12 +196,12 @@ impl ConfigKey {
         }
     }
 
-    /// Whether it may be changed while the broker runs.
+    /// Whether the key can be changed at runtime.
     pub(crate) fn is_dynamic(&self) -> bool {
         self.update != Update::ReadOnly
     }
 
-    /// Whether `value` is what the table says anyway.
+    /// Whether `value` equals the key's default.
     pub(crate) fn is_default(&self, value: &Value) -> bool {
         self.default.and_then(|text| self.kind.parse(text).ok()).is_some_and(|default| default == *value)
     }
@@ -240,7 +242,7 @@ impl Kind {
             Kind::Int => integer(i64::from(i32::MIN), i64::from(i32::MAX)),
             Kind::Short => integer(i64::from(i16::MIN), i64::from(i16::MAX)),
             Kind::Long => integer(i64::MIN, i64::MAX),
-            // Java's way to say of which type a number is.
+            // Java's float and double literals may have a type suffix.
             Kind::Double => match text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text).parse::<f64>() {
                 Ok(number) if !number.is_nan() => Ok(Value::Double(number)),
                 _ => Err("Not a number of type DOUBLE".into()),
@@ -250,7 +252,7 @@ impl Kind {
     }
 }
 
-/// The elements of a comma separated list; an empty text is an empty list.
+/// Splits a comma-separated list. An empty string is an empty list.
 pub(crate) fn split_list(text: &str) -> Vec<String> {
     let text = text.trim();
     if text.is_empty() { Vec::new() } else { text.split(',').map(|part| part.trim().to_string()).collect() }
@@ -311,7 +313,7 @@ fn one_of(words: &[&str], text: &str) -> Result<(), String> {
 }
 
 impl fmt::Display for Value {
-    /// As Kafka writes a value into DescribeConfigs.
+    /// Formats the value as Kafka does in DescribeConfigs.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Value::Boolean(value) => write!(f, "{value}"),

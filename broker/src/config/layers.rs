@@ -1,4 +1,4 @@
-//! A key's values from strongest to weakest, each with its source (KIP-226).
+//! Resolves a key's values in order of precedence, each with its source (KIP-226).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,7 +11,7 @@ use super::size::parse_size;
 use super::source::ConfigSource;
 use super::{changes, limits, table};
 
-/// Who set a value, numbered as in DescribeConfigs; the strongest first.
+/// The source of a value, numbered as in DescribeConfigs and ordered from highest precedence to lowest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(i8)]
 pub(crate) enum Source {
@@ -24,27 +24,27 @@ pub(crate) enum Source {
     DynamicGroup = 8,
 }
 
-/// Everything that was set for one broker.
+/// All settings that apply to one broker.
 #[derive(Clone)]
 pub(crate) struct Layers {
-    /// For this broker, while running.
+    /// Dynamic settings of this broker.
     node: BTreeMap<String, String>,
-    /// For all brokers, while running.
+    /// Dynamic cluster-wide defaults.
     cluster: BTreeMap<String, String>,
     fixed: ConfigSource,
-    /// Defaults that depend on the machine, and on how many nodes there are.
+    /// Defaults that depend on the machine and the number of nodes.
     derived: BTreeMap<&'static str, String>,
 }
 
 impl fmt::Debug for Layers {
-    /// Some of the values are secrets.
+    /// Omits the values, because some are secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Layers").finish_non_exhaustive()
     }
 }
 
 impl Layers {
-    /// What was given at start, and nothing else.
+    /// Returns layers with only the static configuration.
     pub(crate) fn fixed(source: &ConfigSource) -> Layers {
         let configured = source.get("ottla.memory.limit").and_then(|setting| parse_size(&setting.value));
         let mut derived = limits::defaults(limits::memory_bytes(configured, source.cgroup_bytes));
@@ -52,7 +52,7 @@ impl Layers {
         Layers { node: BTreeMap::new(), cluster: BTreeMap::new(), fixed: source.clone(), derived }
     }
 
-    /// What was given at start, and what the cluster's metadata holds for broker `node_id`.
+    /// Returns the static configuration plus the dynamic settings in `image` for broker `node_id`.
     pub(crate) fn new(source: &ConfigSource, image: &Image, node_id: i32) -> Layers {
         let dynamic = |resource| image.configs(&resource).map(|configs| (**configs).clone()).unwrap_or_default();
         Layers {
@@ -62,7 +62,7 @@ impl Layers {
         }
     }
 
-    /// The same, as if `configs` were all that is set for `resource`.
+    /// Replaces the dynamic settings of `resource` with `configs`.
     pub(super) fn with(mut self, resource: &ConfigResource, configs: &BTreeMap<String, String>) -> Layers {
         match resource {
             ConfigResource::DefaultBroker => self.cluster.clone_from(configs),
@@ -75,7 +75,7 @@ impl Layers {
         &self.fixed
     }
 
-    /// What is set, known or not, by whom; the strongest first.
+    /// Returns the names of all dynamic settings and of unknown static settings, by source, in order of precedence.
     pub(super) fn names(&self) -> [(BTreeSet<&str>, Source); 3] {
         [
             (self.node.keys().map(String::as_str).collect(), Source::DynamicBroker),
@@ -84,13 +84,13 @@ impl Layers {
         ]
     }
 
-    /// Names of settings for single listeners.
+    /// Returns the names of all per-listener settings.
     pub(super) fn names_of_listeners(&self) -> BTreeSet<&str> {
         let dynamic = self.node.keys().chain(self.cluster.keys()).filter(|name| listener_key(name).is_some());
         dynamic.chain(self.fixed.of_listeners.keys()).map(String::as_str).collect()
     }
 
-    /// Every value of such a setting, the strongest first.
+    /// Returns all values of a per-listener setting, in order of precedence.
     pub(super) fn of_listener(&self, name: &str) -> Vec<(String, Source)> {
         let layers = [
             (self.node.get(name), Source::DynamicBroker),
@@ -100,9 +100,9 @@ impl Layers {
         layers.into_iter().filter_map(|(text, source)| Some((text?.clone(), source))).collect()
     }
 
-    /// Every value set for `key` under its own name, the one in force first.
+    /// Returns all values set for `key` under its own name, the effective one first.
     pub(crate) fn values(&self, key: &'static ConfigKey) -> Vec<(Value, Source)> {
-        // The metadata may hold what an older release accepted; what no longer makes sense is not in force.
+        // The metadata may hold values that an older release accepted. Values that are now invalid are ignored.
         let dynamic = |map: &BTreeMap<String, String>| match key.update {
             Update::ClusterWide => map.get(key.name).and_then(|text| changes::parse(key, text).ok()),
             Update::PerBroker | Update::ReadOnly | Update::Topic => None,
@@ -125,24 +125,24 @@ impl Layers {
         layers.into_iter().filter_map(|(value, source)| Some((value?, source))).collect()
     }
 
-    /// The same, of the key that is called `name`.
+    /// Like `values`, but looks the key up by name.
     pub(crate) fn values_of(&self, name: &'static str) -> Vec<(Value, Source)> {
         table::broker_key(name).map(|key| self.values(key)).unwrap_or_default()
     }
 
-    /// The value in force, or `None` where Kafka says null.
+    /// Returns the effective value, or `None` where Kafka has null.
     pub(crate) fn value(&self, name: &'static str) -> Option<Value> {
         let key = table::broker_key(name).expect("callers name keys of the table; a test builds every configuration");
         self.values(key).into_iter().next().map(|(value, _)| value)
     }
 
-    /// The value that a topic key has on this broker when the topic says nothing.
+    /// Returns this broker's default for a topic key.
     pub(crate) fn topic_default(&self, key: &'static ConfigKey) -> Value {
         let mut synonyms = key.synonyms.iter().filter_map(|synonym| {
             let value = self.value(synonym.broker_key)?;
             Some(match value {
                 Value::Integer(number) if number > 0 => Value::Integer(number.saturating_mul(synonym.factor)),
-                // Every negative retention is for ever, for which a topic says -1.
+                // Any negative broker retention means unlimited, which is -1 for a topic.
                 Value::Integer(number) if number < -1 && key.name == "retention.ms" => Value::Integer(-1),
                 other => other,
             })

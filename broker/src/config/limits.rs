@@ -1,62 +1,64 @@
-//! Every budget that follows from memory, in one place.
+//! All budgets that are derived from the memory limit.
 //!
-//! The memory limit is `ottla.memory.limit`, or the cgroup's, or 256 MiB. Shares are fixed fractions, so that what a
-//! broker keeps at most can be read off here; settings may replace some of them. Without a configured or cgroup limit, state
-//! may grow to the machine's memory instead. docs/limits.md lists them for users.
+//! The memory limit is `ottla.memory.limit`, or else the cgroup limit, or else 256 MiB. Budgets are fixed fractions of
+//! it, so the broker's maximum usage can be read from this file; settings can override some of them. Without a
+//! configured or cgroup limit, state may grow to the machine's memory instead. docs/limits.md documents the budgets
+//! for users.
 
 use std::collections::BTreeMap;
 
 use super::size::LEAST_MEMORY_BYTES;
 
-/// Without a limit from anybody: as much as a small container has.
+/// Used if there is no configured or cgroup limit. This is the size of a small container.
 const DEFAULT_MEMORY_BYTES: u64 = 256 << 20;
-/// The least memory limit of a container in which a broker starts: what it uses idle, and the smallest budgets. Below
-/// it the kernel would end the process at the first load.
+/// The smallest cgroup limit with which the broker starts. It covers idle usage and the minimum budgets; with less,
+/// the broker would be OOM-killed under its first load.
 const LEAST_CGROUP_BYTES: u64 = 32 << 20;
-/// What an idle connection may cost, with room for a small request.
+/// The estimated memory of an idle connection, including a small request.
 const CONNECTION_BYTES: u64 = 32 << 10;
-/// What a group with a few members and offsets costs.
+/// The estimated memory of a group with a few members and offsets.
 const GROUP_BYTES: u64 = 16 << 10;
-/// What a transactional id costs, with a few partitions in its transaction, and with as many again in others.
+/// The estimated memory of a transactional id with a few partitions in its transaction, and as many again in other
+/// transactions.
 const TRANSACTIONAL_ID_BYTES: u64 = 4 << 10;
-/// Kafka's defaults, which a small limit lowers.
+/// Kafka's defaults. A small memory limit lowers them.
 const MAX_REQUEST_BYTES: u64 = 100 << 20;
 const MAX_FETCH_BYTES: u64 = 55 << 20;
 const MAX_DEDUPE_BYTES: u64 = 128 << 20;
-/// What clients push is numbers, and four times smaller compressed at the least.
+/// The maximum uncompressed size of a telemetry push. The data is numeric and compresses by at least 4:1.
 const MAX_PUSH_BYTES: usize = 8 << 20;
 /// A record of the default `message.max.bytes` is always handled in memory.
 const MIN_DECOMPRESS_BYTES: usize = 1088 << 10;
 const MAX_DECOMPRESS_BYTES: usize = 64 << 20;
 
-/// Limits in force.
+/// The effective limits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Limits {
-    /// What everything below is cut from.
+    /// The memory limit from which the other fields are derived.
     pub(crate) memory_bytes: u64,
-    /// Request bodies in memory, over all connections.
+    /// Request bodies held in memory, across all connections.
     pub(crate) request_bytes: usize,
-    /// Long answers to readers, as far as they hold memory, until they have been sent.
+    /// The memory held by large responses to readers until they are sent.
     pub(crate) answer_bytes: usize,
     /// Recent batches kept for consumers at the end of a log.
     pub(crate) tail_cache_bytes: usize,
     /// Segments mapped for reading.
     pub(crate) mapped_window_bytes: u64,
-    /// Groups in one coordinator.
+    /// The maximum number of groups per coordinator.
     pub(crate) groups: usize,
-    /// Transactional ids in one coordinator.
+    /// The maximum number of transactional ids per coordinator.
     pub(crate) transactional_ids: usize,
-    /// Message sets made for old consumers until they have been sent; also what the records of one batch may take while
-    /// they are converted.
+    /// Down-converted message sets for old consumers, until they are sent. Also limits the records of one batch during
+    /// conversion.
     pub(crate) conversion_bytes: usize,
-    /// Series that clients pushed.
+    /// Metric series pushed by clients.
     pub(crate) client_series_bytes: usize,
-    /// What one push may take uncompressed.
+    /// The maximum uncompressed size of one telemetry push.
     pub(crate) push_bytes: usize,
     pub(crate) shares: Shares,
 }
 
-/// The budgets that have no setting of their own. `memory::BudgetSizes` says what each one holds.
+/// The budgets that have no setting of their own. See `memory::BudgetSizes` for what each covers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Shares {
     pub(crate) response_bytes: usize,
@@ -65,16 +67,16 @@ pub(crate) struct Shares {
     pub(crate) state_bytes: usize,
     pub(crate) limit_bytes: Option<usize>,
     pub(crate) decompress_bytes: usize,
-    /// The largest estimated cost of a request that cannot be cut into pages.
+    /// The maximum estimated cost of a request that cannot be paginated.
     pub(crate) request_cost_bytes: usize,
     /// Incremental fetch sessions of consumers.
     pub(crate) fetch_session_bytes: usize,
-    /// Clients whose usage is tracked, for each kind of quota.
+    /// The maximum number of clients tracked per quota type.
     pub(crate) quota_sensors: usize,
 }
 
 impl Shares {
-    /// Under a configured or cgroup limit.
+    /// Returns the budgets for a configured or cgroup limit.
     pub(super) fn limited(memory_bytes: u64) -> Shares {
         let memory_bytes = usize::try_from(memory_bytes).unwrap_or(usize::MAX);
         Shares {
@@ -90,7 +92,8 @@ impl Shares {
         }
     }
 
-    /// Without one. Buffers keep their default sizes, and what depends on the size of the cluster follows the machine.
+    /// Returns the budgets when there is no limit. Buffers keep their default sizes, and budgets that grow with the
+    /// cluster scale with the machine's memory.
     pub(super) fn unlimited(machine_bytes: u64) -> Shares {
         let machine_bytes = machine_bytes.max(DEFAULT_MEMORY_BYTES);
         let (buffers, machine) = (Shares::limited(DEFAULT_MEMORY_BYTES), Shares::limited(machine_bytes));
@@ -111,21 +114,21 @@ pub(super) fn machine_bytes() -> u64 {
     machine.totalram.saturating_mul(machine.mem_unit.into())
 }
 
-/// The memory limit: what was set, else what the cgroup grants, else a small container's worth.
+/// Returns the memory limit: the configured value, or else the cgroup limit, or else the default.
 pub(crate) fn memory_bytes(configured: Option<u64>, cgroup: Option<u64>) -> u64 {
     configured.or(cgroup).unwrap_or(DEFAULT_MEMORY_BYTES).max(LEAST_MEMORY_BYTES)
 }
 
-/// What may be wrong with the memory that a container has.
+/// A problem with the container's memory limit.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Doubt {
-    /// A reason not to start.
+    /// The limit is too low to start.
     TooLittle(String),
-    /// A reason to warn.
+    /// The configured limit exceeds the container's, which is only a warning.
     TooMuch(String),
 }
 
-/// Compares what the cgroup grants with what a broker needs, and with what was configured.
+/// Checks the cgroup limit against the broker's minimum and against the configured limit.
 pub(crate) fn doubt_of_memory(granted: u64, configured: Option<u64>) -> Option<Doubt> {
     if granted < LEAST_CGROUP_BYTES {
         let least_mib = LEAST_CGROUP_BYTES >> 20;
@@ -156,32 +159,32 @@ pub(crate) fn defaults(memory_bytes: u64) -> BTreeMap<&'static str, String> {
     ])
 }
 
-/// The request budget, when `queued.max.request.bytes` leaves it to us.
+/// Returns the request budget that applies if `queued.max.request.bytes` is not set.
 pub(crate) fn request_bytes(memory_bytes: u64) -> u64 {
     memory_bytes / 4
 }
 
-/// What long answers to readers may hold.
+/// Returns the budget for large responses to readers.
 pub(crate) fn answer_bytes(memory_bytes: u64) -> usize {
     usize::try_from(memory_bytes / 8).unwrap_or(usize::MAX)
 }
 
-/// What conversions for old clients may keep.
+/// Returns the budget for down-conversion for old clients.
 pub(crate) fn conversion_bytes(memory_bytes: u64) -> usize {
     usize::try_from(memory_bytes / 8).unwrap_or(usize::MAX)
 }
 
-/// What one push may take uncompressed, of which few are read at a time.
+/// Returns the maximum uncompressed size of one telemetry push. Only a few pushes are decoded at a time.
 pub(crate) fn push_bytes(memory_bytes: u64) -> usize {
     usize::try_from(memory_bytes / 32).unwrap_or(usize::MAX).min(MAX_PUSH_BYTES)
 }
 
-/// Groups per coordinator.
+/// Returns the maximum number of groups per coordinator.
 pub(crate) fn groups(memory_bytes: u64) -> usize {
     usize::try_from(memory_bytes / GROUP_BYTES).unwrap_or(usize::MAX)
 }
 
-/// Transactional ids per coordinator.
+/// Returns the maximum number of transactional ids per coordinator.
 pub(crate) fn transactional_ids(memory_bytes: u64) -> usize {
     usize::try_from(memory_bytes / TRANSACTIONAL_ID_BYTES).unwrap_or(usize::MAX)
 }

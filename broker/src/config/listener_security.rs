@@ -1,39 +1,39 @@
-//! How a listener keeps strangers out: TLS, SASL, both, or neither.
+//! The security settings of a listener: TLS, SASL, both or neither.
 
 use std::collections::BTreeMap;
 
 use security::{BearerSettings, Mechanism, PrincipalRules, Secret, TlsSettings};
 use state::cluster::SecurityProtocol;
 
-/// What Kafka takes of a client that has not logged in, in one piece.
+/// Kafka's default limit on the size of a frame from an unauthenticated client.
 const RECEIVE_MAX_BYTES: usize = 512 << 10;
 
-/// What a client has to do before it is served. Without settings: nothing.
+/// A listener's TLS and SASL settings. The default is plaintext without authentication.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ListenerSecurity {
     pub(crate) protocol: SecurityProtocol,
-    /// Of SSL and SASL_SSL.
+    /// Set for SSL and SASL_SSL.
     pub(crate) tls: Option<TlsSettings>,
-    /// Who a client is that shows a certificate.
+    /// Maps client certificates to principals.
     pub(crate) principal_rules: PrincipalRules,
-    /// Of SASL_PLAINTEXT and SASL_SSL.
+    /// Set for SASL_PLAINTEXT and SASL_SSL.
     pub(crate) sasl: Option<SaslSettings>,
 }
 
-/// How clients log in.
+/// A listener's SASL settings.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct SaslSettings {
-    /// In the order in which clients are told of them.
+    /// The enabled mechanisms, in the order in which they are advertised.
     pub(crate) mechanisms: Vec<Mechanism>,
-    /// Accounts of this listener's own, for PLAIN.
+    /// PLAIN accounts that are specific to this listener.
     pub(crate) plain_users: BTreeMap<String, Secret>,
-    /// How tokens are checked; there if OAUTHBEARER is among the mechanisms.
+    /// Token validation settings. Present if OAUTHBEARER is enabled.
     pub(crate) bearer: Option<BearerSettings>,
-    /// After which a client logs in again; `None` is never.
+    /// The session lifetime, after which a client must re-authenticate. `None` means unlimited.
     pub(crate) session_max_ms: Option<u64>,
-    /// The same, where a mechanism has a time of its own; 0 is never.
+    /// Per-mechanism overrides of the session lifetime. 0 means unlimited.
     pub(crate) session_max_ms_of: BTreeMap<Mechanism, u64>,
-    /// Of a frame before the login is done.
+    /// The maximum frame size before authentication completes.
     pub(crate) receive_max_bytes: usize,
 }
 
@@ -62,7 +62,7 @@ impl Default for SaslSettings {
 }
 
 impl SaslSettings {
-    /// After how long a client that came by `mechanism` has to log in again.
+    /// Returns the session lifetime for a client that authenticated with `mechanism`.
     pub(crate) fn session_max_ms(&self, mechanism: Mechanism) -> Option<u64> {
         match self.session_max_ms_of.get(&mechanism) {
             Some(ms) => Some(*ms).filter(|ms| *ms > 0),

@@ -1,4 +1,4 @@
-//! Where the broker listens, and what it tells clients to connect to.
+//! Parses `listeners` and `advertised.listeners`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,24 +11,25 @@ use state::cluster::SecurityProtocol;
 use super::key::split_list;
 use super::listener_security::ListenerSecurity;
 
-/// What holds when nobody says where to listen: what the table of keys says, and the same in IPv6.
+/// The default listener. It covers the address documented in the key table and its IPv6 equivalent.
 pub(super) const DEFAULT: &str = "PLAINTEXT://localhost:9092";
 pub(super) const NO_CLIENTS: &str = "no client listener is configured; add one such as PLAINTEXT://:9092";
 
 /// One entry of `listeners`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Listener {
-    /// Upper case, as Kafka keeps it.
+    /// In upper case, as in Kafka.
     pub(crate) name: String,
-    /// A name or address; empty for every address of the machine.
+    /// A host name or address; empty for all interfaces.
     pub(crate) host: String,
     /// 0 for any free port.
     pub(crate) port: u16,
-    /// What clients are told. `None`: the address on which each of them reached the broker.
+    /// The advertised address. If `None`, the broker advertises to each client the address that it connected to.
     pub(crate) advertised: Option<(String, u16)>,
-    /// What clients have to do there before they are served.
+    /// The TLS and SASL settings.
     pub(crate) security: Arc<ListenerSecurity>,
-    /// Whether another listener has the same port on addresses of the other family, which are then left to it.
+    /// Whether another listener uses the same port in the other address family. If so, this listener binds only its
+    /// own family.
     pub(super) shares_port: bool,
 }
 
@@ -47,11 +48,11 @@ impl Listener {
         Listener { name, host, port, advertised: None, security, shares_port: false }
     }
 
-    /// The addresses to bind, IPv4 first. Every address of the machine is one of each family, and so is `localhost`; where
-    /// there are two, a machine may have only one of them.
+    /// Returns the addresses to bind, IPv4 first. A wildcard host and `localhost` yield one address per family, and
+    /// the machine may support only one of the two.
     ///
     /// # Errors
-    /// The resolver's, or none found for the name.
+    /// If the host name cannot be resolved.
     pub(crate) fn addresses(&self) -> io::Result<Vec<SocketAddr>> {
         let is_everywhere =
             self.host.is_empty() || self.host.parse().is_ok_and(|address: IpAddr| address.is_unspecified());
@@ -79,10 +80,10 @@ fn first_address(host: &str, port: u16) -> io::Result<SocketAddr> {
     address.copied().ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("cannot resolve host {host}")))
 }
 
-/// Reads `listeners`, leaving out those in `unopened`. What clients have to do there is not read yet but for the protocol.
+/// Parses `listeners`, skipping the names in `unopened`. Of the security settings, only the protocol is filled in.
 ///
 /// # Errors
-/// A sentence that names the entry and the cure.
+/// A message that names the entry and the remedy.
 pub(crate) fn parse_listeners(
     text: &str,
     protocols: &BTreeMap<String, String>,
@@ -116,10 +117,11 @@ pub(crate) fn parse_listeners(
     Ok(listeners)
 }
 
-/// Puts the entries of `advertised.listeners` to the listeners they name. Those in `unopened` need not be there.
+/// Applies the entries of `advertised.listeners` to the listeners that they name. Names in `unopened` need no matching
+/// listener.
 ///
 /// # Errors
-/// A sentence that names the entry and the cure.
+/// A message that names the entry and the remedy.
 pub(crate) fn advertise(text: &str, listeners: &mut [Listener], unopened: &[String]) -> Result<(), String> {
     let known: Vec<_> = listeners.iter().map(|listener| listener.name.clone()).collect();
     let mut names = BTreeSet::new();
@@ -137,7 +139,8 @@ pub(crate) fn advertise(text: &str, listeners: &mut [Listener], unopened: &[Stri
         if host.parse().is_ok_and(|address: IpAddr| address.is_unspecified()) {
             return Err(format!("{entry} is not an address that clients can connect to; use a routable address"));
         }
-        // Images write `PLAINTEXT://:9092` where the host is to be found out; each client knows a good one.
+        // Images use `PLAINTEXT://:9092` to have the host detected. The address that each client connected to serves
+        // that purpose.
         if host.is_empty() && (port == 0 || port == listener.port) {
             continue;
         }
@@ -153,10 +156,10 @@ pub(super) fn is_among(names: &[String], name: &str) -> bool {
     names.iter().any(|known| known.eq_ignore_ascii_case(name))
 }
 
-/// Reads `listener.security.protocol.map`.
+/// Parses `listener.security.protocol.map`.
 ///
 /// # Errors
-/// A sentence that names the entry.
+/// A message that names the entry.
 pub(crate) fn parse_protocols(text: &str) -> Result<BTreeMap<String, String>, String> {
     let pair = |entry: String| match entry.split_once(':') {
         Some((name, protocol)) => Ok((name.trim().to_uppercase(), protocol.trim().to_uppercase())),
@@ -165,14 +168,15 @@ pub(crate) fn parse_protocols(text: &str) -> Result<BTreeMap<String, String>, St
     entries(text).map(pair).collect()
 }
 
-/// Listeners for controllers need no entry in a map that nobody wrote: they are PLAINTEXT, unless their names say more.
+/// Adds controller listeners to the default protocol map. They are PLAINTEXT unless they are named after another
+/// protocol.
 pub(super) fn add_controllers(protocols: &mut BTreeMap<String, String>, controllers: &[String]) {
     for name in controllers {
         protocols.entry(name.to_uppercase()).or_insert_with(|| "PLAINTEXT".into());
     }
 }
 
-/// `listeners` as Kafka's image derives it from `advertised.listeners`: the same names and ports, on every address.
+/// Derives `listeners` from `advertised.listeners` as Kafka's image does: the same names and ports, on all interfaces.
 pub(crate) fn listeners_for(advertised: &str) -> String {
     let anywhere = |entry: String| match parse_entry(&entry) {
         Ok((name, _, port)) => format!("{name}://0.0.0.0:{port}"),
@@ -181,17 +185,17 @@ pub(crate) fn listeners_for(advertised: &str) -> String {
     entries(advertised).map(anywhere).collect::<Vec<_>>().join(",")
 }
 
-/// Entries of a list; a trailing comma, which .NET's test containers write, is not an entry.
+/// Splits a list, ignoring empty entries. Testcontainers for .NET writes a trailing comma.
 fn entries(text: &str) -> impl Iterator<Item = String> {
     split_list(text).into_iter().filter(|entry| !entry.is_empty())
 }
 
-/// Names of the listeners in such a list, as they are written.
+/// Returns the names in a listener list, in their original case.
 pub(super) fn names(text: &str) -> Vec<String> {
     entries(text).filter_map(|entry| Some(entry.split_once("://")?.0.to_owned())).collect()
 }
 
-/// Name, host and port of each well-formed entry in such a list.
+/// Returns the name, host and port of each well-formed entry in a listener list.
 pub(super) fn endpoints(text: &str) -> Vec<Listener> {
     let parsed = entries(text).filter_map(|entry| parse_entry(&entry).ok());
     parsed.map(|(name, host, port)| Listener::new(&name, &host, port)).collect()
@@ -204,24 +208,24 @@ fn parse_entry(entry: &str) -> Result<(String, String, u16), String> {
     Ok((name.to_uppercase(), host, port))
 }
 
-/// Whether this can be the name of a listener: quotes are left from a list that stands in quotes.
+/// Whether `name` is a valid listener name. A quote indicates that the whole list was quoted by mistake.
 fn is_name(name: &str) -> bool {
     !name.is_empty() && !name.contains(['"', '\'', '“', '”'])
 }
 
-/// Splits `host:port`. An IPv6 address without brackets is understood, as Kafka does, if a port follows it.
+/// Splits `host:port`. As in Kafka, an IPv6 address without brackets is accepted if a port follows it.
 ///
 /// # Errors
-/// What to say of it behind how it should be written: nothing, or why the address was not understood.
+/// A possibly empty hint to append to the caller's error message.
 pub(super) fn split_address(address: &str) -> Result<(String, u16), &'static str> {
     let is_ipv6 = address.matches(':').count() > 1;
     let why = if is_ipv6 { "; an IPv6 address needs brackets and a port, as in [::1]:9092" } else { "" };
     let (host, port) = address.rsplit_once(':').ok_or(why)?;
     let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     let legal = |c: char| c.is_ascii_alphanumeric() || "-%._:".contains(c);
-    // Behind the percent sign is the network card.
+    // The zone id (network interface) follows the percent sign.
     let is_address = |host: &str| host.split('%').next().is_some_and(|address| address.parse::<Ipv6Addr>().is_ok());
-    // As to Java, `::ffff:10.0.0.1` is 10.0.0.1.
+    // As in Java, `::ffff:10.0.0.1` is treated as 10.0.0.1.
     let in_ipv4 =
         host.parse().ok().and_then(|address: Ipv6Addr| address.to_ipv4_mapped()).map(|address| address.to_string());
     let host = in_ipv4.as_deref().unwrap_or(host);

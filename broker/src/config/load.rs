@@ -1,8 +1,8 @@
-//! Where settings come from, and which one wins.
+//! Loads the static configuration from all sources.
 //!
-//! `--set key=value` beats the environment, which beats the file, which beats what `OTTLA_DEFAULTS` names, which beats
-//! the default. What comes out holds keys of the table only, each with a value of its type; everything else became a
-//! warning or a reason not to start.
+//! The order of precedence is `--set key=value`, the environment, the config file, the file named by `OTTLA_DEFAULTS`,
+//! and the built-in default. The result contains only known keys with valid values; everything else becomes a warning
+//! or a startup error.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,24 +21,24 @@ use super::source::{ConfigSource, Origin, Setting, visible};
 use super::unenforced::{self, Verdict};
 use super::{cgroup, environment, first_topics, image_security, indirect, limits, one_listener, size, table};
 
-/// A configuration file larger than this is something else.
+/// The maximum size of a configuration file.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
-/// What the process was given: command line, environment, file.
+/// The configuration sources of the process: command line, environment and files.
 #[derive(Clone, Default)]
 pub struct ConfigInput {
-    /// `key=value`, in the order of the command line; the last one of a key wins.
+    /// `key=value` assignments in command-line order. The last one for a key wins.
     pub set: Vec<String>,
-    /// Variables, all of them; those that are no settings are passed over.
+    /// All environment variables. Those that are not settings are ignored.
     pub environment: Vec<(String, String)>,
     /// A Java .properties file.
     pub file: Option<PathBuf>,
-    /// Another one, which every other source beats: how an image differs from a program started by hand.
+    /// A properties file with the lowest precedence. The container image uses it for its own defaults.
     pub defaults: Option<PathBuf>,
 }
 
 impl fmt::Debug for ConfigInput {
-    /// Any value may be a secret.
+    /// Omits the values, because any of them may be a secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names = self.environment.iter().map(|(name, _)| name).collect::<Vec<_>>();
         f.debug_struct("ConfigInput").field("file", &self.file).field("environment", &names).finish_non_exhaustive()
@@ -46,7 +46,7 @@ impl fmt::Debug for ConfigInput {
 }
 
 impl ConfigInput {
-    /// The command line and the environment of this process, and a file. `OTTLA_DEFAULTS` names the weakest.
+    /// Combines the given arguments with this process's environment. `OTTLA_DEFAULTS` names the defaults file.
     pub fn of_process(set: Vec<String>, file: Option<PathBuf>) -> ConfigInput {
         let text = |os: std::ffi::OsString| os.to_string_lossy().into_owned();
         let environment: Vec<_> = std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect();
@@ -54,10 +54,11 @@ impl ConfigInput {
         ConfigInput { set, environment, file, defaults }
     }
 
-    /// What was set, key by key, the strongest of each, as it was written: for those who prepare what a broker will find.
+    /// Returns the raw value with the highest precedence for each key, for tools that prepare a broker's startup.
+    /// Values are not validated.
     ///
     /// # Errors
-    /// Sources that cannot be read. Whether a broker would take the values is not asked.
+    /// If a source cannot be read.
     pub fn settings(&self) -> Result<BTreeMap<String, String>, ConfigError> {
         let mut reader = Reader::default();
         let given = reader.collect(self);
@@ -68,10 +69,10 @@ impl ConfigInput {
     }
 }
 
-/// Why a configuration was refused: every reason at once, each naming a key, where it was set, and the cure.
+/// All reasons for rejecting a configuration. Each names the key, where it was set, and the remedy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct ConfigError {
-    /// One sentence each.
+    /// One message per problem.
     pub problems: Vec<String>,
 }
 
@@ -82,10 +83,10 @@ impl fmt::Display for ConfigError {
 }
 
 impl ConfigSource {
-    /// Reads all sources. Warnings are sentences for the log.
+    /// Reads all sources. Returns the configuration and the warnings to log.
     ///
     /// # Errors
-    /// Everything that is wrong, at once.
+    /// All problems found, not only the first.
     pub fn load(input: &ConfigInput) -> Result<(ConfigSource, Vec<String>), ConfigError> {
         let mut reader = Reader::default();
         let mut given = reader.collect(input);
@@ -104,7 +105,7 @@ impl ConfigSource {
         reader.config.cgroup_bytes = cgroup::memory_limit(Path::new("/"));
         reader.check_memory();
         if reader.problems.is_empty() {
-            // What single values cannot show: listeners, directories, numbers that contradict each other.
+            // Run the checks that span several values: listeners, directories and conflicting numbers.
             match reader.build() {
                 Ok(config) => {
                     let [refused, _] = config.strays();
@@ -122,20 +123,22 @@ impl ConfigSource {
         if problems.is_empty() {
             return Ok((config, doubts.chain(warnings).collect()));
         }
-        // They may be the cause: what is behind a # is part of a value, and a name that nobody knows was meant for another.
+        // Include the suspicious values, which may be the cause: text after a # is part of the value, and an unknown
+        // name may be a typo.
         problems.extend(doubts);
         Err(ConfigError { problems })
     }
 
-    /// The configuration in force on broker `node_id`, with what `image` holds for it and for all brokers.
+    /// Returns the effective configuration of broker `node_id`, including the dynamic settings in `image`.
     ///
     /// # Errors
-    /// What contradicts what, one sentence a line.
+    /// The conflicting settings, one message per line.
     pub(crate) fn resolve(&self, image: &Image, node_id: i32) -> Result<BrokerConfig, String> {
         BrokerConfig::build(Layers::new(self, image, node_id)).map_err(|problems| problems.join("\n"))
     }
 
-    /// What a key says that is needed before anything else: how to log.
+    /// Returns the static value of a key that is needed before the configuration is built, such as the logging
+    /// settings.
     pub(crate) fn start_text(&self, name: &'static str) -> String {
         Layers::fixed(self).value(name).map(|value| value.to_string()).unwrap_or_default()
     }
@@ -149,11 +152,11 @@ impl ConfigSource {
         config.membership.as_ref()?.listeners().first()?.addresses().ok()
     }
 
-    /// Where to ask whether this broker answers: the addresses of the listener with that port, or of the first without TLS
-    /// if there is one, and what it takes to ask there.
+    /// Returns the addresses and client security settings for a health check. Selects the listener with `port` if
+    /// given, and prefers one without TLS.
     ///
     /// # Errors
-    /// What is wrong with the configuration, or with the name of the listener's host.
+    /// If the configuration is invalid, no listener matches, or the listener's host cannot be resolved.
     pub(crate) fn answering_listener(&self, port: Option<u16>) -> Result<(Vec<SocketAddr>, PeerSecurity), String> {
         let config = BrokerConfig::build(Layers::fixed(self)).map_err(|problems| problems.join("; "))?;
         let listeners = config.listeners.iter().filter(|listener| port.is_none_or(|port| listener.port == port));
@@ -167,9 +170,10 @@ impl ConfigSource {
 #[derive(Default)]
 struct Reader {
     config: ConfigSource,
-    /// What values have that people seldom mean.
+    /// Warnings about values that are probably mistakes.
     doubts: Vec<String>,
-    /// Names about logins that no broker has. Where clients have to log in, they leave nobody in; elsewhere they are refused.
+    /// Unsupported `sasl.*` settings. They are only warnings if a listener has SASL, because ignoring them grants no
+    /// access. Otherwise they are errors.
     strangers: Vec<String>,
     /// Settings that config providers have filled in completely.
     provided: Vec<Setting>,
@@ -185,12 +189,13 @@ impl Reader {
         if built.is_ok() || self.config.is_alone() || self.config.listed_count() > 1 {
             return built;
         }
-        // A directory that has served standalone must keep starting. With any other, startup reports these problems.
+        // A data directory that has run standalone must still start. For any other directory, startup reports these
+        // problems.
         self.config.mode = Mode::Standalone;
         BrokerConfig::build(Layers::fixed(&self.config)).or(built)
     }
 
-    /// All settings by name, the strongest of each.
+    /// Merges all sources, keeping the setting with the highest precedence for each name.
     fn collect(&mut self, input: &ConfigInput) -> BTreeMap<String, Setting> {
         let mut given = self.read(input.file.as_deref());
         let environment = environment::settings(&input.environment);
@@ -211,7 +216,7 @@ impl Reader {
         }
         let has_users = ["ottla.users", "ottla.users.file"].iter().any(|key| given.contains_key(*key));
         for (key, mut setting) in self.read(input.defaults.as_deref()) {
-            // Where somebody says what to advertise, where to listen follows from it.
+            // If `advertised.listeners` is set, `listeners` is derived from it instead.
             if key == "listeners" && given.contains_key("advertised.listeners") {
                 continue;
             }
@@ -251,7 +256,7 @@ impl Reader {
         settings
     }
 
-    /// Takes what asks for topics at start.
+    /// Extracts the topics to create at startup.
     fn take_first_topics(&mut self, given: &mut BTreeMap<String, Setting>) {
         let [topics, separator] = first_topics::KEYS;
         let separator = given.remove(separator).map(|setting| setting.value);
@@ -261,7 +266,7 @@ impl Reader {
         self.warnings.extend(problems.into_iter().map(|problem| format!("create.topics ({origin}): {problem}")));
     }
 
-    /// Takes who may log in.
+    /// Reads the configured user accounts.
     fn take_users(&mut self) {
         match self.config.read_users(&mut self.warnings) {
             Ok(Some(users)) => {
@@ -273,7 +278,8 @@ impl Reader {
         }
     }
 
-    /// Templates set variables to nothing on purpose, but a shell does the same for one that was never exported.
+    /// Templates set variables to the empty string on purpose, but a shell does the same for one that was never
+    /// exported.
     fn warn_of_empty_credentials(&mut self) {
         for key in ["ottla.users", "ottla.users.file", "ottla.cluster.secret"] {
             if self.config.get(key).is_some_and(|setting| setting.value.is_empty()) {
@@ -285,7 +291,7 @@ impl Reader {
         }
     }
 
-    /// Takes what counts for one listener.
+    /// Validates and stores a per-listener setting.
     fn take_of_listener(&mut self, name: &str, setting: Setting) {
         let Some(key) = one_listener::own_key(name) else { return };
         if let Some(why) = key.idle {
@@ -302,7 +308,7 @@ impl Reader {
         }
     }
 
-    /// Whether there is memory enough to work in.
+    /// Checks that the cgroup grants enough memory.
     fn check_memory(&mut self) {
         let Some(granted) = self.config.cgroup_bytes else { return };
         let setting = self.config.get("ottla.memory.limit");
@@ -352,7 +358,7 @@ impl Reader {
     fn take_unknown(&mut self, name: &str, setting: &Setting) {
         let Setting { value, origin } = setting;
         if one_listener::own_key(name).is_some() {
-            // No listener is called so, which is told when all are known.
+            // No listener has this name. That is reported once all listeners are known.
             return;
         }
         match unenforced::verdict(name, value) {
@@ -366,7 +372,8 @@ impl Reader {
                 };
                 heard.push(format!("{name} ({origin}) {what}: {cure}{}", unenforced::typing_error(name)));
             }
-            // A variable may be meant for something else, such as the tools or a test; the other places are ours alone.
+            // An environment variable may be meant for the tools or a test, but the other sources are read only by the
+            // broker.
             None if name.starts_with("ottla.") && !matches!(origin, Origin::Environment(_)) => {
                 self.problems.push(format!("{name} ({origin}) is not a known setting{}", suggestion(name)));
             }
@@ -377,7 +384,8 @@ impl Reader {
         }
     }
 
-    /// Kafka lets the stronger name win even if the weaker one was set at a stronger place, which surprises.
+    /// Warns about settings hidden by a synonym. As in Kafka, the higher-ranking name wins even if it was set in a
+    /// source of lower precedence, which is surprising.
     fn warn_of_hidden_names(&mut self) {
         for key in table::topic_keys() {
             let mut set = key
@@ -392,7 +400,7 @@ impl Reader {
     }
 }
 
-/// What to tell whoever left a place free in a secret.
+/// Returns the error for an unresolved placeholder in a secret.
 fn unfilled(name: &str, setting: &Setting) -> String {
     format!(
         "{name} ({}) contains an unresolved ${{...}} placeholder: replace it with the value, set config.providers, or \

@@ -1,14 +1,13 @@
-//! The keys of logs, in Kafka's names: defaults of topics, and the upkeep of all.
+//! Config keys for logs, with Kafka's names: topic defaults and log maintenance.
 
 use super::key::Kind::{Boolean, Double, Int, List, Long, String};
 use super::key::{Check, ConfigKey as Key};
 use super::topic_keys::{CLEANUP_POLICIES, CODECS, MIN_SEGMENT_BYTES, TIMESTAMP_TYPES};
 
 const FOREVER: &str = "9223372036854775807";
-/// What is wrong with a retention of 0, under whichever of its three names.
+/// The error message for a retention of 0, under any of its three names.
 pub(super) const RETENTION_RANGE: &str = "log.retention.ms must be unlimited (-1) or, greater than or equal to 1";
 
-/// Defaults of topics, and the upkeep of logs.
 pub(crate) static LOG_KEYS: &[Key] = &[
     Key::broker("compression.gzip.level", Int, "-1", "The default gzip compression level for topics.")
         .check(Check::BetweenOr(1, 9, -1))
@@ -218,7 +217,7 @@ pub(crate) static LOG_KEYS: &[Key] = &[
     .cluster_wide(),
 ];
 
-/// Nobody wants a broker that deletes all it gets.
+/// Rejects 0, which would delete every record.
 fn check_retention(retention_ms: i64) -> Result<(), std::string::String> {
     if retention_ms == 0 { Err(RETENTION_RANGE.to_owned()) } else { Ok(()) }
 }

@@ -1,7 +1,7 @@
-//! Who takes part in the cluster, as Kafka's files and images say it: `process.roles` and `controller.quorum.*`.
+//! Cluster membership, as configured by Kafka's `process.roles` and `controller.quorum.*`.
 //!
-//! The list names the controllers, which vote. Any other member observes the quorum. `roles.rs` decides whether a node is a
-//! member at all.
+//! The controller list names the voters. All other members are observers of the quorum. `roles.rs` decides whether a
+//! node is a cluster member at all.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,12 +24,12 @@ const LISTENER_NAMES: &str = "controller.listener.names";
 pub(super) const USUAL_NAME: &str = "CONTROLLER";
 pub(super) const VOTERS: &str = "controller.quorum.voters";
 pub(super) const SERVERS: &str = "controller.quorum.bootstrap.servers";
-/// Where Kafka's files have controllers listen.
+/// The controller port in Kafka's sample files.
 const DEFAULT_PORT: u16 = 9093;
-/// Replicas of a topic for which nobody says how many: one may be lost while another is restarted.
+/// The default replication factor in a cluster. It tolerates losing one replica while another restarts.
 const REPLICAS: usize = 3;
 
-/// A node as people write it.
+/// Formats a node's address as `host:port`.
 pub(crate) fn address(node: &MemberAddress) -> String {
     match node.host.contains(':') {
         true => format!("[{}]:{}", node.host, node.port),
@@ -49,37 +49,38 @@ pub(crate) struct Unlisted {
     pub(super) advertised_host: String,
 }
 
-/// How this node is one of several.
+/// This node's membership in a cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Membership {
-    /// All that vote; the same everywhere.
+    /// The voters. The list must be the same on every node.
     pub(crate) nodes: Vec<MemberAddress>,
-    /// Which of them this one is; `None` for one that came later, and before anybody looked.
+    /// This node's entry in `nodes`. `None` if it is not listed, or before its identity is determined.
     pub(crate) own: Option<MemberAddress>,
-    /// Where `listeners` says that it listens for controllers.
+    /// The controller listeners configured in `listeners`.
     pub(super) listeners: Vec<Listener>,
     /// Name and security of the quorum listener if `listeners` has none.
     pub(super) usual: Listener,
     pub(super) unlisted: Option<Unlisted>,
-    /// What this machine is called, by itself.
+    /// This machine's host name.
     pub(super) machine: String,
-    /// What all nodes know, and nobody else.
+    /// The shared secret with which nodes authenticate each other.
     pub(crate) secret: Option<Secret>,
     /// The SASL credentials of the controller listener. They serve as `secret` if `ottla.cluster.secret` is not set.
     pub(super) password: Option<Secret>,
     /// Whether nodes without a secret must present a certificate: the listener has TLS, and `ssl.client.auth` does not waive it.
     pub(crate) requires_certificates: bool,
-    /// With what other nodes' controllers are reached. What this one asks of them is with its listeners.
+    /// The client security settings for connections to other nodes' quorum listeners. Inbound settings are part of the
+    /// listeners.
     pub(crate) security: PeerSecurity,
 }
 
 impl Membership {
-    /// Whether `listeners` says where to listen for controllers.
+    /// Whether `listeners` includes a controller listener.
     pub(crate) fn has_listeners(&self) -> bool {
         !self.listeners.is_empty()
     }
 
-    /// What others call this machine.
+    /// Returns this node's host in the controller list, or else the machine's host name.
     pub(crate) fn own_host(&self) -> &str {
         self.own.as_ref().map_or(&self.machine, |own| &own.host)
     }
@@ -89,7 +90,8 @@ impl Membership {
         self.unlisted.as_ref().map_or(self.own_host(), |unlisted| &unlisted.advertised_host)
     }
 
-    /// The same, but listening no wider than `clients` if those admit only this machine without authentication.
+    /// Returns a copy whose quorum listeners bind only loopback, if all plaintext listeners in `clients` do and nodes
+    /// are not authenticated. Otherwise the copy is unchanged.
     pub(crate) fn confined_to(&self, clients: &[Arc<Listener>]) -> Membership {
         let mut open = clients.iter().filter(|listener| listener.security.protocol == Plaintext);
         let is_local = open.clone().all(|listener| is_loopback(&listener.host));
@@ -106,12 +108,12 @@ impl Membership {
         self.secret.is_some() || self.requires_certificates
     }
 
-    /// `ottla.cluster.secret`.
+    /// Returns `ottla.cluster.secret`, but not the SASL password that can stand in for it.
     pub(crate) fn cluster_secret(&self) -> Option<Secret> {
         self.secret.clone().filter(|secret| Some(secret) != self.password.as_ref())
     }
 
-    /// What keeps brokers on other machines from finding this one, if they look for it on `listener`.
+    /// Returns a warning if `listener` advertises a loopback address that brokers on other machines cannot reach.
     pub(super) fn doubt(&self, listener: &Listener) -> Option<String> {
         let told = listener.advertised.clone().unwrap_or_else(|| (listener.host.clone(), listener.port));
         if !is_loopback(&told.0) || self.nodes.iter().all(|node| is_loopback(&node.host)) {
@@ -126,7 +128,7 @@ impl Membership {
         ))
     }
 
-    /// Where to listen for controllers: as `listeners` says, or else where the others expect it.
+    /// Returns the quorum listeners: those in `listeners`, or else a default on the port that the other nodes expect.
     pub(crate) fn listeners(&self) -> Vec<Listener> {
         if !self.listeners.is_empty() {
             return self.listeners.clone();
@@ -153,8 +155,9 @@ impl ConfigSource {
         self.mode == Mode::Standalone
     }
 
-    /// Names of `controller.listener.names`, whoever is served there. Where nothing says so, a listener among others that is
-    /// called CONTROLLER is one: Bitnami's image has it so without being told, and its clients log in elsewhere.
+    /// Returns `controller.listener.names`, even if clients are served on them. If it is unset, a listener named
+    /// CONTROLLER alongside other listeners is the controller listener, as in Bitnami's image, whose clients
+    /// authenticate on the others.
     pub(super) fn controller_names(&self) -> Vec<String> {
         let names = self.names(LISTENER_NAMES);
         if !names.is_empty() {
@@ -185,10 +188,10 @@ impl ConfigSource {
         self.listed().map_or(0, |(_, entries)| entries.len())
     }
 
-    /// The controllers of the cluster; none on a standalone node.
+    /// Returns the cluster's controllers, or an empty list on a standalone node.
     ///
     /// # Errors
-    /// What is wrong with the list, or with this node's part.
+    /// If the list is invalid, or missing although this node's role requires one.
     pub(super) fn nodes(&self) -> Result<Vec<MemberAddress>, String> {
         if self.is_alone() {
             return Ok(Vec::new());
@@ -218,8 +221,8 @@ impl ConfigSource {
         Ok(nodes)
     }
 
-    /// Names of listeners that are not for clients. A node that is alone and was to be a controller only has no others,
-    /// and serves clients there.
+    /// Returns the names of the listeners that do not serve clients. A standalone node configured as controller-only
+    /// has no other listeners, so it serves clients on its controller listeners.
     pub(super) fn controller_listeners(&self) -> Vec<String> {
         match self.is_alone() && self.roles() == Roles::Controller {
             true => Vec::new(),
@@ -227,7 +230,7 @@ impl ConfigSource {
         }
     }
 
-    /// Where clients are served when nobody says where: the other nodes have to get there, too.
+    /// Returns the default for `listeners`. In a cluster, the other nodes must be able to reach it too.
     pub(super) fn default_listeners(&self) -> &'static str {
         match self.nodes() {
             _ if self.accounts.are_owners => "SASL_SSL://:9092",
@@ -245,13 +248,13 @@ impl ConfigSource {
         }
     }
 
-    /// Defaults that are others when there are several nodes: whoever has three wants to lose none of their records with one
-    /// of them.
+    /// Returns the defaults that differ in a cluster. With three nodes, losing one must not lose records.
     pub(super) fn defaults_of_clusters(&self) -> BTreeMap<&'static str, String> {
         if self.is_alone() {
             return BTreeMap::new();
         }
-        // A new topic gets no more replicas than there are brokers, and needs no more in sync than it has.
+        // The replication factor cannot exceed the number of brokers, and the minimum ISR cannot exceed the
+        // replication factor.
         let replicas = self.expected_brokers().unwrap_or(REPLICAS).min(REPLICAS);
         let in_sync = if replicas == REPLICAS { 2 } else { 1 };
         BTreeMap::from([
@@ -264,7 +267,7 @@ impl ConfigSource {
     }
 }
 
-/// Reads `id@host:port`, or `host:port`; people leave out the port.
+/// Parses `id@host:port` or `host:port`. The port is optional.
 pub(super) fn parse_node(entry: &str, has_id: bool) -> Result<MemberAddress, String> {
     let malformed = |why: &str| {
         let form = if has_id { "id@host:port" } else { "host:port" };

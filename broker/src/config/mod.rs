@@ -1,6 +1,7 @@
-//! Configuration: one table of keys, four sources, one struct that the broker reads.
+//! Broker configuration: a table of keys, four sources, and the typed struct that the broker reads.
 //!
-//! Start at `table.rs` for what exists, `load.rs` for what wins, `broker_config.rs` for what comes out.
+//! `table.rs` lists the keys, `load.rs` defines the precedence of the sources, and `broker_config.rs` holds the
+//! result.
 
 mod access_config;
 mod access_keys;

@@ -1,4 +1,4 @@
-//! How the nodes of a cluster authenticate each other, and the settings that would look as if they secured that.
+//! Authentication between cluster nodes, and detection of settings that appear to secure it but do not.
 
 use raft::PeerCheck;
 use state::cluster::SecurityProtocol::{Plaintext, SaslSsl, Ssl};
@@ -17,7 +17,7 @@ impl BrokerConfig {
     /// Whether clients are subject to ACLs, SASL or TLS, which an unauthenticated node would bypass.
     fn restricts_clients(&self) -> bool {
         if self.roles() == Roles::Controller {
-            // It has no client listeners, but often shares the settings of the brokers.
+            // A controller-only node has no client listeners, but often shares the brokers' settings.
             let has_mechanisms = OneListener::new(&self.layers, USUAL_NAME).of_all("sasl.enabled.mechanisms").is_some();
             return self.authorizer.is_some() || has_mechanisms || self.layers.source().accounts.are_some();
         }
@@ -37,7 +37,7 @@ impl BrokerConfig {
         }
     }
 
-    /// What to log at startup about the authentication of nodes.
+    /// Returns the startup warnings about node authentication.
     pub(super) fn node_security_warnings(&self) -> Vec<String> {
         let (Some(membership), mut warnings) = (&self.membership, Vec::new()) else { return Vec::new() };
         if self.peer_check() == PeerCheck::Address {
@@ -69,7 +69,7 @@ impl BrokerConfig {
         warnings
     }
 
-    /// TLS settings between nodes that cannot be honoured. They are reasons not to start.
+    /// Returns the inter-node TLS settings that cannot be honored. Each prevents startup.
     pub(super) fn node_tls_conflicts(&self) -> Vec<String> {
         let Some(membership) = &self.membership else { return Vec::new() };
         let mut conflicts = self.controller_tls_conflicts(membership);
@@ -108,7 +108,7 @@ impl BrokerConfig {
         conflicts
     }
 
-    /// The first TLS setting under the name of a listener that has no TLS.
+    /// Returns an error for the first TLS setting of a listener that does not use TLS.
     fn unused_tls_setting(&self, name: &str) -> Option<String> {
         let own = OneListener::new(&self.layers, name);
         let is_set = |key: &&str| own.own(None, key).is_some_and(|value| value.trim() != "none");

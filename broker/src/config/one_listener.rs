@@ -1,5 +1,5 @@
-//! Settings of single listeners, `listener.name.NAME.KEY`, and of one mechanism there, `listener.name.NAME.MECHANISM.KEY`.
-//! The narrower name wins, whoever set it.
+//! Per-listener settings (`listener.name.NAME.KEY`) and per-mechanism settings (`listener.name.NAME.MECHANISM.KEY`).
+//! The more specific name wins, regardless of its source.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +12,10 @@ use super::source::{Origin, Setting};
 use super::{listeners, table};
 
 const PREFIX: &str = "listener.name.";
-/// It is not built, and files name it.
+/// Not implemented, but it appears in existing config files.
 const KERBEROS: &str = "GSSAPI";
 
-/// The key that a name such as `listener.name.internal.max.connections` sets for one listener.
+/// Returns the key part of a per-listener name such as `listener.name.internal.max.connections`.
 pub(super) fn listener_key(name: &str) -> Option<&str> {
     let (listener, key) = name.strip_prefix(PREFIX)?.split_once('.')?;
     let of_mechanism = |name: &str| key.get(..name.len())?.eq_ignore_ascii_case(name).then(|| &key[name.len()..]);
@@ -23,12 +23,13 @@ pub(super) fn listener_key(name: &str) -> Option<&str> {
     (!listener.is_empty() && !key.is_empty()).then_some(key)
 }
 
-/// The name of that listener, as it is written.
+/// Returns the listener part of a per-listener name, in its original case.
 pub(super) fn listener_of(name: &str) -> Option<&str> {
     Some(name.strip_prefix(PREFIX)?.split_once('.')?.0)
 }
 
-/// The key that such a name sets, if it means something for a single listener. Others hold for all listeners here.
+/// Returns the key of a per-listener name if that key can be set per listener. Other keys always apply to all
+/// listeners.
 pub(super) fn own_key(name: &str) -> Option<&'static ConfigKey> {
     listener_key(name).filter(|key| is_per_listener(key)).and_then(table::broker_key)
 }
@@ -43,7 +44,7 @@ fn mechanisms() -> impl Iterator<Item = &'static str> {
     Mechanism::ALL.into_iter().map(Mechanism::name).chain([KERBEROS])
 }
 
-/// Names of listeners that settings speak of, in lower case, whether or not they are opened.
+/// Returns the lowercase names of all listeners that settings may refer to, whether or not they are opened.
 pub(super) fn names(given: &BTreeMap<String, Setting>) -> BTreeSet<String> {
     let values = |keys: &'static [&str]| keys.iter().filter_map(|key| given.get(*key)).map(|setting| &*setting.value);
     let told = values(&["listeners", "advertised.listeners"]).flat_map(listeners::names);
@@ -54,8 +55,8 @@ pub(super) fn names(given: &BTreeMap<String, Setting>) -> BTreeSet<String> {
     all.map(|name| name.trim().to_lowercase()).filter(|name| !name.is_empty()).collect()
 }
 
-/// The name as it counts. In variables people write one underscore where a dash or an underscore needs more:
-/// `KAFKA_LISTENER_NAME_SASL_SSL_SCRAM_SHA_256_SASL_JAAS_CONFIG`.
+/// Normalizes a per-listener name. In environment variables, users often write one underscore where a dash or
+/// underscore needs more, as in `KAFKA_LISTENER_NAME_SASL_SSL_SCRAM_SHA_256_SASL_JAAS_CONFIG`.
 pub(super) fn canonical(name: &str, listeners: &BTreeSet<String>) -> Option<String> {
     let rest =
         name.get(..PREFIX.len()).filter(|start| start.eq_ignore_ascii_case(PREFIX)).map(|_| &name[PREFIX.len()..])?;
@@ -76,7 +77,7 @@ fn folded(name: &str) -> String {
     name.to_lowercase().replace(['_', '-'], ".")
 }
 
-/// What is set for one listener.
+/// A view of the settings of one listener.
 pub(super) struct OneListener<'a> {
     layers: &'a Layers,
     /// In lower case.
@@ -88,12 +89,12 @@ impl<'a> OneListener<'a> {
         OneListener { layers, name: name.to_lowercase() }
     }
 
-    /// In lower case.
+    /// Returns the listener's name in lower case.
     pub(super) fn name(&self) -> &str {
         &self.name
     }
 
-    /// How a key is written for this listener, or for a mechanism there.
+    /// Returns `key` with the prefix of this listener and, optionally, a mechanism.
     pub(super) fn full_name(&self, mechanism: Option<Mechanism>, key: &str) -> String {
         match mechanism {
             Some(mechanism) => format!("{PREFIX}{}.{}.{key}", self.name, mechanism.name().to_lowercase()),
@@ -101,7 +102,7 @@ impl<'a> OneListener<'a> {
         }
     }
 
-    /// The same as it has to be written where somebody says which listeners there are: in a file, or as a variable.
+    /// Like `full_name`, but spelled as an environment variable if the listeners are configured in the environment.
     pub(super) fn to_write(&self, mechanism: Option<Mechanism>, key: &str) -> String {
         let (name, source) = (self.full_name(mechanism, key), self.layers.source());
         let mut said = ["listeners", "advertised.listeners"].into_iter().filter_map(|key| source.get(key));
@@ -112,12 +113,12 @@ impl<'a> OneListener<'a> {
         format!("KAFKA_{}", name.to_uppercase())
     }
 
-    /// What is set for a key, for this listener or else for all.
+    /// Returns the per-listener value of `key`, or else the broker-wide value.
     pub(super) fn get(&self, key: &str) -> Option<String> {
         self.own(None, key).or_else(|| self.of_all(key))
     }
 
-    /// What is set for a key under the name of this listener, or of a mechanism there, and no other.
+    /// Returns the value set with exactly this listener and mechanism prefix, without fallback.
     pub(super) fn own(&self, mechanism: Option<Mechanism>, key: &str) -> Option<String> {
         let known = table::broker_key(key).filter(|key| key.idle.is_none())?;
         let mut values = self.layers.of_listener(&self.full_name(mechanism, key)).into_iter();
@@ -125,12 +126,12 @@ impl<'a> OneListener<'a> {
         is_something(key, &text).then_some(text)
     }
 
-    /// For a mechanism here, for this listener, or for all.
+    /// Returns the per-mechanism value of `key`, or else the per-listener value, or else the broker-wide value.
     pub(super) fn of(&self, mechanism: Mechanism, key: &str) -> Option<String> {
         self.own(Some(mechanism), key).or_else(|| self.get(key))
     }
 
-    /// What is set for a key, for all listeners.
+    /// Returns the broker-wide value of `key`, if it was set explicitly.
     pub(super) fn of_all(&self, key: &str) -> Option<String> {
         let known = table::broker_key(key).filter(|key| key.idle.is_none())?;
         let (value, source) = self.layers.values(known).into_iter().next()?;
@@ -139,7 +140,8 @@ impl<'a> OneListener<'a> {
     }
 }
 
-/// Operators and Compose files set names to nothing, which asks for nothing; but for the key where it says no.
+/// Whether a value counts as set. Kubernetes operators and Compose files use empty values to mean unset. The exception
+/// is the key whose empty value disables hostname verification.
 fn is_something(key: &str, text: &str) -> bool {
     key == "ssl.endpoint.identification.algorithm" || !text.trim().is_empty()
 }

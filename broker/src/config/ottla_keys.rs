@@ -1,11 +1,12 @@
-//! Keys of our own, under `ottla.`. An unknown one is refused: here a typing error has no other broker to be meant for.
+//! Ottla's own config keys, under `ottla.`. An unknown key with this prefix is rejected, because it cannot be meant
+//! for another broker and must be a typo.
 
 use super::key::Kind::{Boolean, Int, List, Long, Password, String};
 use super::key::{Check, ConfigKey as Key};
 use super::size::{check_size, check_volume_share};
 use super::{connect, http_listener};
 
-/// Every key under `ottla.`, by name.
+/// The keys, sorted by name.
 pub(crate) static OTTLA_KEYS: &[Key] = &[
     Key::unset(
         "ottla.cluster.id",

@@ -1,4 +1,4 @@
-//! What HTTP listeners ask of their clients: as a rule what the listeners for Kafka's clients ask.
+//! Security settings of HTTP listeners. By default they follow the Kafka client listeners.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,19 +17,20 @@ use crate::config::secured::{Secured, TRUST, has_store};
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
 
-/// An HTTP listener before it is known what it asks.
+/// An HTTP listener whose security settings are not yet resolved.
 pub(in crate::config) struct HttpWish {
     pub(in crate::config) listener: HttpListener,
     pub(in crate::config) address: HttpAddress,
-    /// Who has to log in, if a setting says so.
+    /// The authentication level, if configured explicitly.
     pub(in crate::config) login: Option<HttpLogin>,
 }
 
 impl HttpWish {
-    /// Settles it. `made` are certificates that can be made for it, and `kafka` the listeners for Kafka's clients.
+    /// Resolves the security settings. `made` provides generated certificates if there is no key store, and `kafka`
+    /// lists the Kafka client listeners.
     ///
     /// # Errors
-    /// A sentence with the missing key.
+    /// A message that names the missing key.
     pub(in crate::config) fn secure(
         self,
         secured: &Secured<'_>,
@@ -61,7 +62,8 @@ impl HttpWish {
             let lender = others.map(|one| OneListener::new(secured.layers, &one.name)).find(has_store);
             let store = lender.as_ref().filter(|_| !has_store(&own)).unwrap_or(&own);
             let with_made = Secured { layers: secured.layers, certificates: Some(&made) };
-            // Clients are who they are to Kafka's listener, wherever the listener's own certificate is from.
+            // Use the Kafka listener's trust store so that clients get the same principal there, wherever the server
+            // certificate comes from.
             let judges = || known_by_certificate.iter().map(|one| OneListener::new(secured.layers, &one.name));
             let judge = judges().find(|one| trust(one) == trust(store)).or_else(|| judges().next());
             let judge =
@@ -69,7 +71,7 @@ impl HttpWish {
             let has_own_trust = TRUST.iter().chain(&[CLIENT_AUTH]).any(|key| own.own(None, key).is_some());
             listener.has_loopback_only_certificates = !(has_reachable || has_own_trust);
             let tls = TlsSettings::of_server(&|key| match own.own(None, key) {
-                // Probes have none, and browsers may.
+                // Client certificates are optional: probes have none, and browsers may have one.
                 None if key == CLIENT_AUTH => (!known_by_certificate.is_empty()).then(|| "requested".to_owned()),
                 None if key.starts_with("ssl.truststore.") => with_made.of_tls(judge, key),
                 None => with_made.of_tls(store, key),
@@ -94,7 +96,7 @@ impl HttpWish {
 }
 
 impl BrokerConfig {
-    /// All listeners for HTTP.
+    /// Returns all HTTP listeners.
     pub(crate) fn http_listeners(&self) -> impl Iterator<Item = &HttpListener> {
         self.http.iter().chain(&self.registry)
     }
@@ -116,22 +118,22 @@ impl BrokerConfig {
         self.http_listeners().filter(is_exposed).map(warning).collect()
     }
 
-    /// Certificates to make before any listener is opened.
+    /// Returns the certificates to generate before any listener opens.
     pub(crate) fn made_certificates(&self) -> Option<&MadeCertificates> {
-        // Those for HTTP have all names.
+        // Prefer the HTTP listeners' certificates, which cover all host names.
         self.http_listeners().find_map(|http| http.certificates.as_ref()).or(self.certificates.as_ref())
     }
 }
 
 impl Secured<'_> {
-    /// Whether clients are known there by what they show.
+    /// Whether the listener authenticates clients by certificate.
     fn asks_certificates(&self, listener: &Listener) -> bool {
         let asked = OneListener::new(self.layers, &listener.name).get(CLIENT_AUTH);
         listener.security.protocol == Ssl && asked.is_some_and(|asked| asked != "none")
     }
 }
 
-/// Whose word a listener takes for who a client is.
+/// Returns the listener's trust store settings.
 fn trust(listener: &OneListener<'_>) -> [Option<String>; 2] {
     TRUST.map(|key| listener.get(key))
 }
@@ -149,7 +151,7 @@ impl SaslSettings {
 }
 
 impl Listener {
-    /// Whether only this machine can connect to it.
+    /// Whether the listener binds only loopback addresses.
     pub(crate) fn is_loopback_only(&self) -> bool {
         self.addresses().is_ok_and(|all| all.iter().all(|address| address.ip().to_canonical().is_loopback()))
     }
