@@ -1,4 +1,5 @@
-//! The Examples section of each command's `--help`. They are in one table so that a test can parse them all.
+//! The Examples section of each command's `--help`. The examples are kept in one table so that a test can parse them
+//! all.
 
 use clap::Command;
 

@@ -1,9 +1,9 @@
-//! `ottla doctor`: why clients cannot use a broker, and what to do about it.
+//! `ottla doctor`: diagnoses why clients cannot use a cluster, and suggests remedies.
 //!
-//! The checks go the way a client goes: from the address that it was given (`reach.rs`, `first_bytes.rs`) to the door, where
-//! certificates and logins are looked at (`entry.rs`), the addresses that the brokers give it (`brokers.rs`), the machines
-//! (`machine.rs`), the state of the cluster (`health.rs`), and a record there and back (`round_trip.rs`). What cannot work
-//! because of an earlier failure is left out, and each check has a deadline.
+//! The checks follow the steps that a client takes: reaching the bootstrap address (`reach.rs`, `first_bytes.rs`), TLS
+//! and SASL (`entry.rs`), the advertised addresses (`brokers.rs`), memory and disk (`machine.rs`), cluster health
+//! (`health.rs`), and producing and consuming a record (`round_trip.rs`). A check is skipped if an earlier failure
+//! prevents it from working. Every check has a timeout.
 
 mod brokers;
 mod entry;
@@ -32,7 +32,7 @@ use crate::failure::Outcome;
 use reach::{Reached, list};
 use report::{Finding, Report};
 
-/// How much longer than the others the checks may take that send many requests.
+/// The timeout multiplier for checks that send many requests.
 const LONG: u32 = 3;
 
 #[derive(Debug, Args)]
@@ -88,7 +88,7 @@ async fn examine(target: &Target, args: &DoctorArgs, report: &mut Report) -> Out
     examine_cluster(visited.first(), &metadata, limit, report).await?;
     report.add_all(node_authentication::check(&visited).await)?;
     if visited.len() < metadata.brokers.len() {
-        // A client needs all of them; it would say the same once more, and slowly.
+        // The remaining checks need every broker, so they would only time out on the same problem.
         return Ok(());
     }
     match timeout(limit, Cluster::connect_as(&address, CLIENT_ID, Arc::clone(security))).await {
@@ -104,7 +104,7 @@ async fn examine(target: &Target, args: &DoctorArgs, report: &mut Report) -> Out
     }
 }
 
-/// Checks members, partitions and resilience through `broker`, if any could be reached.
+/// Checks membership, partitions and fault tolerance through `broker`, if one was reachable.
 async fn examine_cluster(
     broker: Option<&brokers::Visited>,
     metadata: &MetadataResponse,
@@ -120,7 +120,7 @@ async fn examine_cluster(
     let dangers = dangers(broker.map(|broker| &broker.connection), metadata, &silences).await;
     let all = metadata.topics.iter().map(|topic| topic.partitions.len()).sum();
     if members.as_ref().is_some_and(|members| members.controller.is_none()) {
-        // Leaders and ISRs are the last known ones: known problems are real, but their absence means nothing.
+        // Leaders and ISRs may be stale. Report known problems, but do not report the partitions as healthy.
         if !dangers.is_empty() {
             report.add_all(partitions(dangers, metadata.topics.len(), all))?;
         }
@@ -134,7 +134,7 @@ async fn examine_cluster(
     }
 }
 
-/// Tries each address of the list; the first that leads to a broker is the door.
+/// Checks every bootstrap address and returns the first that reaches a broker.
 async fn bootstrap_door(
     target: &Target,
     limit: Duration,

@@ -1,4 +1,4 @@
-//! Whether the nodes of a secured cluster authenticate each other.
+//! Checks that the nodes of a secured cluster authenticate each other.
 
 use client::condition::NODE_AUTHENTICATION_KEY;
 
@@ -6,8 +6,8 @@ use super::brokers::Visited;
 use super::report::Finding;
 use crate::condition::broker_settings;
 
-/// Fails if a broker reports that it knows other nodes only by their addresses. Other brokers have no such setting, and a user
-/// who may not describe the cluster's configuration sees none.
+/// Returns a failure if a broker reports that it identifies other nodes only by address. The setting is absent on
+/// other brokers, and hidden from users who are not authorized to describe the cluster's configuration.
 pub(super) async fn check(brokers: &[Visited]) -> Option<Finding> {
     let mut exposed = Vec::new();
     for broker in brokers {

@@ -1,4 +1,4 @@
-//! From an address as somebody typed it to a broker that speaks: name, TCP, first bytes.
+//! Checks that an address leads to a broker: name resolution, TCP connection and protocol detection.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -13,34 +13,34 @@ use tokio::time::timeout;
 use super::first_bytes::{self, Language};
 use crate::CLIENT_ID;
 
-/// Addresses of one name that are tried.
+/// The maximum number of resolved addresses to try per host name.
 const ADDRESSES_MAX: usize = 8;
 
-/// The way to a broker, all of it good.
+/// The result of successfully reaching a broker.
 pub(super) struct Reached {
     pub(super) host: String,
     pub(super) addresses: Vec<SocketAddr>,
-    /// The one that answered.
+    /// The address that accepted the connection.
     pub(super) peer: SocketAddr,
-    /// Those before it that did not.
+    /// The addresses that were tried before `peer` and failed.
     pub(super) deaf: Vec<SocketAddr>,
-    /// How many APIs it serves; with TLS nobody knows yet.
+    /// The number of APIs that the broker supports; `None` on a TLS listener.
     pub(super) apis: Option<usize>,
 }
 
-/// Where the way ended.
+/// The step at which reaching a broker failed.
 pub(super) enum Trouble {
-    /// It is no address.
+    /// The address is malformed.
     Address { reason: String, cure: String },
-    /// The name means nothing here.
+    /// The host name does not resolve.
     Name { host: String, reason: String },
-    /// Nobody takes a connection.
+    /// No address accepts a TCP connection.
     Tcp { addresses: Vec<SocketAddr>, reason: String, kind: io::ErrorKind },
-    /// Somebody does, and it is no Kafka, or not in the way that the client is set to.
+    /// The server is not a Kafka listener, or does not match the client's security protocol.
     Language { peer: SocketAddr, language: Language },
 }
 
-/// Walks the whole way. Each step ends within `limit`.
+/// Resolves `address`, connects and detects the protocol. `limit` is the timeout of each step.
 pub(super) async fn reach(address: &str, security: &ClientSecurity, limit: Duration) -> Result<Reached, Trouble> {
     let expects_tls = security.tls.is_some();
     let (host, port) = split(address)?;
@@ -100,7 +100,7 @@ pub(super) async fn connect(peer: SocketAddr, limit: Duration) -> io::Result<Tcp
     }
 }
 
-/// Host and port of `host:port` or `[host]:port`.
+/// Parses `host:port` or `[host]:port`.
 fn split(address: &str) -> Result<(String, u16), Trouble> {
     let trouble = |reason: String, cure: String| Err(Trouble::Address { reason, cure });
     if let Some((scheme, rest)) = address.split_once("://") {
@@ -111,7 +111,7 @@ fn split(address: &str) -> Result<(String, u16), Trouble> {
         );
     }
     let (host, port) = match address.rsplit_once(':') {
-        // An IPv6 address without brackets and port has colons too.
+        // A bare IPv6 address without a port also contains colons.
         Some((host, _)) if host.contains(':') && !host.starts_with('[') => (address, None),
         Some((host, port)) => (host, Some(port)),
         None => (address, None),
@@ -128,7 +128,7 @@ fn split(address: &str) -> Result<(String, u16), Trouble> {
 }
 
 impl Trouble {
-    /// Which check it belongs to.
+    /// Returns the name of the check that failed.
     pub(super) fn check(&self) -> &'static str {
         match self {
             Trouble::Address { .. } | Trouble::Name { .. } => "name",
@@ -146,7 +146,7 @@ impl Trouble {
         }
     }
 
-    /// What to do, when it is an address that the person gave.
+    /// Returns the remedy for a bootstrap address given by the user.
     pub(super) fn cure(&self) -> String {
         match self {
             Trouble::Address { cure, .. } => cure.clone(),
@@ -172,7 +172,7 @@ impl Trouble {
     }
 }
 
-/// Whether a name looks like one that only a cluster's own DNS knows.
+/// Returns whether a host name looks internal to a Kubernetes cluster or a container network.
 pub(super) fn is_inner(host: &str) -> bool {
     let is_short = !host.contains('.') && host != "localhost";
     let is_a_services = host.ends_with(".svc") || host.contains(".svc.") || host.ends_with(".local");

@@ -1,4 +1,4 @@
-//! What the doctor found: a line for each check, for people or for programs.
+//! Prints the findings of `ottla doctor`, one line each or as JSON.
 
 pub(super) use client::condition::{Finding, Level};
 
@@ -6,7 +6,7 @@ use crate::arguments::{Format, OutputArgs};
 use crate::failure::{Failure, Outcome};
 use crate::output::{print_as, say};
 
-/// How a line begins.
+/// Returns the label at the start of a finding's line.
 fn word(level: Level) -> &'static str {
     match level {
         Level::Ok => "ok",
@@ -17,12 +17,12 @@ fn word(level: Level) -> &'static str {
 
 fn line(finding: &Finding) -> String {
     let cure = finding.cure.as_ref().map(|cure| format!("; fix: {cure}")).unwrap_or_default();
-    // Text from the network must not start a line of its own.
+    // Text received from the network must not be able to inject lines.
     let text = format!("{}{cure}", finding.what).replace(['\n', '\r', '\t'], " ");
     format!("{:<4}  {:<10}  {text}\n", word(finding.level), finding.check)
 }
 
-/// Everything found. People see each line as soon as it is there.
+/// The findings so far. In table format, each finding is printed as soon as it is added.
 pub(super) struct Report {
     output: OutputArgs,
     findings: Vec<Finding>,
@@ -33,8 +33,6 @@ impl Report {
         Report { output, findings: Vec::new() }
     }
 
-    /// # Errors
-    /// When nobody reads any more.
     pub(super) fn add(&mut self, finding: Finding) -> Outcome {
         if self.output.output == Format::Table {
             say(&line(&finding))?;
@@ -43,16 +41,11 @@ impl Report {
         Ok(())
     }
 
-    /// # Errors
-    /// When nobody reads any more.
     pub(super) fn add_all(&mut self, findings: impl IntoIterator<Item = Finding>) -> Outcome {
         findings.into_iter().try_for_each(|finding| self.add(finding))
     }
 
-    /// The end: programs get everything at once.
-    ///
-    /// # Errors
-    /// When a check failed.
+    /// Prints the JSON output, if requested. Returns an error if any check failed.
     pub(super) fn finish(self) -> Outcome {
         if self.output.output == Format::Json {
             print_as(self.output, &self.findings, |_| String::new())?;

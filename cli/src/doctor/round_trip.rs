@@ -1,4 +1,5 @@
-//! A record written and read again, through a topic that is there for nothing else; and by it the broker's clock.
+//! Produces and consumes a record through a temporary topic, and uses its timestamp to measure the broker's clock
+//! skew.
 
 use std::time::{Duration, Instant};
 
@@ -13,21 +14,21 @@ use super::report::Finding;
 use crate::admin::topics::{self, BROKERS_DEFAULT};
 use crate::clock::now_ms;
 
-/// What the temporary topics begin with; two underscores keep them out of patterns and listings.
+/// The prefix of temporary topics. The two underscores keep them out of patterns and listings.
 const TOPIC_PREFIX: &str = "__ottla-doctor";
-/// Clocks that differ by so much make timestamps and retention strange.
+/// Clock skew of this size noticeably affects timestamps and retention.
 const CLOCK_WARN_MS: u64 = 2_000;
-/// A broker refuses records that are so far ahead of it (message.timestamp.after.max.ms).
+/// A broker rejects records this far in the future (`message.timestamp.after.max.ms`).
 const CLOCK_FAIL_MS: u64 = 3_600_000;
 
-/// What was measured.
+/// The measurements of one round trip.
 struct Trip {
     took: Duration,
-    /// How far the broker's clock is from ours, ms; none when it does not say.
+    /// How far the broker's clock is ahead of the local clock; `None` if the broker returned no log append time.
     clock_ahead_ms: Option<i64>,
 }
 
-/// Creates a topic, writes, reads, and removes the topic, whatever happened between; also at Ctrl-C.
+/// Creates a topic, then produces and consumes a record. Deletes the topic even after a failure or Ctrl-C.
 pub(super) async fn check(cluster: &Cluster, limit: Duration) -> Vec<Finding> {
     const CHECK: &str = "roundtrip";
     let topic = format!("{TOPIC_PREFIX}-{}-{}", now_ms(), std::process::id());
@@ -76,7 +77,7 @@ async fn travel(cluster: &Cluster, topic: &str, started: Instant) -> Result<Trip
     let after_ms = now_ms();
     let mut consumer = Consumer::new(cluster);
     consumer.assign(&[TopicPartition::new(topic, 0)], StartOffset::Earliest).await?;
-    // The deadline is the caller's.
+    // The caller enforces the timeout.
     let read = loop {
         if let Some(record) = consumer.next(Duration::from_secs(1)).await? {
             break record;
@@ -90,7 +91,7 @@ async fn travel(cluster: &Cluster, topic: &str, started: Instant) -> Result<Trip
     Ok(Trip { took: started.elapsed(), clock_ahead_ms: broker_ms.map(|broker| ahead_ms(broker, before_ms, after_ms)) })
 }
 
-/// How far the broker's moment lies outside of ours.
+/// Returns the signed distance of `broker_ms` from the local interval, or 0 if it lies within the interval.
 fn ahead_ms(broker_ms: i64, before_ms: i64, after_ms: i64) -> i64 {
     if broker_ms < before_ms { broker_ms - before_ms } else { (broker_ms - after_ms).max(0) }
 }
@@ -110,7 +111,7 @@ async fn create(cluster: &Cluster, name: &str) -> Result<(), ClientError> {
 async fn remove(cluster: &Cluster, name: &str) -> Result<(), String> {
     let removed = topics::delete(cluster, &[name.into()]).await.map_err(|error| error.to_string())?;
     match removed.into_iter().find_map(|(_, result)| result.err()) {
-        // It was never made.
+        // The topic was never created.
         Some(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Ok(()),
         Some(error) => Err(error.to_string()),
         None => Ok(()),

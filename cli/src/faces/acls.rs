@@ -1,4 +1,4 @@
-//! `kafka-acls`.
+//! `kafka-acls`: adds, removes and lists ACLs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::stdin;
@@ -44,13 +44,13 @@ pub(crate) const FLAGS: &[Flag] = &[
     switch("force", "Do not prompt for confirmation"),
 ];
 
-/// Rules by what they are about, as the command line means them.
+/// The entries that the command line specifies, by resource pattern.
 type Wanted = BTreeMap<Place, BTreeSet<Entry>>;
 
 pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     check(parsed)?;
     match work(parsed).await {
-        // Kafka writes these to standard output.
+        // Kafka's tool writes these errors to standard output.
         Err(failure @ (Failure::Client(_) | Failure::Exception(_) | Failure::Input(_))) => {
             let words = match &failure {
                 Failure::Client(error) | Failure::Exception(error) => exception(error),
@@ -80,7 +80,7 @@ async fn work(parsed: &Parsed) -> Outcome {
     add(cluster_endpoint(parsed).await?.connection(), wanted).await
 }
 
-/// What goes with what.
+/// Validates the combination of options.
 fn check(parsed: &Parsed) -> Outcome {
     let usage = |text: &str| Err(Failure::Usage(text.into()));
     match (parsed.has("bootstrap-server"), parsed.has("bootstrap-controller")) {
@@ -121,7 +121,7 @@ fn pattern(parsed: &Parsed) -> Result<Pattern, Failure> {
     Pattern::parse(text).ok_or_else(unknown)
 }
 
-/// What the rules are about that are meant.
+/// Returns the resource patterns that the options select.
 fn places(parsed: &Parsed) -> Result<BTreeSet<Place>, Failure> {
     let pattern = pattern(parsed)?;
     let mut places = BTreeSet::new();
@@ -161,7 +161,7 @@ fn wanted(parsed: &Parsed) -> Result<Wanted, Failure> {
     }
     let mut wanted = Wanted::new();
     if !parsed.has("producer") && !parsed.has("consumer") {
-        // What is no operation at all is refused like one that does not fit.
+        // An unknown operation is rejected like one that is invalid for the resource type.
         let given = parsed.values("operation").map(|name| Operation::parse(name.trim()).unwrap_or(Operation(0)));
         let given: Vec<Operation> = given.collect();
         let entries = entries(parsed, if given.is_empty() { &[Operation::ALL] } else { &given })?;
@@ -187,8 +187,7 @@ fn wanted(parsed: &Parsed) -> Result<Wanted, Failure> {
     Ok(wanted)
 }
 
-/// # Errors
-/// When something cannot be done to what it is about.
+/// Rejects operations that are invalid for their resource type.
 fn fitting(wanted: Wanted) -> Result<Wanted, Failure> {
     for (place, entries) in &wanted {
         let known = place.resource.operations();
@@ -203,7 +202,7 @@ fn fitting(wanted: Wanted) -> Result<Wanted, Failure> {
     Ok(wanted)
 }
 
-/// Who may and who may not.
+/// Builds the allow and deny entries for every combination of principal, host and operation.
 fn entries(parsed: &Parsed, operations: &[Operation]) -> Result<BTreeSet<Entry>, Failure> {
     let mut entries = BTreeSet::new();
     for (who, whence, permission) in

@@ -1,4 +1,4 @@
-//! `kafka-broker-api-versions`.
+//! `kafka-broker-api-versions`: lists the API versions that each broker supports.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -14,9 +14,9 @@ use crate::output::say;
 
 pub(crate) const FLAGS: &[Flag] = &[BOOTSTRAP_SERVER, COMMAND_CONFIG];
 
-/// The APIs of Kafka 4.3 that clients have no use for, and which are shown only when a broker serves them.
+/// The inter-node APIs of Kafka 4.3, which are shown only if a broker supports them.
 const BETWEEN_BROKERS: [i16; 16] = [4, 5, 6, 7, 52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73, 82];
-/// The last API of Kafka 4.3.
+/// The highest API key in Kafka 4.3.
 const LAST_API: i16 = 92;
 
 pub(crate) async fn run(parsed: &Parsed) -> Outcome {

@@ -1,4 +1,4 @@
-//! The table of the faces.
+//! The table of Kafka-compatible tools.
 
 use super::{
     Face, Work, acls, broker_api_versions, client_metrics, cluster, configs, console_consumer, console_producer,
@@ -7,17 +7,17 @@ use super::{
     server_start, storage, topics, transactions, verifiable_consumer, verifiable_producer,
 };
 
-/// A tool of Kafka's that is not here. `instead` says what does its work, so that a script that calls it fails with a cure.
+/// Declares a stub for an unimplemented tool. The stub fails and prints `instead`, which names the alternative.
 const fn absent(name: &'static str, instead: &'static str) -> Face {
     Face { name, purpose: instead, flags: &[], work: Work::Absent(instead) }
 }
 
-/// A tool that scripts call and that has nothing to do.
+/// Declares a no-op tool that exists because scripts call it.
 const fn nothing(name: &'static str, why: &'static str) -> Face {
     Face { name, purpose: why, flags: &[], work: Work::Nothing(why) }
 }
 
-/// By name.
+/// Sorted by name.
 pub(crate) static FACES: &[Face] = &[
     absent(
         "connect-distributed",

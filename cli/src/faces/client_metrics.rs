@@ -1,4 +1,4 @@
-//! `kafka-client-metrics`: subscriptions to what clients measure of themselves (KIP-714).
+//! `kafka-client-metrics`: manages client metrics subscriptions (KIP-714).
 
 use client::Cluster;
 
@@ -60,7 +60,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
         _ => list(&cluster).await,
     };
     match done {
-        // Kafka writes this one to standard output.
+        // Kafka's tool writes this error to standard output.
         Err(failure @ Failure::Client(_)) => {
             say(&format!("Error while executing client metrics command : {}\n", words(&failure)))?;
             eprint!("{}", failure.cure_line());
@@ -70,7 +70,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     }
 }
 
-/// What is set; an empty value takes a setting back.
+/// Returns the config changes. An empty value deletes the config.
 fn changes(parsed: &Parsed) -> Result<Vec<Change>, Failure> {
     let mut changes: Vec<Change> = Vec::new();
     if let Some(text) = parsed.value("interval")? {

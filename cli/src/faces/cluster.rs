@@ -1,4 +1,4 @@
-//! `kafka-cluster`.
+//! `kafka-cluster`: shows the cluster ID and endpoints, and unregisters brokers.
 
 use client::ClientError;
 
@@ -49,7 +49,7 @@ async fn list_endpoints(parsed: &Parsed) -> Outcome {
     say(&endpoints(&cluster_endpoint(parsed).await?))
 }
 
-/// A line for each node. Only brokers can be fenced.
+/// Formats one line per node. Controllers have no STATE column, because only brokers can be fenced.
 fn endpoints(endpoint: &Endpoint) -> String {
     let nodes = &endpoint.cluster.brokers;
     let width = nodes.iter().map(|node| node.host.len()).max().unwrap_or(0);

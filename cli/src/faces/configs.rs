@@ -1,4 +1,4 @@
-//! `kafka-configs`.
+//! `kafka-configs`: describes and alters configs, quotas and SCRAM credentials.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -14,7 +14,8 @@ use crate::admin::{groups, nodes, topics};
 use crate::failure::{Failure, Outcome};
 use crate::output::say;
 
-/// What has settings: how `--entity-type` calls it, the flags that name one, and what it is.
+/// For each entity type: its `--entity-type` name, the flag that names an entity, the flag that selects the default
+/// entity, and its config resource type.
 const ENTITIES: [(&str, &str, &str, Option<Kind>); 8] = [
     ("topics", "topic", "", Some(Kind::Topic)),
     ("clients", "client", "client-defaults", None),
@@ -54,15 +55,16 @@ pub(crate) const FLAGS: &[Flag] = &[
     value("group", "name", "Group ID"),
 ];
 
-/// A kind of entity as `--entity-type` calls it, what it is unless it has quotas, and its name; empty for the default.
+/// A selected entity: its `--entity-type` name, its config resource type (`None` for quota entities), and its name
+/// (empty for the default entity).
 pub(super) type Chosen<'a> = (&'static str, Option<Kind>, Option<&'a str>);
 
-/// What is described or changed.
+/// The config resource to describe or alter.
 struct Entity<'a> {
-    /// As `--entity-type` calls it.
+    /// The `--entity-type` name.
     kinds: &'static str,
     kind: Kind,
-    /// Empty for all brokers; none for each there is.
+    /// Empty for the cluster-wide broker defaults; `None` for all entities of the type.
     name: Option<&'a str>,
 }
 
@@ -118,7 +120,7 @@ async fn of_quotas(parsed: &Parsed, chosen: &[Chosen<'_>], is_alter: bool) -> Ou
     quotas::describe(&connect(parsed).await?, chosen).await
 }
 
-/// As Kafka, which says what it was doing when a broker refused.
+/// Like Kafka's tool, prints the command's arguments when the broker returns an error.
 fn explain(outcome: Outcome) -> Outcome {
     outcome.map_err(|failure| match failure {
         Failure::Client(error) if error.code().is_some() => {
@@ -129,7 +131,7 @@ fn explain(outcome: Outcome) -> Outcome {
     })
 }
 
-/// The command line after the tool's name.
+/// Returns the command line after the tool's name.
 fn arguments() -> String {
     let words: Vec<String> = std::env::args_os()
         .map(|word| word.to_string_lossy().into_owned())
@@ -169,7 +171,7 @@ fn chosen(parsed: &Parsed) -> Result<Vec<Chosen<'_>>, Failure> {
         let name = match written.len() {
             1 if parsed.has("entity-default") => Some(""),
             1 => parsed.value("entity-name")?,
-            // The first name is that of the first type.
+            // Names are paired with types by position.
             _ => names.get(place).map(|name| name.unwrap_or_default()),
         };
         chosen.push((kinds, kind, name));
@@ -221,7 +223,7 @@ fn changes(parsed: &Parsed) -> Result<Vec<Change>, Failure> {
     Ok(changes)
 }
 
-/// `a=1,b=[x,y]`: brackets hold what has commas in it.
+/// Parses `a=1,b=[x,y]`. Brackets enclose values that contain commas.
 fn settings(list: &str) -> Result<Vec<Change>, Failure> {
     let invalid = || {
         Failure::Input(
@@ -259,7 +261,7 @@ fn singular(kinds: &str) -> &str {
     kinds.strip_suffix('s').unwrap_or(kinds)
 }
 
-/// Where a value comes from that was set for just this one.
+/// Returns the config source code of values that are set directly on this entity.
 fn own_source(kind: Kind, name: &str) -> i8 {
     match kind {
         Kind::Topic => 1,
@@ -319,7 +321,7 @@ async fn describe(cluster: &Cluster, entity: &Entity<'_>, all: bool) -> Outcome 
     Ok(())
 }
 
-/// Whether there is such a one, or a setting for it.
+/// Returns whether the entity exists or has dynamic configs.
 async fn exists(cluster: &Cluster, kind: Kind, name: &str) -> Result<bool, Failure> {
     Ok(match kind {
         Kind::Topic => topics::list(cluster).await?.iter().any(|topic| topic.name == name),
@@ -332,7 +334,7 @@ async fn exists(cluster: &Cluster, kind: Kind, name: &str) -> Result<bool, Failu
     })
 }
 
-/// Groups that there are, and those that have settings.
+/// Returns the IDs of the groups that exist or have dynamic configs.
 async fn group_ids(cluster: &Cluster) -> Result<BTreeSet<String>, Failure> {
     let there = groups::list(cluster).await?.into_iter().map(|group| group.group_id);
     Ok(there.chain(configs::list(cluster, Kind::Group).await?).collect())

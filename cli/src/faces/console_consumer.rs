@@ -1,4 +1,4 @@
-//! `kafka-console-consumer`.
+//! `kafka-console-consumer` and its schema-aware variants from Confluent.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -52,7 +52,8 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     print(parsed, "DefaultMessageFormatter").await
 }
 
-/// The same, as Confluent's tools call it: records are read by their schemas, which say themselves of which kind they are.
+/// Runs Confluent's Avro, JSON Schema and Protobuf consumers. One formatter serves all three, because each schema
+/// declares its own type.
 pub(crate) async fn run_with_schemas(parsed: &Parsed) -> Outcome {
     print(parsed, "AvroMessageFormatter").await
 }
@@ -61,7 +62,7 @@ async fn print(parsed: &Parsed, formatter: &str) -> Outcome {
     let file = Properties::load(parsed.value("command-config")?)?;
     let written_group = file.get("group.id").map(|id| id.trim().to_owned());
     let mut settings = file.add(parsed.values("command-property"))?.resolve()?;
-    // A reference is compared with --group by its resolved value.
+    // A config provider reference is resolved before it is compared with `--group`.
     let of_file = written_group
         .and_then(|id| if id.contains("${") { settings.get("group.id").map(str::to_owned) } else { Some(id) });
     one_group([of_file.as_deref(), settings.get("group.id"), parsed.value("group")?])?;
@@ -86,8 +87,7 @@ async fn print(parsed: &Parsed, formatter: &str) -> Outcome {
     outcome
 }
 
-/// # Errors
-/// When the places that may name the group name different ones.
+/// Fails if the file, the properties and `--group` specify different group IDs.
 fn one_group(named: [Option<&str>; 3]) -> Outcome {
     let groups: BTreeSet<&str> = named.into_iter().flatten().collect();
     if groups.len() < 2 {
@@ -127,8 +127,7 @@ fn read_settings(parsed: &Parsed, settings: &mut Properties) -> Result<ReadSetti
     })
 }
 
-/// # Errors
-/// In Kafka's words, when it is neither.
+/// Parses `group.protocol`. An invalid value fails with Kafka's error message.
 pub(super) fn group_protocol(name: Option<&str>) -> Result<GroupProtocol, Failure> {
     match name.map(str::to_ascii_lowercase).as_deref() {
         None | Some("classic") => Ok(GroupProtocol::Classic),
@@ -164,7 +163,7 @@ fn read_args(parsed: &Parsed, settings: &mut Properties) -> Result<ReadArgs, Fai
         topics: parsed.value("topic")?.map(str::to_owned).into_iter().collect(),
         partition: partition.into_iter().collect(),
         from_beginning: parsed.has("from-beginning"),
-        // Less than none is no limit.
+        // A negative value means no limit.
         max_messages: parsed.number::<i64>("max-messages")?.and_then(|count| u64::try_from(count).ok()),
         timeout_ms: parsed.number::<i64>("timeout-ms")?.and_then(|timeout_ms| u64::try_from(timeout_ms).ok()),
         group,

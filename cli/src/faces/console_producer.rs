@@ -1,4 +1,4 @@
-//! `kafka-console-producer`.
+//! `kafka-console-producer` and its schema-aware variants from Confluent.
 
 use std::io::IsTerminal;
 
@@ -47,17 +47,17 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     produce(parsed, "LineMessageReader").await
 }
 
-/// `kafka-avro-console-producer`
+/// Runs `kafka-avro-console-producer`.
 pub(crate) async fn run_with_avro(parsed: &Parsed) -> Outcome {
     produce(parsed, "AvroMessageReader").await
 }
 
-/// `kafka-json-schema-console-producer`
+/// Runs `kafka-json-schema-console-producer`.
 pub(crate) async fn run_with_json_schema(parsed: &Parsed) -> Outcome {
     produce(parsed, "JsonSchemaMessageReader").await
 }
 
-/// `kafka-protobuf-console-producer`
+/// Runs `kafka-protobuf-console-producer`.
 pub(crate) async fn run_with_protobuf(parsed: &Parsed) -> Outcome {
     produce(parsed, "ProtobufMessageReader").await
 }
@@ -101,7 +101,7 @@ async fn produce(parsed: &Parsed, reader: &str) -> Outcome {
     write(&cluster, &writing, &|line, number| reader.read(&line, number)).await
 }
 
-/// How a line is taken apart.
+/// Parses an input line into headers, key and value.
 struct Reader {
     parses_key: bool,
     parses_headers: bool,
@@ -148,8 +148,7 @@ impl Reader {
         Ok(reader)
     }
 
-    /// # Errors
-    /// When two of the texts are the same and a line could mean either.
+    /// Rejects equal separators or markers, which would make a line ambiguous.
     fn check(&self) -> Outcome {
         let named = [
             ("headers.delimiter", Some(&self.headers_delimiter)),

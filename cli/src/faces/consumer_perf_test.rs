@@ -1,4 +1,4 @@
-//! `kafka-consumer-perf-test`.
+//! `kafka-consumer-perf-test`: measures consumer throughput.
 
 use std::time::{Duration, Instant};
 
@@ -42,13 +42,13 @@ const DETAILED_HEADINGS: &str = "time, threadId, data.consumed.in.MB, MB.sec, da
 const HEADINGS: &str = "start.time, end.time, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, \
                         rebalance.time.ms, fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec\n";
 
-/// How many records are to be read.
+/// Returns the number of records to consume.
 fn count(parsed: &Parsed) -> Result<u64, Failure> {
     let refusal = || {
         let text = "Exactly one of the following arguments is required: [messages], [num-records]";
         Failure::Usage(text.into())
     };
-    // To Kafka its older name is another flag.
+    // Kafka treats the older name `--messages` as a separate, mutually exclusive option.
     if parsed.values("num-records").nth(1).is_some() {
         return Err(refusal());
     }
@@ -128,11 +128,11 @@ enum Source {
     InGroup(Box<GroupConsumer>),
 }
 
-/// What was read and how long it took.
+/// The totals of a run.
 struct Measured {
     start_ms: i64,
     end_ms: i64,
-    /// Until the first record came.
+    /// The time until a group consumer's first record; zero without a group.
     joined: Duration,
     took: Duration,
     bytes: u64,
@@ -173,10 +173,10 @@ async fn measure(source: &mut Source, count: u64, wait: Duration, details: Detai
     Ok(Measured { start_ms, end_ms: start_ms + took.as_millis() as i64, joined, took, bytes, records })
 }
 
-/// How to write moments, and how often to say how it goes.
+/// The date format and reporting interval for `--show-detailed-stats`.
 type Details<'a> = Option<(&'a DateFormat, Duration)>;
 
-/// What had been read when it was last said.
+/// The totals at the time of the last report.
 struct Reported {
     at: Instant,
     bytes: u64,
@@ -184,7 +184,7 @@ struct Reported {
 }
 
 impl Reported {
-    /// What has been read since, `took` long; of that, `joined` went by before the first record.
+    /// Formats the statistics of an interval of length `took`, of which `joined` passed before the first record.
     fn line(&self, bytes: u64, records: u64, took: Duration, joined: Duration) -> String {
         let megabytes = bytes as f64 / f64::from(1 << 20);
         let new_megabytes = (bytes - self.bytes) as f64 / f64::from(1 << 20);

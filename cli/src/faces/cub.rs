@@ -11,7 +11,7 @@ use super::security_of;
 use crate::admin::nodes;
 use crate::failure::{Failure, Outcome};
 
-/// How often to look.
+/// The polling interval.
 const INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) const FLAGS: &[Flag] = &[

@@ -1,24 +1,23 @@
-//! Moments written by a pattern of Java's SimpleDateFormat: the letters that are digits, in UTC.
+//! Formats timestamps in UTC using the numeric subset of Java's SimpleDateFormat patterns.
 
 use chrono::{DateTime, Datelike};
 
 use crate::failure::Failure;
 
-/// A letter may stand there so often: far more than any number has digits.
+/// The maximum repeat count of a pattern letter, far above the digit count of any field.
 const WIDTH_MAX: usize = 100;
 
-/// A pattern that is understood.
+/// A parsed pattern.
 pub(super) struct DateFormat(Vec<Part>);
 
 enum Part {
     Text(String),
-    /// A letter, and how often it stands there.
+    /// A pattern letter and its repeat count.
     Field(char, usize),
 }
 
 impl DateFormat {
-    /// # Errors
-    /// When the pattern has letters that are not understood here, or one of them too often.
+    /// Parses a pattern. Fails if a letter is unsupported or repeated too often.
     pub(super) fn new(pattern: &str) -> Result<DateFormat, Failure> {
         let mut parts = Vec::new();
         let mut characters = pattern.chars().peekable();
@@ -26,7 +25,7 @@ impl DateFormat {
             match character {
                 '\'' => {
                     let text: String = characters.by_ref().take_while(|inside| *inside != '\'').collect();
-                    // Two in a row are one.
+                    // Two consecutive quotes are a literal quote.
                     parts.push(Part::Text(if text.is_empty() { "'".into() } else { text }));
                 }
                 'y' | 'M' | 'd' | 'H' | 'm' | 's' | 'S' => {
@@ -51,7 +50,7 @@ impl DateFormat {
         Ok(DateFormat(parts))
     }
 
-    /// A moment, ms since 1970-01-01 UTC, as text.
+    /// Formats a timestamp given in epoch milliseconds.
     pub(super) fn write(&self, moment_ms: i64) -> String {
         let (year, month, day) = date(moment_ms.div_euclid(86_400_000));
         let of_day_ms = moment_ms.rem_euclid(86_400_000);
@@ -60,7 +59,7 @@ impl DateFormat {
         for part in &self.0 {
             match part {
                 Part::Text(literal) => text.push_str(literal),
-                // Two letters are the last two digits.
+                // `yy` is the last two digits of the year.
                 Part::Field('y', 2) => text.push_str(&format!("{:02}", year % 100)),
                 Part::Field(letter, width) => {
                     let number = match letter {
@@ -84,9 +83,9 @@ fn unknown(pattern: &str, letter: &str) -> Failure {
     Failure::Input(format!("--date-format {pattern}: {letter} is not supported; use y, M, MM, d, H, m, s and S"))
 }
 
-/// Year, month and day, from the days since 1970-01-01.
+/// Converts days since 1970-01-01 to year, month and day.
 fn date(days: i64) -> (i64, i64, i64) {
-    // chrono ends at the year 262,142 and an i64 timestamp does not. The calendar repeats every 400 years.
+    // chrono stops at the year 262,142, but an i64 timestamp goes further. The calendar repeats every 400 years.
     const CYCLE_DAYS: i64 = 146_097;
     let date = DateTime::from_timestamp(days.rem_euclid(CYCLE_DAYS) * 86_400, 0).unwrap_or_default();
     (i64::from(date.year()) + days.div_euclid(CYCLE_DAYS) * 400, date.month().into(), date.day().into())

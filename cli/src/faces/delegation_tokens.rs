@@ -1,4 +1,4 @@
-//! `kafka-delegation-tokens`.
+//! `kafka-delegation-tokens`: creates, renews, expires and describes delegation tokens.
 
 use client::Connection;
 use security::base64;
@@ -30,7 +30,7 @@ pub(crate) const FLAGS: &[Flag] = &[
     value("hmac", "text", "HMAC of the token").optional(),
 ];
 
-/// As Kafka's tool writes times.
+/// The date format of Kafka's tool.
 const DATE: &str = "yyyy-MM-dd'T'HH:mm";
 
 pub(crate) async fn run(parsed: &Parsed) -> Outcome {
@@ -38,13 +38,13 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     let action = one_action(parsed, &actions, "--create, --renew, --expire or --describe")?;
     check(parsed, action)?;
     work(parsed, action).await.map_err(|failure| match failure {
-        // Java prints the exception with its class.
+        // Kafka's tool prints the exception with its class name.
         Failure::Client(error) if error.code().is_some() => Failure::Exception(error),
         other => other,
     })
 }
 
-/// What goes with what.
+/// Validates the combination of options.
 fn check(parsed: &Parsed, action: &str) -> Outcome {
     let (needed, refused): (&[&str], &[&str]) = match action {
         "create" => (&["max-life-time-period"], &["hmac", "renew-time-period", "expiry-time-period"]),
@@ -107,7 +107,8 @@ async fn describe(connection: &Connection, owners: &[Principal<'_>], date: &Date
         [] => say("Calling describe token operation for current user.\n")?,
         _ => say(&format!("Calling describe token operation for owners: {}\n", list(owners.iter().map(text))))?,
     }
-    // Kafka's tool asks for the tokens of nobody when no owner is given, and so finds none, against its own help.
+    // Without an owner, Kafka's tool sends an empty owner list and finds nothing, contrary to its own help. This tool
+    // lists all visible tokens instead.
     let found = tokens::describe(connection, (!owners.is_empty()).then_some(owners)).await?;
     say(&format!("Total number of tokens : {}{}", found.len(), table(&found, date)))
 }
@@ -120,7 +121,7 @@ fn text((kind, name): &Principal<'_>) -> String {
     format!("{kind}:{name}")
 }
 
-/// As Java prints a list.
+/// Formats a list like Java's `List.toString`.
 fn list(things: impl Iterator<Item = String>) -> String {
     format!("[{}]", joined(things, ", "))
 }

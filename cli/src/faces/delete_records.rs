@@ -1,4 +1,4 @@
-//! `kafka-delete-records`.
+//! `kafka-delete-records`: deletes the records before the offsets in a JSON file.
 
 use std::collections::BTreeMap;
 

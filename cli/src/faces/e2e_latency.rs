@@ -1,4 +1,4 @@
-//! `kafka-e2e-latency`: how long a record takes from a producer to a consumer, one after the other.
+//! `kafka-e2e-latency`: measures producer-to-consumer latency, one record at a time.
 
 use std::time::{Duration, Instant};
 
@@ -30,14 +30,14 @@ pub(crate) const FLAGS: &[Flag] = &[
     value("command-config", "file", "Client properties file"),
 ];
 
-/// What has to be said; older scripts say it without flags, in this order.
+/// The required options. Older scripts pass them as positional arguments in this order.
 const REQUIRED: [&str; 5] = ["bootstrap-server", "topic", "num-records", "producer-acks", "record-size"];
-/// A record that has not come by then is lost.
+/// A record that does not arrive within this time is considered lost.
 const WAIT: Duration = Duration::from_secs(60);
-/// Of the first of so many records the latency is said at once.
+/// The latency of every Nth record is printed immediately.
 const SAID_EVERY: usize = 1000;
 
-/// What the command line says.
+/// The parsed options.
 struct Asked<'a> {
     bootstrap: &'a str,
     topic: &'a str,
@@ -47,7 +47,7 @@ struct Asked<'a> {
     shape: Shape,
 }
 
-/// Sizes of a record's parts, in bytes; a negative one for none.
+/// The sizes of a record's parts in bytes, and its header count. A negative size means null.
 struct Shape {
     key: i64,
     value: i64,
@@ -101,7 +101,7 @@ impl Asked<'_> {
 }
 
 impl Shape {
-    /// A record of one letter; the next is of another.
+    /// Builds a record filled with a single letter, which differs between consecutive records.
     fn record(&self, number: usize) -> OutgoingRecord {
         let letters =
             |size: i64| usize::try_from(size).ok().map(|size| Bytes::from(vec![b'A' + (number % 26) as u8; size]));
@@ -162,7 +162,7 @@ fn size(text: &str, flag: &str, least: i64) -> Result<i64, Failure> {
     }
 }
 
-/// The partitions of the topic, which is made if it is not there.
+/// Returns the topic's partitions, creating the topic if it does not exist.
 async fn places(cluster: &Cluster, topic: &str) -> Result<Vec<TopicPartition>, Failure> {
     match topics::partitions(cluster, topic).await {
         Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {}
@@ -176,7 +176,7 @@ async fn places(cluster: &Cluster, topic: &str) -> Result<Vec<TopicPartition>, F
     Ok(topics::partitions(cluster, topic).await?)
 }
 
-/// The mean, and latencies that so many stay below, in whole milliseconds.
+/// Formats the mean latency, and the percentiles in whole milliseconds.
 fn summary(mut latencies: Vec<Duration>) -> String {
     let mean = latencies.iter().sum::<Duration>().as_secs_f64() * 1000.0 / latencies.len() as f64;
     latencies.sort_unstable();

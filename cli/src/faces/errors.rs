@@ -1,11 +1,11 @@
-//! Errors as Kafka's tools write them.
+//! Formats errors as Kafka's tools do.
 
 use client::ClientError;
 use protocol::ErrorCode;
 
 use crate::failure::Failure;
 
-/// What goes to standard error: the message itself, since scripts look at its beginning, and then what helps people.
+/// Formats a failure for standard error. The message comes first, because scripts match its start. Any hint follows.
 pub(crate) fn explain(failure: &Failure, face: &str) -> String {
     match failure {
         Failure::Said => String::new(),
@@ -18,7 +18,7 @@ pub(crate) fn explain(failure: &Failure, face: &str) -> String {
     }
 }
 
-/// What is wrong, as Kafka's tools say it.
+/// Returns the error message in the wording of Kafka's tools.
 pub(crate) fn words(failure: &Failure) -> String {
     match failure {
         Failure::Client(error) => error.sentence(),
@@ -27,7 +27,7 @@ pub(crate) fn words(failure: &Failure) -> String {
     }
 }
 
-/// As a Java tool prints the exception it got: the name of its class, and the words.
+/// Formats an error as a Java exception: the class name, then the message.
 pub(crate) fn exception(error: &ClientError) -> String {
     let words = error.sentence();
     match error.code() {
@@ -36,7 +36,7 @@ pub(crate) fn exception(error: &ClientError) -> String {
     }
 }
 
-/// The class of the exception that Kafka's producer gets.
+/// Returns the exception class that Kafka's producer reports for this error.
 pub(crate) fn send_exception(error: &ClientError) -> String {
     class_of(error.code().unwrap_or(ErrorCode::NETWORK_EXCEPTION))
 }

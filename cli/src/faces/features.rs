@@ -1,4 +1,4 @@
-//! `kafka-features`.
+//! `kafka-features`: describes and changes feature levels.
 
 use std::fmt::Write;
 
@@ -65,7 +65,7 @@ async fn describe(parsed: &Parsed) -> Outcome {
     say(&text)
 }
 
-/// Sets levels, and says of each feature how that went.
+/// Updates the feature levels and prints the result for each feature.
 async fn update(parsed: &Parsed, change: &str) -> Outcome {
     let direction = match change {
         "upgrade" => Direction::Up,

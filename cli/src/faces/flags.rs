@@ -1,59 +1,59 @@
-//! The command lines of Kafka's tools: `--flag value`, `--flag=value`, any beginning of a flag that is no other's, flags
-//! that repeat, and words between them for the tools that have sub-commands.
+//! Parses command lines as Kafka's tools do: `--flag value`, `--flag=value`, unambiguous flag prefixes, repeated
+//! flags, and positional arguments for tools with subcommands.
 
 use std::fmt::Write;
 use std::str::FromStr;
 
 use crate::failure::Failure;
 
-/// A flag that a tool knows.
+/// The declaration of a flag.
 pub(crate) struct Flag {
-    /// By which the tool asks for it, without hyphens.
+    /// The canonical name, without hyphens.
     pub(crate) name: &'static str,
-    /// Other ways to write it: what it was called in other releases, or a letter.
+    /// Aliases: names from other Kafka releases, or a short form.
     pub(crate) also: &'static [&'static str],
     pub(crate) takes: Takes,
-    /// One line for people.
+    /// One line of help text.
     pub(crate) help: &'static str,
 }
 
-/// What follows a flag.
+/// The arguments that a flag takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Takes {
     Nothing,
-    /// A value, of which the text says what it is.
+    /// One value. The string is its placeholder in the help.
     Value(&'static str),
-    /// The same, which is a whole number.
+    /// One integer value.
     Number(&'static str),
-    /// A value, or nothing when another flag follows.
+    /// One value, unless another flag follows.
     Optional(&'static str),
     /// Any number of values, up to the next flag.
     Several(&'static str),
 }
 
-/// A flag without a value.
+/// Declares a flag without a value.
 pub(crate) const fn switch(name: &'static str, help: &'static str) -> Flag {
     Flag { name, also: &[], takes: Takes::Nothing, help }
 }
 
-/// A flag with a value.
+/// Declares a flag with a value.
 pub(crate) const fn value(name: &'static str, what: &'static str, help: &'static str) -> Flag {
     Flag { name, also: &[], takes: Takes::Value(what), help }
 }
 
-/// A flag that tunes what is inside of the Java clients: taken, so that command lines work as they are.
+/// Declares a Java client tuning flag, which is accepted and ignored so that existing command lines work.
 pub(crate) const fn java_only(name: &'static str) -> Flag {
     Flag { name, also: &[], takes: Takes::Number("n"), help: "No effect: this option applies only to the Java client" }
 }
 
 impl Flag {
-    /// The same flag under further names.
+    /// Sets the flag's aliases.
     pub(crate) const fn or(mut self, also: &'static [&'static str]) -> Flag {
         self.also = also;
         self
     }
 
-    /// The same flag, whose value may be left out.
+    /// Makes the flag's value optional.
     pub(crate) const fn optional(mut self) -> Flag {
         if let Takes::Value(what) = self.takes {
             self.takes = Takes::Optional(what);
@@ -61,7 +61,7 @@ impl Flag {
         self
     }
 
-    /// The same flag, which takes all values that follow.
+    /// Makes the flag take all the values that follow it.
     pub(crate) const fn several(mut self) -> Flag {
         if let Takes::Value(what) = self.takes {
             self.takes = Takes::Several(what);
@@ -74,18 +74,17 @@ impl Flag {
     }
 }
 
-/// A command line as it was understood.
+/// A parsed command line.
 #[derive(Debug)]
 pub(crate) struct Parsed {
-    /// Flags in their order, under their first names.
+    /// The flags under their canonical names, in command-line order.
     found: Vec<(&'static str, Option<String>)>,
-    /// The words between them.
+    /// The positional arguments.
     pub(crate) words: Vec<String>,
 }
 
 impl Parsed {
-    /// # Errors
-    /// In Kafka's words, as scripts look for them.
+    /// Parses the arguments. Errors use Kafka's wording, because scripts match on it.
     pub(crate) fn parse(flags: &[&Flag], arguments: &[String]) -> Result<Parsed, Failure> {
         let mut parsed = Parsed { found: Vec::new(), words: Vec::new() };
         let mut rest = arguments.iter().map(String::as_str).peekable();
@@ -138,15 +137,12 @@ impl Parsed {
         self.found.iter().any(|(found, _)| *found == name)
     }
 
-    /// The first flag that is none of these, for tools whose sub-commands have flags of their own.
+    /// Returns the first flag that is not in `known`. Used by tools whose subcommands have their own flags.
     pub(crate) fn other_than(&self, known: &[&str]) -> Option<&'static str> {
         self.found.iter().map(|(found, _)| *found).find(|found| !known.contains(found))
     }
 
-    /// The one value of a flag.
-    ///
-    /// # Errors
-    /// When it was given twice.
+    /// Returns the value of a flag. Fails if the flag has more than one value.
     pub(crate) fn value<'a>(&'a self, name: &'a str) -> Result<Option<&'a str>, Failure> {
         let mut values = self.values(name);
         let first = values.next();
@@ -163,35 +159,27 @@ impl Parsed {
         self.found.iter().filter(move |(found, _)| *found == name).filter_map(|(_, value)| value.as_deref())
     }
 
-    /// The values of several flags, as they were given; none where a flag has none.
+    /// Returns the values of several flags in command-line order, with `None` for a flag without a value.
     pub(crate) fn in_order<'a>(&'a self, names: &'a [&str]) -> impl Iterator<Item = Option<&'a str>> {
         self.found.iter().filter(|(found, _)| names.contains(found)).map(|(_, value)| value.as_deref())
     }
 
-    /// # Errors
-    /// When a flag is not there. How often it is, is looked at later, as by Kafka's tools.
+    /// Fails if a flag is missing. As in Kafka's tools, duplicates are detected later.
     pub(crate) fn needs(&self, name: &'static str) -> Result<(), Failure> {
         if self.has(name) { Ok(()) } else { self.required(name).map(drop) }
     }
 
-    /// The value of a flag that has to be there.
-    ///
-    /// # Errors
-    /// When it is not.
+    /// Returns the value of a required flag.
     pub(crate) fn required<'a>(&'a self, name: &'a str) -> Result<&'a str, Failure> {
         self.value(name)?.ok_or_else(|| Failure::Usage(format!("Missing required argument \"[{name}]\"")))
     }
 
-    /// The value of a flag as a number, or as whatever else is written as text.
-    ///
-    /// # Errors
-    /// When it is none.
+    /// Parses the value of a flag as a number or any other `FromStr` type.
     pub(crate) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Failure> {
         self.value(name)?.map(|text| text.parse().map_err(|_| no_number(text, name))).transpose()
     }
 
-    /// # Errors
-    /// When one of `others` was given together with `name`.
+    /// Fails if `name` was given together with any of `others`.
     pub(crate) fn excludes(&self, name: &str, others: &[&str]) -> Result<(), Failure> {
         match others.iter().find(|other| self.has(name) && self.has(other)) {
             Some(other) => Err(Failure::Usage(format!("Option \"[{name}]\" can't be used with option \"[{other}]\""))),
@@ -204,7 +192,7 @@ fn no_number(text: &str, name: &str) -> Failure {
     Failure::Input(format!("Cannot parse argument '{text}' of option {name}"))
 }
 
-/// A list as Java splits it: what is empty at its end is no part of it.
+/// Splits a comma-separated list like Java's `String.split`, which drops trailing empty strings.
 pub(crate) fn split(list: &str) -> Vec<&str> {
     let mut words: Vec<&str> = list.split(',').collect();
     while words.last().is_some_and(|word| word.is_empty()) {
@@ -213,7 +201,7 @@ pub(crate) fn split(list: &str) -> Vec<&str> {
     words
 }
 
-/// The flag of this name, or the only one that begins so.
+/// Finds a flag by its exact name or an unambiguous prefix.
 fn find<'a>(flags: &[&'a Flag], name: &str) -> Result<&'a Flag, Failure> {
     if let Some(flag) = flags.iter().find(|flag| flag.names().any(|known| known == name)) {
         return Ok(flag);
@@ -230,7 +218,7 @@ fn find<'a>(flags: &[&'a Flag], name: &str) -> Result<&'a Flag, Failure> {
     }
 }
 
-/// The flags as a table for people.
+/// Formats the flags for `--help`.
 pub(crate) fn describe(flags: &[&Flag]) -> String {
     let written = |flag: &&Flag| {
         let hyphens = |name: &str| if name.len() == 1 { format!("-{name}") } else { format!("--{name}") };

@@ -1,4 +1,4 @@
-//! How the console consumer prints a record: Kafka's message formatters, by the names of their classes.
+//! The console consumer's message formatters, selected by the names of Kafka's formatter classes.
 
 use std::io::{self, Write};
 
@@ -12,7 +12,7 @@ use super::record_format::RecordFormat;
 use super::schema_format::SchemaFormat;
 use crate::failure::Failure;
 
-/// Where Kafka has, or had, its formatters.
+/// The current and former Java packages of the formatter classes.
 const PACKAGES: [&str; 8] = [
     "org.apache.kafka.tools.consumer.",
     "kafka.tools.",
@@ -24,27 +24,23 @@ const PACKAGES: [&str; 8] = [
     "",
 ];
 
-/// A formatter.
 pub(crate) enum Formatter {
     Default(RecordFormat),
-    /// The same, with a line in the log for each.
+    /// Like `Default`, but also logs each record to standard error.
     Logging(RecordFormat),
-    /// Confluent's, which know schemas.
+    /// Confluent's schema-aware formatters.
     Schemas(Box<SchemaFormat>),
     Nothing,
     /// Committed offsets in `__consumer_offsets`.
     Offsets,
-    /// Groups in `__consumer_offsets`.
+    /// Group metadata in `__consumer_offsets`.
     Groups,
     /// Transactions in `__transaction_state`.
     Transactions,
 }
 
 impl Formatter {
-    /// The one that `--formatter` names, or the `usual` one, with its settings.
-    ///
-    /// # Errors
-    /// When it is not one of Kafka's.
+    /// Creates the formatter named by `--formatter`, or `usual` by default. Fails if the class is not built in.
     pub(crate) fn new(parsed: &Parsed, usual: &str) -> Result<Formatter, Failure> {
         let given = parsed.values("formatter-property");
         let mut settings = Properties::load(parsed.value("formatter-config")?)?.add(given)?;
@@ -82,7 +78,7 @@ impl Formatter {
     /// Writes one record.
     ///
     /// # Errors
-    /// When it cannot be written; [`io::ErrorKind::InvalidData`] when it is not what the formatter is for.
+    /// [`io::ErrorKind::InvalidData`] if the formatter cannot decode the record, or any error from `out`.
     pub(crate) fn write(&self, out: &mut dyn Write, record: &FetchedRecord) -> io::Result<()> {
         match self {
             Formatter::Nothing => Ok(()),

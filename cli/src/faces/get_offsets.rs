@@ -1,4 +1,4 @@
-//! `kafka-get-offsets`.
+//! `kafka-get-offsets`: prints the earliest, latest or timestamp-based offsets of partitions.
 
 use std::fmt::Write;
 
@@ -28,7 +28,7 @@ pub(crate) const FLAGS: &[Flag] = &[
     switch("exclude-internal-topics", "Exclude internal topics"),
 ];
 
-/// Which partitions are asked for.
+/// Selects the partitions to query.
 struct Filter {
     topics: Pattern,
     partitions: Partitions,
@@ -37,7 +37,7 @@ struct Filter {
 enum Partitions {
     All,
     These(Vec<i32>),
-    /// From the first to before the second.
+    /// A half-open range.
     Range(i32, i32),
 }
 
@@ -80,7 +80,7 @@ async fn work(parsed: &Parsed) -> Outcome {
     let found = offsets::at(&cluster, places, moment).await?;
     let mut found: Vec<(String, _, _)> =
         found.into_iter().map(|(place, result)| (place.to_string(), place, result)).collect();
-    // As text, so that partition 10 comes before 2, as it does in Kafka's.
+    // Sort as text, so that partition 10 comes before 2, as in Kafka's tool.
     found.sort_by(|a, b| a.0.cmp(&b.0));
     let mut text = String::new();
     for (name, place, result) in found {
@@ -137,7 +137,7 @@ fn filters(parsed: &Parsed) -> Result<Vec<Filter>, Failure> {
     Ok(vec![Filter { topics: Pattern::new(parsed.value("topic")?.unwrap_or(".*"))?, partitions }])
 }
 
-/// `topic`, `topic:5`, `topic:5-`, `topic:5-7` (7 is not in it), `topic:-7`; the topic may be left out.
+/// Parses `topic`, `topic:5`, `topic:5-`, `topic:5-7` (excluding 7) or `topic:-7`. The topic is optional.
 fn rule(text: &str) -> Result<Filter, Failure> {
     let invalid = || Failure::Input(format!("Invalid rule specification: {text}"));
     let (topic, range) = text.split_once(':').unwrap_or((text, ""));

@@ -1,4 +1,4 @@
-//! `kafka-groups`.
+//! `kafka-groups`: lists groups of every type.
 
 use protocol::messages::list_groups::ListedGroup;
 use security::escape;
@@ -20,9 +20,9 @@ pub(crate) const FLAGS: &[Flag] = &[
     switch("streams", "List only streams groups (Ottla has none)"),
 ];
 
-/// Types of groups, of which some are on other brokers only.
+/// The group types, including those that only other brokers support.
 const TYPES: [&str; 4] = ["classic", "consumer", "share", "streams"];
-/// Narrower, no column is printed.
+/// The minimum column width.
 const WIDTH: usize = 20;
 
 pub(crate) async fn run(parsed: &Parsed) -> Outcome {

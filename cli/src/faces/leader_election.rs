@@ -1,4 +1,4 @@
-//! `kafka-leader-election`.
+//! `kafka-leader-election`: triggers preferred or unclean leader elections.
 
 use std::collections::BTreeSet;
 
@@ -72,7 +72,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     }
 }
 
-/// Checks what goes with what.
+/// Validates the combination of options and returns the election type.
 fn check(parsed: &Parsed) -> Result<Kind, Failure> {
     let refused = |text: String| Err(Failure::Input(text));
     let missing: Vec<&str> =

@@ -10,7 +10,7 @@ use crate::admin::{groups, places, topics};
 use crate::failure::{Failure, Outcome};
 use crate::output::{say, say_line};
 
-/// In the place of a partition, when it is about all of a topic.
+/// Shown in the partition column for an error that applies to the whole topic.
 const NO_PARTITION: &str = "-";
 
 pub(super) async fn groups(cluster: &Cluster, parsed: &Parsed) -> Outcome {
@@ -39,7 +39,7 @@ pub(super) async fn groups(cluster: &Cluster, parsed: &Parsed) -> Outcome {
 
 pub(super) async fn offsets(cluster: &Cluster, parsed: &Parsed) -> Outcome {
     let id = parsed.required("group")?;
-    // Topic, partition, what became of it.
+    // The topic, partition and error of each row.
     let mut lines: Vec<(String, String, Option<String>)> = Vec::new();
     let mut wanted = Vec::new();
     for text in parsed.values("topic") {
@@ -90,7 +90,7 @@ pub(super) async fn offsets(cluster: &Cluster, parsed: &Parsed) -> Outcome {
         ) => complain("Encountered some partition-level error, see the follow-up details.")?,
         Some(code) => complain(&format!("Encountered some unknown error: {code}"))?,
     }
-    // As Kafka's tool sorts them: by the topic's name with the partition behind it.
+    // Like Kafka's tool, sort by the topic name concatenated with the partition number.
     lines.sort_by_cached_key(|(topic, partition, _)| format!("{topic}{}", partition.replace(NO_PARTITION, "-1")));
     let topic = lines.iter().map(|line| line.0.len()).max().unwrap_or(0).max(15);
     let mut text = format!("\n{:<topic$} {:<10} {:<15}", "TOPIC", "PARTITION", "STATUS");

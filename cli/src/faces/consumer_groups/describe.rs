@@ -15,20 +15,20 @@ use crate::admin::{nodes, topics};
 use crate::failure::{Failure, Outcome};
 use crate::output::{commas, say};
 
-/// Narrower, a column is not printed.
+/// The minimum column width.
 const WIDTH: usize = 15;
-/// The same for a column of partitions.
+/// The minimum width of an assignment column.
 const PARTITIONS_WIDTH: usize = 20;
-/// What is not known.
+/// The placeholder for a missing value.
 const NOTHING: &str = "-";
 
 pub(super) async fn run(cluster: &Cluster, parsed: &Parsed) -> Outcome {
     let verbose = parsed.has("verbose");
     let mut described = Vec::new();
-    // When one cannot be described, nothing is said of the others.
+    // Describe all groups before printing, so that a failure produces no partial output.
     for id in chosen(cluster, parsed).await? {
         let group = match groups::describe(cluster, &id).await {
-            // It has gone since it was listed.
+            // The group was deleted after it was listed.
             Err(error) if parsed.has("all-groups") && error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => continue,
             group => group?,
         };
@@ -48,7 +48,7 @@ pub(super) async fn run(cluster: &Cluster, parsed: &Parsed) -> Outcome {
     Ok(())
 }
 
-/// What people should know about the state, which is not among what programs read.
+/// Prints a notice to standard error if the group is empty or rebalancing.
 fn say_state(group: &Group) -> Result<(), Failure> {
     match group.state.as_str() {
         "Empty" => eprintln!("\nConsumer group '{}' has no active members.", escape::line(&group.id)),
@@ -60,7 +60,7 @@ fn say_state(group: &Group) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A line of the table of offsets.
+/// A row of the offsets table.
 struct Row<'a> {
     place: &'a TopicPartition,
     member: Option<&'a Member>,
@@ -71,7 +71,7 @@ async fn show_offsets(cluster: &Cluster, group: &Group, verbose: bool) -> Result
     let assigned: Vec<(TopicPartition, &Member)> =
         by_partitions(group).into_iter().flat_map(|member| places(member).map(move |place| (place, member))).collect();
     let read: BTreeSet<&TopicPartition> = assigned.iter().map(|(place, _)| place).collect();
-    // Members with their partitions, and then what nobody reads. Who has no partition has no line.
+    // Assigned partitions come first, then unassigned ones. A member without partitions has no row.
     let mut rows: Vec<Row<'_>> = assigned.iter().map(|(place, member)| Row { place, member: Some(member) }).collect();
     rows.extend(committed.keys().filter(|place| !read.contains(place)).map(|place| Row { place, member: None }));
     if rows.is_empty() {
@@ -82,7 +82,7 @@ async fn show_offsets(cluster: &Cluster, group: &Group, verbose: bool) -> Result
     Ok(offsets_table(group, &rows, &committed, &ends, verbose))
 }
 
-/// Those with the most partitions first.
+/// Returns the members in descending order of partition count.
 fn by_partitions(group: &Group) -> Vec<&Member> {
     let mut members: Vec<&Member> = group.members.iter().collect();
     members.sort_by_key(|member| Reverse(count(&member.assigned)));
@@ -93,7 +93,7 @@ fn count(assigned: &Assigned) -> usize {
     assigned.values().map(Vec::len).sum()
 }
 
-/// By topic, then by partition.
+/// Returns the member's partitions, sorted by topic and partition.
 fn places(member: &Member) -> impl Iterator<Item = TopicPartition> + use<> {
     let mut places: Vec<TopicPartition> = member.partitions().collect();
     places.sort();
@@ -154,7 +154,7 @@ fn offsets_table(
     text
 }
 
-/// A member in the table of members.
+/// A row of the members table.
 struct MemberCells<'a> {
     member: &'a Member,
     epoch: String,
@@ -177,7 +177,7 @@ impl MemberCells<'_> {
     }
 }
 
-/// `topic:0,1;other:2`.
+/// Formats an assignment as `topic:0,1;other:2`.
 fn assignment(assigned: &Assigned) -> String {
     let topic = |(topic, partitions): (&String, &Vec<i32>)| {
         let mut partitions = partitions.clone();
@@ -202,7 +202,7 @@ fn show_members(group: &Group, verbose: bool) -> String {
     let client = width(|cells| cells.member.client_id.len(), WIDTH);
     let current = width(|cells| cells.assigned.len(), PARTITIONS_WIDTH);
     let target = width(|cells| cells.target.len(), PARTITIONS_WIDTH);
-    // Members of both protocols are in a group that is moving from one to the other.
+    // A group has members of both protocols while it is migrating between them.
     let is_mixed = ["true", "false"].iter().all(|known| cells.iter().any(|cells| cells.upgraded == *known));
     let line = |of_member: [&str; 6], more: [&str; 5]| {
         let [group, id, instance_id, at, client_id, count] = of_member.map(escape::line);

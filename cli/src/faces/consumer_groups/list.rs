@@ -42,13 +42,13 @@ pub(super) async fn run(cluster: &Cluster, parsed: &Parsed) -> Outcome {
     say(&std::iter::once(line("GROUP", "TYPE", "STATE")).chain(found.iter().map(row)).collect::<String>())
 }
 
-/// As brokers say it in one release and in another.
+/// Capitalizes a group type, because its case differs between broker releases.
 fn capitalised(kind: &str) -> String {
     let (first, rest) = kind.split_at(kind.len().min(1));
     format!("{}{rest}", first.to_uppercase())
 }
 
-/// The values of a filter, in lower case; none for all.
+/// Returns a filter's values in lower case. An empty list matches everything.
 fn wanted(parsed: &Parsed, flag: &str, what: &str, known: &[&str]) -> Result<Vec<String>, Failure> {
     let Some(list) = parsed.value(flag)? else { return Ok(Vec::new()) };
     let wanted: Vec<String> = split(list).into_iter().map(|word| word.trim().to_lowercase()).collect();

@@ -1,4 +1,4 @@
-//! `kafka-consumer-groups`.
+//! `kafka-consumer-groups`: validates the options and dispatches to the requested action.
 
 mod delete;
 mod describe;
@@ -15,7 +15,7 @@ use crate::admin::groups;
 use crate::failure::{Failure, Outcome};
 use crate::output::say;
 
-/// Where `--reset-offsets` may move a group to.
+/// The options that select the target of `--reset-offsets`.
 const SCENARIOS: [&str; 8] =
     ["to-offset", "shift-by", "to-datetime", "by-duration", "to-earliest", "to-latest", "to-current", "from-file"];
 
@@ -64,7 +64,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     }
     check(parsed, action)?;
     match act(parsed, action).await {
-        // Kafka writes these to standard output, and ends with 0.
+        // Kafka's tool writes these errors to standard output and exits with 0.
         Err(Failure::Client(error)) if error.code().is_some() => {
             let words = if action == "reset-offsets" { error.sentence() } else { exception(&error) };
             complain(&format!("Executing consumer group command failed due to {words}"))?;
@@ -72,7 +72,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
             Ok(())
         }
         Err(Failure::Input(text)) => {
-            // Behind Kafka's words may be a line of ours.
+            // Kafka's message may be followed by a line with Ottla's remedy.
             let (words, cure) = text.split_once('\n').unwrap_or((&text, ""));
             complain(&format!("Executing consumer group command failed due to {words}"))?;
             if !cure.is_empty() {
@@ -85,7 +85,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
 }
 
 async fn act(parsed: &Parsed, action: &str) -> Outcome {
-    // Before a broker is asked for anything.
+    // Validate the numbers before connecting.
     for number in ["to-offset", "shift-by", "timeout"] {
         parsed.number::<i64>(number)?;
     }
@@ -99,7 +99,7 @@ async fn act(parsed: &Parsed, action: &str) -> Outcome {
     }
 }
 
-/// Needs no broker, and ends with 0 either way, as Kafka's tool does.
+/// Runs `--validate-regex` offline. Like Kafka's tool, exits with 0 even if the expression is invalid.
 fn validate(text: &str) -> Outcome {
     match re2::Pattern::new(text) {
         Ok(_) => say(&format!("The regular expression `{text}` is valid.\n")),
@@ -107,7 +107,7 @@ fn validate(text: &str) -> Outcome {
     }
 }
 
-/// What goes with what.
+/// Validates the combination of options.
 fn check(parsed: &Parsed, action: &'static str) -> Outcome {
     let usage = |text: String| Err(Failure::Usage(text));
     parsed.needs("bootstrap-server")?;
@@ -149,12 +149,12 @@ fn check(parsed: &Parsed, action: &'static str) -> Outcome {
     parsed.excludes("topic", &["list", "describe", "delete"])
 }
 
-/// Kafka's errors about single groups go to standard output.
+/// Prints a per-group error to standard output, as Kafka's tool does.
 fn complain(text: &str) -> Outcome {
     say(&format!("\nError: {}\n", security::escape::line(text)))
 }
 
-/// The groups that `--group` and `--all-groups` choose.
+/// Returns the groups selected by `--group` or `--all-groups`.
 async fn chosen(cluster: &Cluster, parsed: &Parsed) -> Result<Vec<String>, Failure> {
     if parsed.has("all-groups") {
         let all = groups::list(cluster).await?;

@@ -55,7 +55,7 @@ pub(super) async fn run(cluster: &Cluster, parsed: &Parsed) -> Outcome {
         };
         plans.insert(id, plan);
     }
-    // Only now, so that an error in the plan of one group leaves all groups unchanged.
+    // Commit only after planning every group, so that a planning error leaves all groups unchanged.
     for (id, plan) in plans.iter().filter(|(_, plan)| parsed.has("execute") && !plan.is_empty()) {
         groups::commit(cluster, id, plan).await?;
     }
@@ -77,8 +77,8 @@ fn table(plans: &BTreeMap<String, Plan>) -> String {
     text
 }
 
-/// Kafka's tool exits with 0 after most errors. A refused file exits with 1, so that a script does not go on as if the
-/// offsets had been reset.
+/// Reads the reset file. Kafka's tool exits with 0 after most errors, but an invalid file exits with 1 here, so that a
+/// script does not continue as if the offsets had been reset.
 fn read_file(path: &str, only_group: Option<&str>) -> Result<BTreeMap<String, Plan>, Failure> {
     let read = read_text(path).map_err(|failure| failure.to_string());
     let read = read.and_then(|text| reset_file::read(&text, only_group).map_err(|cause| format!("{path}: {cause}")));
@@ -87,7 +87,7 @@ fn read_file(path: &str, only_group: Option<&str>) -> Result<BTreeMap<String, Pl
     })
 }
 
-/// What a file plans for a group, checked against the cluster.
+/// Validates a group's plan from the file against the cluster.
 async fn checked(cluster: &Cluster, plan: Option<Plan>, id: &str) -> Result<Plan, Failure> {
     let Some(plan) = plan else {
         return complain(&format!("No reset plan for group {id} found")).map(|()| Plan::new());
@@ -135,7 +135,8 @@ async fn plan(cluster: &Cluster, parsed: &Parsed, id: &str) -> Result<Plan, Fail
     since(cluster, places, moment_ms).await
 }
 
-/// To the first record since then; where there is none, to the end, which is said.
+/// Plans a reset to the first record at or after `moment_ms`. A partition without such a record is reset to its end,
+/// with a warning.
 async fn since(cluster: &Cluster, places: Vec<TopicPartition>, moment_ms: i64) -> Result<Plan, Failure> {
     let mut plan = Plan::new();
     let mut later = Vec::new();
@@ -146,7 +147,7 @@ async fn since(cluster: &Cluster, places: Vec<TopicPartition>, moment_ms: i64) -
         }
     }
     for place in &later {
-        // Kafka's words: it is empty as seen from then.
+        // This is Kafka's wording. "Empty" means that there are no records after the timestamp.
         say(&format!(
             "\nWarn: Partition {} from topic {} is empty. Falling back to latest known offset.\n",
             place.partition, place.topic
@@ -156,8 +157,7 @@ async fn since(cluster: &Cluster, places: Vec<TopicPartition>, moment_ms: i64) -
     Ok(plan)
 }
 
-/// # Errors
-/// When one of them does not exist, or nobody leads it: a position there would mean nothing.
+/// Fails if a partition does not exist or has no leader, because its offset cannot be determined.
 async fn check_places(cluster: &Cluster, places: &[TopicPartition]) -> Result<(), ClientError> {
     let mut topics = BTreeMap::new();
     let mut refused: BTreeMap<Option<ErrorCode>, Vec<String>> = BTreeMap::new();
@@ -180,7 +180,7 @@ async fn check_places(cluster: &Cluster, places: &[TopicPartition]) -> Result<()
     Ok(())
 }
 
-/// As Kafka's tool says what it finds out by asking for something else.
+/// Wraps the message in an `ExecutionException`, as Kafka's tool does for errors from an auxiliary request.
 fn within_another(error: ClientError) -> ClientError {
     let words = format!("java.util.concurrent.ExecutionException: {}", exception(&error));
     match error {
@@ -189,7 +189,7 @@ fn within_another(error: ClientError) -> ClientError {
     }
 }
 
-/// Moves offsets that are outside of the log to its nearer end.
+/// Clamps each offset to the range from the log start offset to the end offset.
 async fn within_range(cluster: &Cluster, mut plan: Plan) -> Result<Plan, Failure> {
     let places: Vec<TopicPartition> = plan.keys().cloned().collect();
     let first = list_offsets(cluster, &places, StartOffset::Earliest).await?;

@@ -1,21 +1,22 @@
-//! The CSV of `--reset-offsets --from-file` and `--export`, as Kafka's tool, editors and spreadsheets write it.
+//! The CSV format of `--reset-offsets --from-file` and `--export`. Accepts files written by Kafka's tool, editors and
+//! spreadsheets.
 //!
-//! One row that cannot be read refuses the whole file: a partial reset is worse than none.
+//! A single invalid row rejects the whole file, because a partial reset is worse than none.
 
 use std::collections::BTreeMap;
 
 use client::TopicPartition;
 
-/// The offset that each partition is to be moved to.
+/// The target offset of each partition.
 pub(super) type Plan = BTreeMap<TopicPartition, i64>;
 
 /// Spreadsheets use semicolons where the comma is the decimal mark, and tabs on the clipboard.
 const SEPARATORS: [char; 3] = [',', ';', '\t'];
 
-/// Reads rows of `group,topic,partition,offset`, or of `topic,partition,offset` if there is an `only_group`.
+/// Parses rows of `group,topic,partition,offset`, or of `topic,partition,offset` if `only_group` is given.
 ///
 /// # Errors
-/// The first line that cannot be read, and why.
+/// Returns the first invalid line and the reason.
 pub(super) fn read(text: &str, only_group: Option<&str>) -> Result<BTreeMap<String, Plan>, String> {
     let mut plans: BTreeMap<String, Plan> = BTreeMap::new();
     // The first row decides the separator and the number of columns.
@@ -55,13 +56,14 @@ pub(super) fn read(text: &str, only_group: Option<&str>) -> Result<BTreeMap<Stri
     Ok(plans)
 }
 
-/// The one that splits a row into enough cells. The comma is tried last, because it may also group digits.
+/// Returns the separator that splits a row into enough cells. The comma is tried last, because it may also group
+/// digits.
 fn separator_of(line: &str) -> char {
     let fits = |separator: &char| cells(line, *separator).is_some_and(|cells| cells.len() >= 3);
     SEPARATORS.into_iter().rev().find(fits).unwrap_or(',')
 }
 
-/// The cells of a row (RFC 4180), without white space around them and without empty ones at the end.
+/// Splits a row into cells (RFC 4180), trimming whitespace and dropping trailing empty cells.
 fn cells(line: &str, separator: char) -> Option<Vec<String>> {
     let is_padding = |c: char| c.is_whitespace() && c != separator;
     let (mut cells, mut rest) = (Vec::new(), Some(line));
@@ -83,7 +85,7 @@ fn cells(line: &str, separator: char) -> Option<Vec<String>> {
     Some(cells)
 }
 
-/// The cell whose opening quote precedes `text`, and what follows its closing quote.
+/// Parses a quoted cell, starting after its opening quote. Returns the cell and the text after its closing quote.
 fn quoted(mut text: &str) -> Option<(String, &str)> {
     let mut cell = String::new();
     loop {
@@ -95,7 +97,7 @@ fn quoted(mut text: &str) -> Option<(String, &str)> {
     }
 }
 
-/// Writes what [`read`] reads.
+/// Formats the plans as CSV that [`read`] accepts.
 pub(super) fn write(plans: &BTreeMap<String, Plan>, has_groups: bool) -> String {
     let mut text = String::new();
     for (id, plan) in plans {

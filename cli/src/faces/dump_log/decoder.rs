@@ -1,4 +1,4 @@
-//! What the bytes of a record are shown as.
+//! Decodes record keys and values for display.
 
 use bytes::Bytes;
 use protocol::internal;
@@ -8,7 +8,7 @@ use readable::Coordinator;
 use super::super::flags::Parsed;
 use crate::failure::Failure;
 
-/// Refused, each with its reason.
+/// The unsupported decoder options, each with the reason.
 const ABSENT: [(&str, &str); 3] = [
     (
         "cluster-metadata-decoder",
@@ -19,13 +19,13 @@ const ABSENT: [(&str, &str); 3] = [
     ("remote-log-metadata-decoder", "Ottla has no remote storage; use Apache Kafka's tool to read its metadata"),
 ];
 
-/// How records are shown.
+/// The selected record decoder.
 pub(super) enum Decoder {
     Plain { key: Class, value: Class },
     Of(Coordinator),
 }
 
-/// Kafka's classes for plain records.
+/// The equivalents of Kafka's decoder classes for ordinary records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Class {
     Text,
@@ -34,8 +34,7 @@ pub(super) enum Class {
 }
 
 impl Decoder {
-    /// # Errors
-    /// When one is asked for that is not here.
+    /// Selects the decoder from the options. Fails if it is unsupported.
     pub(super) fn new(parsed: &Parsed) -> Result<Decoder, Failure> {
         if let Some((flag, reason)) = ABSENT.iter().find(|(flag, _)| parsed.has(flag)) {
             return Err(Failure::Input(format!("--{flag} is not supported: {reason}")));
@@ -54,10 +53,10 @@ impl Decoder {
         matches!(self, Decoder::Plain { .. })
     }
 
-    /// Key and payload as text, where there is something to show.
+    /// Returns the key and payload as text, where present.
     ///
     /// # Errors
-    /// When the record cannot be one of its topic.
+    /// Fails if the record is invalid for the selected decoder.
     pub(super) fn show(&self, record: &Record<'_>) -> Result<(Option<String>, Option<String>), Failure> {
         match self {
             Decoder::Plain { key, value } => {

@@ -1,4 +1,4 @@
-//! Indexes, and whether they say of their segment what is in it.
+//! Dumps offset and time indexes and verifies them against their segment.
 
 use std::fmt::Write as _;
 use std::io::Write;
@@ -10,18 +10,18 @@ use super::segment::{BATCH_MAX_BYTES, Batches, absolute};
 use super::{Complaints, first_offset, unreadable};
 use crate::failure::{Failure, Outcome};
 
-/// Relative offset and position, 4 bytes each.
+/// An entry is a relative offset and a file position, 4 bytes each.
 const OFFSET_ENTRY_BYTES: usize = 8;
-/// A timestamp of 8 bytes and a relative offset of 4.
+/// An entry is an 8-byte timestamp and a 4-byte relative offset.
 const TIME_ENTRY_BYTES: usize = 12;
-/// An index may have this many bytes: Kafka's segment.index.bytes goes no further.
+/// The maximum index size, equal to the upper bound of Kafka's `segment.index.bytes`.
 const INDEX_MAX_BYTES: u64 = i32::MAX as u64;
 
-/// What is wanted of indexes.
+/// The options for checking indexes.
 pub(super) struct IndexCheck {
     pub(super) sanity_only: bool,
     pub(super) verify_only: bool,
-    /// A larger batch than this is taken for none.
+    /// A larger batch is treated as missing.
     pub(super) max_message_bytes: u64,
 }
 
@@ -35,7 +35,7 @@ struct TimeEntry {
     offset: i64,
 }
 
-/// Shows an offset index.
+/// Dumps an offset index.
 pub(super) fn dump_offsets(
     out: &mut impl Write,
     path: &Path,
@@ -55,7 +55,7 @@ pub(super) fn dump_offsets(
     let mut mismatches = Vec::new();
     let mut outcome = Ok(());
     for (place, entry) in entries.iter().enumerate() {
-        // A file that a crash left longer than what it holds ends in zeros.
+        // An index that was not trimmed because of a crash ends in zeros.
         if place > 0 && entry.offset == base {
             break;
         }
@@ -95,7 +95,7 @@ fn check_offsets(path: &Path, bytes: &[u8], base: i64, last: i64) -> Outcome {
     check_length(path, bytes, OFFSET_ENTRY_BYTES, "Index file")
 }
 
-/// Shows a time index.
+/// Dumps a time index.
 pub(super) fn dump_times(
     out: &mut impl Write,
     path: &Path,
@@ -182,7 +182,8 @@ fn check_length(path: &Path, bytes: &[u8], entry_bytes: usize, what: &str) -> Ou
     )))
 }
 
-/// The first batch from a position on that ends at or behind an offset: its last offset, and the newest timestamp in it.
+/// Scans from `position` for the first batch that ends at or after `offset`. Returns its last offset and maximum
+/// timestamp.
 fn batch_with(log: &Path, position: u64, offset: i64) -> Result<Option<(i64, i64)>, Failure> {
     let mut batches = Batches::open(log, position, u64::MAX)?;
     while let Some(bytes) = batches.next().map_err(unreadable(log))? {
@@ -212,7 +213,7 @@ fn complain<T>(complaints: &mut Complaints, heading: &str, found: &[T], line: im
     complaints.push(text);
 }
 
-/// The file of the same segment with another suffix.
+/// Returns the path of the same segment's file with another extension.
 fn sibling(path: &Path, suffix: &str) -> PathBuf {
     path.with_extension(suffix)
 }
@@ -241,7 +242,7 @@ fn time_entries(bytes: &[u8], base: i64) -> Vec<TimeEntry> {
     bytes.as_chunks().0.iter().map(entry).collect()
 }
 
-/// Four bytes as Java reads them.
+/// Decodes a big-endian signed 32-bit integer.
 fn number(bytes: &[u8]) -> i64 {
     bytes.iter().fold(0_i32, |number, byte| number << 8 | i32::from(*byte)).into()
 }
@@ -250,7 +251,7 @@ fn number(bytes: &[u8]) -> i64 {
 mod tests {
     use super::*;
 
-    /// Offsets come from a file's name and from bytes that may be anybody's.
+    /// Offsets come from the file name and from untrusted bytes.
     #[test]
     fn offsets_beyond_all_others_are_the_largest() {
         let bytes = [0x7f; OFFSET_ENTRY_BYTES + TIME_ENTRY_BYTES];

@@ -1,4 +1,4 @@
-//! `kafka-dump-log`: what is in the files of a partition, ours or Apache Kafka's.
+//! `kafka-dump-log`: dumps the files of an Ottla or Apache Kafka partition.
 
 mod decoder;
 mod indexes;
@@ -36,10 +36,10 @@ pub(crate) const FLAGS: &[Flag] = &[
 ];
 
 const DEFAULT_MESSAGE_BYTES: u64 = 5 << 20;
-/// Kafka's tool counts in an int.
+/// The default of `--max-bytes`, which is a Java `int` in Kafka's tool.
 const NO_LIMIT: u64 = i32::MAX as u64;
 
-/// What is found wrong on the way is said at the end, on standard error, as Kafka's tool does.
+/// Problems found while dumping. As in Kafka's tool, they are printed to standard error at the end.
 type Complaints = Vec<String>;
 
 pub(crate) fn run(parsed: &Parsed) -> Outcome {
@@ -77,7 +77,7 @@ fn dump(out: &mut impl Write, file: &str, show: &Show, check: &IndexCheck, compl
         Some("timeindex") => indexes::dump_times(out, path, check, complaints),
         Some("txnindex") => state_files::dump_aborted_transactions(out, path),
         Some("snapshot") => state_files::dump_producers(out, path, complaints),
-        // Kafka's tool ignores it.
+        // Kafka's tool ignores this file.
         None if name == "leader-epoch-checkpoint" => state_files::dump_epochs(out, path),
         _ => {
             complaints.push(format!("Ignoring unknown file {file}\n"));
@@ -86,7 +86,7 @@ fn dump(out: &mut impl Write, file: &str, show: &Show, check: &IndexCheck, compl
     }
 }
 
-/// The offset in a file's name.
+/// Parses the base offset from a file name.
 fn first_offset(path: &Path) -> Result<i64, Failure> {
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let digits = name.split('.').next().unwrap_or_default();
@@ -94,7 +94,7 @@ fn first_offset(path: &Path) -> Result<i64, Failure> {
     digits.parse().map_err(|_| invalid())
 }
 
-/// An error that names the file.
+/// Returns a closure that adds the path to an I/O error.
 fn unreadable(path: &Path) -> impl Fn(io::Error) -> Failure + '_ {
     move |error| Failure::Input(format!("{}: {error}", path.display()))
 }

@@ -1,4 +1,4 @@
-//! The batches and records of a segment.
+//! Dumps the batches and records of a segment.
 
 use std::fmt::Write as _;
 use std::fs::File;
@@ -11,12 +11,12 @@ use super::decoder::Decoder;
 use super::{Complaints, NO_LIMIT, first_offset, unreadable};
 use crate::failure::{Failure, Outcome};
 
-/// Offset and length, which come before what the length counts.
+/// The size of the base offset and length fields, which the batch length excludes.
 const HEADER_BYTES: usize = 12;
-/// A batch may have this many bytes, packed and unpacked.
+/// The maximum size of a batch, both compressed and decompressed.
 pub(crate) const BATCH_MAX_BYTES: usize = 256 << 20;
 
-/// What is shown of a batch.
+/// The options for dumping a segment.
 pub(super) struct Show {
     pub(super) records: bool,
     pub(super) data: bool,
@@ -25,26 +25,20 @@ pub(super) struct Show {
     pub(super) decoder: Decoder,
 }
 
-/// The batches of a segment, one after the other.
+/// A sequential reader of a segment's batches.
 pub(crate) struct Batches {
     file: io::Take<BufReader<File>>,
 }
 
 impl Batches {
-    /// From a position on, in the next `max_bytes`.
-    ///
-    /// # Errors
-    /// When the file cannot be read.
+    /// Opens a segment to read at most `max_bytes`, starting at `position`.
     pub(crate) fn open(path: &Path, position: u64, max_bytes: u64) -> Result<Batches, Failure> {
         let mut file = File::open(path).map_err(unreadable(path))?;
         file.seek(SeekFrom::Start(position)).map_err(unreadable(path))?;
         Ok(Batches { file: BufReader::new(file).take(max_bytes) })
     }
 
-    /// The bytes of the next batch, or `None` where no whole one follows.
-    ///
-    /// # Errors
-    /// When the file cannot be read.
+    /// Returns the bytes of the next batch, or `None` if no complete batch follows.
     pub(crate) fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
         let mut bytes = Vec::with_capacity(HEADER_BYTES);
         (&mut self.file).take(HEADER_BYTES as u64).read_to_end(&mut bytes)?;
@@ -58,7 +52,7 @@ impl Batches {
     }
 }
 
-/// Shows a segment, or a snapshot of Kafka's metadata, which is made of the same.
+/// Dumps a segment, or a KRaft metadata snapshot, which has the same format.
 pub(super) fn dump(out: &mut impl Write, path: &Path, name: &str, show: &Show, complaints: &mut Complaints) -> Outcome {
     heading(out, path, name)?;
     let mut batches = Batches::open(path, 0, show.max_bytes)?;
@@ -107,7 +101,7 @@ fn heading(out: &mut impl Write, path: &Path, name: &str) -> Outcome {
     Ok(writeln!(out, "Snapshot end offset: {offset}, epoch: {epoch}")?)
 }
 
-/// As Java's `getAbsolutePath`.
+/// The equivalent of Java's `getAbsolutePath`.
 pub(super) fn absolute(path: &Path) -> String {
     std::path::absolute(path).unwrap_or_else(|_| path.into()).display().to_string()
 }
@@ -177,7 +171,7 @@ fn write_record(out: &mut impl Write, batch: &Batch<'_>, record: &Record<'_>, sh
         let (key, payload) = match show.decoder.show(record) {
             Ok(shown) => shown,
             Err(failure) => {
-                // Where it went wrong is of use.
+                // Print the record's metadata first, to show which record failed.
                 out.write_all(line.as_bytes())?;
                 return Err(failure);
             }

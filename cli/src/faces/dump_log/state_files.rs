@@ -1,4 +1,4 @@
-//! The small files beside segments: what producers have written, which transactions came to nothing, leader epochs.
+//! Dumps producer snapshots, aborted transaction indexes and leader epoch checkpoints.
 
 use std::io::Write;
 use std::path::Path;
@@ -6,17 +6,17 @@ use std::path::Path;
 use super::{Complaints, first_offset, unreadable};
 use crate::failure::{Failure, Outcome};
 
-/// Version, producer id, first and last offset, last stable offset.
+/// An entry is the version, producer ID, first offset, last offset and last stable offset.
 const ABORTED_BYTES: usize = 34;
-/// Version and checksum, and how many producers there are.
+/// The header is the version, CRC and producer count.
 const SNAPSHOT_HEADER_BYTES: usize = 10;
 const PRODUCER_BYTES: usize = 46;
-/// The version of the snapshot, the only one there ever was.
+/// The only producer snapshot version that exists.
 const SNAPSHOT_VERSION: i16 = 1;
-/// A file may have this many bytes: more than a million producers.
+/// The maximum file size, enough for more than a million producers.
 const FILE_MAX_BYTES: u64 = 64 << 20;
 
-/// Shows a `.txnindex`.
+/// Dumps a `.txnindex` file.
 pub(super) fn dump_aborted_transactions(out: &mut impl Write, path: &Path) -> Outcome {
     first_offset(path)?;
     let bytes = read(path)?;
@@ -46,7 +46,7 @@ pub(super) fn dump_aborted_transactions(out: &mut impl Write, path: &Path) -> Ou
     }
 }
 
-/// Shows a `.snapshot` of producers.
+/// Dumps a producer `.snapshot` file.
 pub(super) fn dump_producers(out: &mut impl Write, path: &Path, complaints: &mut Complaints) -> Outcome {
     match producers(&read(path)?) {
         Ok(lines) => Ok(out.write_all(lines.as_bytes())?),
@@ -57,7 +57,7 @@ pub(super) fn dump_producers(out: &mut impl Write, path: &Path, complaints: &mut
     }
 }
 
-/// A line for each producer. Behind them there may be more, which Kafka does not read.
+/// Formats one line per producer. Like Kafka, ignores any data after the producer entries.
 fn producers(file: &[u8]) -> Result<String, String> {
     let short = || "Snapshot failed schema validation: the file is truncated".to_string();
     let (header, rows) = file.split_first_chunk::<SNAPSHOT_HEADER_BYTES>().ok_or_else(short)?;
@@ -81,7 +81,7 @@ fn producers(file: &[u8]) -> Result<String, String> {
 fn producer(row: &[u8; PRODUCER_BYTES]) -> String {
     let number = |from: usize, bytes: usize| {
         let unsigned = row[from..from + bytes].iter().fold(0_u64, |number, byte| number << 8 | u64::from(*byte));
-        // The sign bit moves to where an i64 has it, and back.
+        // Sign-extend to 64 bits.
         ((unsigned << (64 - 8 * bytes)) as i64) >> (64 - 8 * bytes)
     };
     let (last_sequence, last_offset, delta, timestamp) = (number(10, 4), number(14, 8), number(22, 4), number(26, 8));
@@ -97,7 +97,7 @@ fn producer(row: &[u8; PRODUCER_BYTES]) -> String {
         number(34, 4)
     );
     if last_offset >= 0 {
-        // Sequence numbers go round after the largest.
+        // Sequence numbers wrap around after `i32::MAX`.
         let first_sequence = (last_sequence - delta).rem_euclid(1 << 31);
         line.push_str(&format!(
             "firstSequence: {first_sequence} lastSequence: {last_sequence} lastOffset: {last_offset} offsetDelta: \
@@ -107,7 +107,7 @@ fn producer(row: &[u8; PRODUCER_BYTES]) -> String {
     line + "\n"
 }
 
-/// Shows a `leader-epoch-checkpoint`: version, number of rows, and a row for each epoch.
+/// Dumps a `leader-epoch-checkpoint` file, which holds a version, an entry count and one line per epoch.
 pub(super) fn dump_epochs(out: &mut impl Write, path: &Path) -> Outcome {
     let text = String::from_utf8_lossy(&read(path)?).into_owned();
     for row in text.lines().skip(2) {
