@@ -1,5 +1,5 @@
-//! Whole requests, one at a time over loopback, each on a broker in this process: `cargo bench -p broker`. What
-//! ApiVersions takes is the way of any request, to its handler and back.
+//! Benchmarks of complete requests, sent one at a time over loopback to an in-process broker: `cargo bench -p broker`.
+//! ApiVersions measures the fixed cost of any request.
 
 #![allow(clippy::unwrap_used, reason = "whatever fails here has nothing to measure")]
 
@@ -20,7 +20,7 @@ use protocol::records::BatchBuilder;
 use protocol::wire::{Decoder, Records};
 
 const TOPIC: &str = "measured";
-/// The last versions that name topics by name.
+/// The last versions that identify topics by name.
 const PRODUCE_VERSION: i16 = 12;
 const FETCH_VERSION: i16 = 12;
 const SETTINGS: [&str; 2] = ["listeners=PLAINTEXT://127.0.0.1:0", "ottla.http.listener=none"];
@@ -49,7 +49,7 @@ fn requests(criterion: &mut Criterion) {
     group.bench_function("ApiVersions", |bencher| bencher.iter(|| client.ask(&versions)));
     let one = produce(0, 1);
     group.bench_function(BenchmarkId::new("Produce", "1 KB, acks=1"), |bencher| bencher.iter(|| client.ask(&one)));
-    // One batch in a partition of its own, so that it stays the end of the log.
+    // The batch gets its own partition, so it stays at the end of the log.
     client.ask(&produce(1, 1));
     let fetch = fetch(1);
     group.bench_function(BenchmarkId::new("Fetch", "1 KB at the end"), |bencher| bencher.iter(|| client.ask(&fetch)));
@@ -71,7 +71,7 @@ fn produce(partition: i32, records: usize) -> Bytes {
     encode(&request, PRODUCE_VERSION)
 }
 
-/// Outside any session, so that the same request can be sent again.
+/// A sessionless fetch, so the same request can be sent repeatedly.
 fn fetch(partition: i32) -> Bytes {
     let wanted = FetchPartition { partition, partition_max_bytes: 1 << 20, ..Default::default() };
     let topic = FetchTopic { topic: TOPIC.into(), partitions: vec![wanted], ..Default::default() };
@@ -98,7 +98,7 @@ impl Client {
         Client { stream, answer: vec![0; 1 << 20] }
     }
 
-    /// Sends a request and waits for its answer, of which it gives the number of bytes.
+    /// Sends a request, waits for the response and returns its size in bytes.
     fn ask(&mut self, request: &[u8]) -> usize {
         self.stream.write_all(request).unwrap();
         let mut size = [0; 4];

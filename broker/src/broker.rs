@@ -1,4 +1,4 @@
-//! The broker: what it has, as everything sees it that answers clients.
+//! The shared state of a running broker.
 
 use std::sync::Arc;
 
@@ -20,11 +20,12 @@ use crate::replication::FollowerSessions;
 use crate::schema_registry::SchemaRegistry;
 use crate::telemetry::Telemetry;
 
-/// Of the memory for requests, what there is besides for those who have not logged in; and the most of it, bytes.
+/// Unauthenticated clients get an additional budget: the request budget divided by this, capped at
+/// `STRANGERS_MAX_BYTES`.
 const STRANGERS_SHARE: usize = 16;
 const STRANGERS_MAX_BYTES: usize = 16 << 20;
 
-/// A running broker, as handlers and the pages of HTTP see it.
+/// The state shared by request handlers and HTTP endpoints.
 pub(crate) struct Broker {
     clock: Clock,
     cluster: Arc<Cluster>,
@@ -40,7 +41,7 @@ pub(crate) struct Broker {
 }
 
 impl Broker {
-    /// With nobody connected. `session_seed` is where the ids of other brokers' fetch sessions begin.
+    /// `session_seed` seeds the ids of follower fetch sessions.
     pub(crate) fn new(cluster: Arc<Cluster>, logins: Arc<Logins>, session_seed: u32) -> Broker {
         let clock = *cluster.partitions().clock();
         let config = Arc::clone(&cluster.config());
@@ -72,12 +73,12 @@ impl Broker {
         self.cluster.node_id()
     }
 
-    /// The configuration in force now.
+    /// The current configuration.
     pub(crate) fn config(&self) -> Guard<Arc<BrokerConfig>> {
         self.cluster.config()
     }
 
-    /// The cluster as requests see it. What is in it is served.
+    /// The metadata image used for requests. Everything in it is ready to be served.
     pub(crate) fn image(&self) -> Arc<Image> {
         self.cluster.image()
     }
@@ -102,7 +103,7 @@ impl Broker {
         &self.sessions
     }
 
-    /// What other brokers fetch from here.
+    /// The fetch sessions of followers.
     pub(crate) fn followers(&self) -> &FollowerSessions {
         &self.followers
     }
@@ -115,7 +116,7 @@ impl Broker {
         &self.memory().requests
     }
 
-    /// What those may send who have not logged in. They have a budget of their own, so that nobody else waits for them.
+    /// The request budget of unauthenticated clients. It is separate so that they cannot delay other clients.
     pub(crate) fn stranger_budget(&self) -> &Arc<ByteBudget> {
         &self.stranger_budget
     }
@@ -128,12 +129,12 @@ impl Broker {
         &self.connections
     }
 
-    /// How clients come in.
+    /// Client authentication.
     pub(crate) fn logins(&self) -> &Arc<Logins> {
         &self.logins
     }
 
-    /// Who may do what.
+    /// Authorization.
     pub(crate) fn access(&self) -> &Access {
         self.cluster.access()
     }

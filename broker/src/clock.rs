@@ -1,13 +1,13 @@
-//! Where the broker reads the time.
+//! Monotonic and wall-clock time, and protection against wall-clock jumps.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use state::machine::Now;
 use tokio::time::{Duration, Instant};
 
-/// What a clock may gain between two looks without being doubted.
+/// The largest forward jump between two readings that is trusted immediately.
 const GAIN_MAX_MS: i64 = 10 * 60 * 1000;
-/// For how long it then has to be right before anything is too old by it: somebody may set it back.
+/// How long a larger jump must persist before expiry uses the new time. An operator may still correct the clock.
 const PROBATION_MS: u64 = 60 * 60 * 1000;
 
 /// A clock that starts near zero when the broker does. Deadlines use its monotonic side; only stored timestamps use
@@ -15,7 +15,7 @@ const PROBATION_MS: u64 = 60 * 60 * 1000;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     origin: Instant,
-    /// The time of day then.
+    /// The wall-clock time at `origin`.
     origin_wall_ms: i64,
 }
 
@@ -38,23 +38,23 @@ impl Clock {
     }
 }
 
-/// The time of day as it counts for what is too old. By a clock that has jumped ahead everything would be deleted at once, so
-/// it is not believed before it has stayed there for a while.
+/// The wall-clock time used for expiry. A forward jump could delete all data at once, so a jump is trusted only after
+/// it has persisted for `PROBATION_MS`.
 #[derive(Debug)]
 pub(crate) struct Age {
-    /// What the time of day is ahead of the monotonic clock.
+    /// The trusted offset of the wall clock from the monotonic clock.
     ahead_ms: i64,
-    /// Since when it is much more.
+    /// The monotonic time at which the current untrusted jump was first seen.
     doubted_since_ms: Option<u64>,
 }
 
 impl Age {
-    /// The clock was right when it was started, as far as anybody knows.
+    /// Assumes that the wall clock was correct at startup.
     pub(crate) fn new(clock: &Clock) -> Age {
         Age { ahead_ms: clock.origin_wall_ms, doubted_since_ms: None }
     }
 
-    /// What whoever deletes is told when the clock shows `now`.
+    /// Returns the time to use for expiry when the clock reads `now`.
     pub(crate) fn at(&mut self, now: Now) -> Now {
         let gain_ms = ahead_ms(now).saturating_sub(self.ahead_ms);
         if gain_ms > GAIN_MAX_MS {
@@ -67,7 +67,7 @@ impl Age {
         now
     }
 
-    /// Whether the clock has jumped ahead, and is not believed yet.
+    /// Whether the clock has jumped forward and is not trusted yet.
     pub(crate) fn is_doubted(&self) -> bool {
         self.doubted_since_ms.is_some()
     }

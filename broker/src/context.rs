@@ -1,4 +1,4 @@
-//! What a handler knows besides its request, and how it may answer.
+//! The request context passed to handlers, and the outcomes that handlers return.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -24,78 +24,78 @@ use crate::telemetry;
 /// The longest client id, software name or software version that a connection keeps.
 const KEPT_NAME_MAX_BYTES: usize = 512;
 
-/// An answer that waits, of whatever kind.
+/// A type-erased deferred response.
 type Waits<R> = Pin<Box<dyn Future<Output = R> + Send>>;
 
-/// What a handler that may wait says.
+/// The outcome of a handler that may defer its response.
 pub(crate) enum Later<R, W = Waits<R>> {
-    /// The answer.
+    /// Respond immediately.
     Now(R),
-    /// Its effects are ordered; the answer comes when something else has happened.
+    /// The request's effects are ordered; the response follows when the future resolves.
     Wait(W),
-    /// The answer, and the connection ends: the client could not show who it is.
+    /// Respond and close the connection, because authentication failed.
     Last(R),
-    /// The client expects no answer (produce with acks=0).
+    /// Send no response (Produce with acks=0).
     Silent,
-    /// The connection ends: the only way to tell a client that expects no answer of a failure.
+    /// Close the connection. This is the only way to report a failure to a client that expects no response.
     Close,
 }
 
 impl<R> Later<R> {
-    /// An answer that waits for `future`.
+    /// Defers the response until `future` resolves.
     pub(crate) fn wait(future: impl Future<Output = R> + Send + 'static) -> Later<R> {
         Later::Wait(Box::pin(future))
     }
 }
 
 impl<R: Default + Send + 'static> Later<R> {
-    /// The same for work that begins now, whoever waits before it on this connection. It ends with the connection.
+    /// Like `wait`, but starts `work` now, regardless of earlier pending responses. Closing the connection cancels it.
     pub(crate) fn begin(work: impl Future<Output = R> + Send + 'static) -> Later<R> {
         let mut begun = JoinSet::new();
         begun.spawn(work);
-        // A panic in it was reported by the panic hook already.
+        // The panic hook has already reported any panic.
         Later::wait(async move { begun.join_next().await.and_then(Result::ok).unwrap_or_default() })
     }
 }
 
-/// What a handler says that need not wait as a rule.
+/// The result of a handler that usually completes synchronously.
 pub(crate) enum Handled<R, F> {
-    /// Its effects are ordered.
+    /// The request's effects are ordered.
     Known(Later<R>),
-    /// They will be.
+    /// The request's effects are ordered once the future resolves.
     Going(F),
 }
 
-/// Who is at the other end.
+/// The state of a client connection.
 pub(crate) struct ConnectionInfo {
     pub(crate) peer: SocketAddr,
-    /// The address on which this client reached us, which is therefore one it can reach.
+    /// The local address that the client connected to, and can therefore reach.
     pub(crate) local: SocketAddr,
     pub(crate) listener: Arc<Listener>,
-    /// Who it is, once it has shown it.
+    /// Set after authentication.
     principal: OnceLock<Principal>,
-    /// By which name it came, if it said so, as clients with TLS do.
+    /// The TLS SNI name, if the client sent one.
     server_name: OnceLock<String>,
-    /// By which it came in.
+    /// The listener's authenticator.
     pub(crate) door: Arc<Door>,
-    /// How it logs in; `None` where nobody has to.
+    /// The SASL session; `None` if the listener does not require SASL.
     pub(crate) session: Option<Box<Session>>,
-    /// What the client said of itself in ApiVersions (KIP-511): name and version.
+    /// The client software name and version from ApiVersions (KIP-511).
     software: OnceLock<(String, String)>,
-    /// Its place in what is told of its listener.
+    /// Counts this connection in the listener's metrics.
     pub(crate) counted: Connected,
-    /// What the client called itself first, which few ever change.
+    /// The first client id seen on this connection. Clients rarely change it.
     pub(crate) client_id: OnceLock<Arc<str>>,
-    /// Where its produce requests are timed, from the first one on.
+    /// Produce latency metrics, set on the first Produce request.
     pub(crate) producer: OnceLock<Arc<ClientLatency>>,
-    /// Until when it was told to be silent.
+    /// The deadline until which the connection is throttled.
     pub(crate) mute: Arc<Mute>,
-    /// As whom it came first to ask what to measure of itself, or to push it (KIP-714).
+    /// The first client instance id seen in a telemetry request (KIP-714).
     client_instance_id: OnceLock<Uuid>,
 }
 
 impl ConnectionInfo {
-    /// Of a client that has said nothing yet, and came in by `door`.
+    /// Creates the state of a newly accepted connection.
     pub(crate) fn new(peer: SocketAddr, local: SocketAddr, door: &Arc<Door>) -> ConnectionInfo {
         let listener = Arc::clone(door.listener());
         ConnectionInfo {
@@ -115,46 +115,45 @@ impl ConnectionInfo {
         }
     }
 
-    /// Who it is.
     pub(crate) fn principal(&self) -> &Principal {
         self.principal.get().unwrap_or_else(|| Principal::nobody())
     }
 
-    /// Whether it has to log in, and has not.
+    /// Whether the client must authenticate and has not done so yet.
     pub(crate) fn is_stranger(&self) -> bool {
         self.session.as_ref().is_some_and(|session| !session.has_begun())
     }
 
-    /// The client wants the server of this name, which it looks for in certificates.
+    /// Records the SNI name, which the client verifies against certificates.
     pub(crate) fn came_to(&self, name: &str) {
         let _ = self.server_name.set(name.to_owned());
     }
 
-    /// It has shown who it is. That never changes while the connection lasts.
+    /// Records the authenticated principal. It never changes for the life of the connection.
     pub(crate) fn is_of(&self, principal: Principal) {
         let _ = self.principal.set(principal);
     }
 
-    /// The client says what it is. It does so once per connection; a second time changes nothing.
+    /// Records the client's software name and version. Only the first call has an effect.
     pub(crate) fn comes_from(&self, name: String, version: String) {
         self.counted.comes_from(&name, &version);
         let kept = |text: &str| text[..text.floor_char_boundary(KEPT_NAME_MAX_BYTES)].to_owned();
         let _ = self.software.set((kept(&name), kept(&version)));
     }
 
-    /// The client asks for subscriptions or pushes metrics. It is forgotten when this connection ends.
+    /// Records the client's telemetry instance id. The instance is removed when this connection closes.
     pub(crate) fn pushes_as(&self, client_instance_id: Uuid) {
-        // Behind a proxy there may be several; the others are forgotten when they are silent for long.
+        // A proxy may carry several instances on one connection; the others expire when idle.
         let _ = self.client_instance_id.set(client_instance_id);
     }
 
-    /// As whom it asked for subscriptions, if it did.
+    /// The client instance id, if the client has sent a telemetry request.
     pub(crate) fn client_instance_id(&self) -> Option<Uuid> {
         self.client_instance_id.get().copied()
     }
 }
 
-/// Who leads a partition, and where the client finds it.
+/// A partition's leader and its advertised endpoint.
 pub(crate) struct Leader {
     pub(crate) id: i32,
     pub(crate) epoch: i32,
@@ -163,7 +162,7 @@ pub(crate) struct Leader {
     pub(crate) rack: Option<String>,
 }
 
-/// The broker, the connection, and the header of the request. Never a socket.
+/// The broker, connection state and request header. Handlers have no access to the socket.
 #[derive(Clone)]
 pub(crate) struct Context {
     pub(crate) broker: Arc<Broker>,
@@ -171,11 +170,11 @@ pub(crate) struct Context {
     pub(crate) api_key: i16,
     pub(crate) version: i16,
     pub(crate) correlation_id: i32,
-    /// What keeping any part of the request keeps.
+    /// The size of the buffer that stays allocated while any part of the request is retained.
     pub(crate) buffer_bytes: usize,
     /// Empty when the client sent none.
     pub(crate) client_id: Arc<str>,
-    /// Of the whole request, header included.
+    /// The size of the request, including the header.
     pub(crate) request_bytes: usize,
     /// False when there is no memory to keep the request pending, so a long poll has to return early.
     pub(crate) may_wait: bool,
@@ -211,48 +210,48 @@ impl Context {
         Caller { principal: self.connection.principal(), host, api_key: self.api_key }
     }
 
-    /// Whether the client may do that. A refusal is logged.
+    /// Authorizes an operation and logs a denial.
     pub(crate) fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let access = self.broker.access();
         access.is_open() || access.may(self.caller(), operation, resource)
     }
 
-    /// The same for lists that merely leave out what the client must not see.
+    /// Like `may`, but does not log a denial. Used to filter listings.
     pub(crate) fn may_see(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let access = self.broker.access();
         access.is_open() || access.may_see(self.caller(), operation, resource)
     }
 
-    /// Whether the client may do that with any resource of a kind.
+    /// Whether the client may perform `operation` on at least one resource of type `kind`.
     pub(crate) fn may_with_any(&self, operation: Operation, kind: ResourceType) -> bool {
         let access = self.broker.access();
         access.is_open() || access.may_with_any(self.caller(), operation, kind)
     }
 
-    /// All that the client may do with it, one bit each, if it `asked` (KIP-430).
+    /// Returns the authorized operations as a bit field, if the client `asked` for them (KIP-430).
     pub(crate) fn operations(&self, asked: bool, resource: Resource<'_>) -> i32 {
         const NOT_ASKED: i32 = i32::MIN;
         if asked { self.broker.access().operations(self.caller(), resource) } else { NOT_ASKED }
     }
 
-    /// The client as quotas see it. `None`, at the price of a look, while nobody has any. Logging in is nobody's use.
+    /// Returns the client's quota account, or `None` cheaply if no quotas exist. Authentication requests are exempt.
     pub(crate) fn account(&self) -> Option<Account> {
         let client = || {
             let user = Arc::clone(self.connection.principal().shared_name());
             Client { user, client_id: Arc::clone(&self.client_id) }
         };
         let account = Account::of(self.broker.quotas(), client, self.broker.clock(), &self.connection.mute);
-        // What brokers ask of each other, clients wait for.
+        // Inter-broker requests are exempt because clients wait on them.
         account.filter(|_| !self.connection.is_stranger() && !self.is_from_broker())
     }
 
-    /// Where the produce requests of this client id are timed.
+    /// The produce latency metrics for this client id.
     pub(crate) fn producer(&self) -> Arc<ClientLatency> {
-        // Found once: clients do not change their id on the way.
+        // Cached, because clients do not change their id on a connection.
         Arc::clone(self.connection.producer.get_or_init(|| ClientLatency::of(&self.client_id)))
     }
 
-    /// The client as subscriptions to its metrics see it.
+    /// The client attributes that telemetry subscriptions match on.
     pub(crate) fn telemetry_client(&self) -> telemetry::Client<'_> {
         let software = self.connection.software.get();
         telemetry::Client {
@@ -262,8 +261,7 @@ impl Context {
         }
     }
 
-    /// Who leads a partition now, for a client that believes in another leader or an older epoch (KIP-951). None when
-    /// nobody does.
+    /// Returns the current leader, for a client with a stale leader or epoch (KIP-951). `None` if there is no leader.
     pub(crate) fn leader_of(&self, topic: &Topic, partition: i32) -> Option<Leader> {
         let state = topic.partition(partition)?;
         let (host, port) = self.endpoint_of(state.leader)?;
@@ -271,14 +269,16 @@ impl Context {
         Some(Leader { id: state.leader, epoch: state.leader_epoch, host, port, rack })
     }
 
-    /// Whether another broker of the cluster asks: by what it calls itself, which anybody may, and by what it may do.
+    /// Whether the request comes from another broker. Any client can claim a broker's client id, so this also requires
+    /// `ClusterAction`.
     pub(crate) fn is_from_broker(&self) -> bool {
         let id = self.client_id.strip_prefix(PEER_CLIENT_ID).and_then(|id| id.parse::<i32>().ok());
         id.is_some_and(|id| id != self.broker.node_id() && self.broker.image().broker(id).is_some())
             && self.may_see(Operation::ClusterAction, Resource::CLUSTER)
     }
 
-    /// The same, if it is another broker. Who is told that this one does not lead, and that it does, would ask for ever.
+    /// Like `leader_of`, but `None` if this broker is the leader. A not-leader error that names this broker as leader
+    /// would make the client retry forever.
     pub(crate) fn other_leader_of(&self, topic: &Topic, partition: i32) -> Option<Leader> {
         self.leader_of(topic, partition).filter(|leader| leader.id != self.broker.node_id())
     }
@@ -288,12 +288,12 @@ impl Context {
         format!("/{}", self.connection.peer.ip())
     }
 
-    /// Where a client finds a broker: the advertised address, or for ourselves without one, the name or the address by
-    /// which this very client reached us.
+    /// Returns a broker's advertised endpoint. If this broker advertises none, returns the name or address that the
+    /// client connected to.
     pub(crate) fn endpoint_of(&self, broker_id: i32) -> Option<(String, u16)> {
         let (broker, connection) = (&self.broker, &self.connection);
         if broker_id == broker.node_id() {
-            // The configuration, not the listener as it was opened: what is advertised changes while the broker runs.
+            // Use the current configuration, because advertised listeners can change at runtime.
             let config = broker.config();
             let listener = config.listeners.iter().find(|listener| listener.name == connection.listener.name);
             let address = || connection.local.ip().to_canonical().to_string();

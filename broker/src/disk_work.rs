@@ -1,7 +1,7 @@
-//! Work that may wait for a flush, and the threads it may hold.
+//! Limits the threads used by work that may wait for a flush.
 //!
-//! A flush that the disk does not answer keeps its thread. So each kind of such work has its share of the blocking
-//! threads, and reading, which never waits for a flush, has the rest: a stalled disk delays who needs it, and nobody else.
+//! A stalled flush holds its thread. Each class of writer therefore has its own share of the blocking threads, and
+//! reads, which never wait for a flush, use the rest. A stalled disk delays only the requests that need it.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -9,10 +9,10 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinError, spawn_blocking};
 
-/// Requests that need the disk run here; more than a few of a kind only queue for the same device.
+/// Threads per writer class. More would only queue on the same device.
 const THREADS_PER_KIND: usize = 8;
-/// The blocking threads of a broker at most, started when they are needed: those of each kind of writers, and the rest
-/// for readers, for rare work, and in place of workers that open a log.
+/// The maximum number of blocking threads, started on demand. It covers every writer class, plus reads, rare tasks and
+/// replacements for workers that open a log.
 pub(crate) const BLOCKING_THREADS: usize = 8 * THREADS_PER_KIND;
 
 static PRODUCERS: Semaphore = Semaphore::const_new(THREADS_PER_KIND);
@@ -20,33 +20,34 @@ static COORDINATORS: Semaphore = Semaphore::const_new(THREADS_PER_KIND);
 static ADMINISTRATORS: Semaphore = Semaphore::const_new(THREADS_PER_KIND);
 static FOLLOWERS: Semaphore = Semaphore::const_new(THREADS_PER_KIND);
 
-/// On whose behalf something is written.
+/// The class of writer, each with its own thread limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Writers {
-    /// Of produce requests.
+    /// Produce requests.
     Producers,
-    /// Of group coordinators, whose members wait meanwhile.
+    /// Coordinators, whose group members wait for the write.
     Coordinators,
-    /// Of whoever changes topics, configurations or where logs start.
+    /// Changes to topics, configs and log start offsets.
     Administrators,
-    /// Of partitions that other brokers lead.
+    /// Replication from other brokers.
     Followers,
 }
 
-/// How many of the runtime's workers write with their own hands.
+/// The number of async workers currently writing inline.
 static WRITING_WORKERS: AtomicUsize = AtomicUsize::new(0);
 
-/// A worker of the runtime that writes with its own hands, until this is dropped.
+/// Permission for an async worker to write inline, held until dropped.
 pub(crate) struct WritingWorker(());
 
 impl WritingWorker {
-    /// For a write that does not wait for a flush as a rule: handing it to a thread and back costs more than the write.
-    /// When the disk stalls it does wait, and takes its worker with it. So one worker is always left for whoever needs no
-    /// disk: `None` when all the others write already, and then the threads are the place.
+    /// Claims permission for a write that normally does not wait for a flush and costs less than a thread handoff.
+    ///
+    /// A stalled disk blocks the worker, so one worker is always kept free. Returns `None` if all the others are
+    /// writing; the caller then uses a blocking thread.
     pub(crate) fn claim() -> Option<WritingWorker> {
         let others = Handle::current().metrics().num_workers().saturating_sub(1);
         let claimed = WritingWorker(());
-        // Given back on drop, also when there were too many.
+        // Dropping `claimed` undoes the increment, including when the claim fails.
         (WRITING_WORKERS.fetch_add(1, Ordering::AcqRel) < others).then_some(claimed)
     }
 }
@@ -57,10 +58,10 @@ impl Drop for WritingWorker {
     }
 }
 
-/// Runs `work` on a thread that may block, when one of its kind is free. Whoever waits is served in order.
+/// Runs `work` on a blocking thread once its class has a free permit. Callers are served in FIFO order.
 ///
 /// # Errors
-/// When `work` panicked, or the runtime stops.
+/// Fails if `work` panics or the runtime shuts down.
 pub(crate) async fn run<T: Send + 'static>(
     writers: Writers,
     work: impl FnOnce() -> T + Send + 'static,
@@ -73,7 +74,7 @@ pub(crate) async fn run<T: Send + 'static>(
     };
     let permit = threads.acquire().await.expect("it is never closed");
     spawn_blocking(move || {
-        // Given back by the thread and not by whoever waits for it, who may leave earlier.
+        // The thread releases the permit, because the caller may be cancelled earlier.
         let _permit = permit;
         work()
     })

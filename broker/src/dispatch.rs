@@ -1,7 +1,7 @@
-//! The one table: a line per API, with its versions, how it runs, and its handler.
+//! The dispatch table: each API's versions, execution mode and handler.
 //!
-//! ApiVersions, COMPAT.md and the decision what to do with a request all come from here, so an API cannot be
-//! advertised without a handler, nor handled without being advertised.
+//! ApiVersions, COMPAT.md and request routing all derive from this table, so an API is advertised if and only if it
+//! has a handler.
 
 mod admission;
 mod costs;
@@ -42,15 +42,15 @@ const UNCHARGED_BYTES: usize = 4 * 1024;
 /// A Produce request up to this size names so few partitions and records that its response needs no budget.
 const SMALL_PRODUCE_BYTES: usize = 256;
 
-/// What becomes of a frame: its answer is encoded.
+/// The outcome of a request, with the response encoded.
 pub(crate) type Step = Later<Vec<Bytes>>;
 
-/// What becomes of a request: known, or in a while.
+/// A request's outcome, either ready or still being computed.
 type Started = Handled<Vec<Bytes>, Pin<Box<dyn Future<Output = Step> + Send>>>;
 
 type Run = dyn Fn(Context, Bytes) -> Started + Send + Sync;
 
-/// A row of the table.
+/// One API in the dispatch table.
 pub(crate) struct Route {
     pub(crate) key: i16,
     pub(crate) name: &'static str,
@@ -64,7 +64,7 @@ pub(crate) struct Route {
 }
 
 impl Route {
-    /// As a client is told of it.
+    /// The API's entry in an ApiVersions response.
     fn api_version(&self) -> ApiVersion {
         ApiVersion { api_key: self.key, min_version: *self.versions.start(), max_version: *self.versions.end() }
     }
@@ -87,7 +87,7 @@ impl Route {
     }
 }
 
-/// The table, sorted by key.
+/// The dispatch table, sorted by API key.
 pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
     let mut routes = vec![
         mostly_at_once::<ProduceRequest, _, _>(0..=13, handlers::produce::handle),
@@ -159,7 +159,7 @@ pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
     routes
 });
 
-/// An API whose handler answers before the next request of the connection starts.
+/// Routes an API whose handler completes before the connection's next request starts.
 fn now<R, H, F>(versions: RangeInclusive<i16>, handler: H) -> Route
 where
     R: Request + Send + 'static,
@@ -173,7 +173,7 @@ where
     })
 }
 
-/// An API whose handler orders its effects first, and may then wait while later requests start.
+/// Routes an API whose handler first orders its effects and may then wait while later requests start.
 fn later<R, H, F>(versions: RangeInclusive<i16>, handler: H) -> Route
 where
     R: Request + Send + 'static,
@@ -190,7 +190,7 @@ where
     })
 }
 
-/// The same when ordering its effects takes no time, which spares a request its own future.
+/// Like `later`, for a handler that orders its effects synchronously. Saves allocating a future.
 fn at_once<R, H, W>(versions: RangeInclusive<i16>, handler: H) -> Route
 where
     R: Request + Send + 'static,
@@ -207,7 +207,7 @@ where
     })
 }
 
-/// The same when it takes no time as a rule.
+/// Like `at_once`, for a handler that is usually, but not always, synchronous.
 fn mostly_at_once<R, H, F>(versions: RangeInclusive<i16>, handler: H) -> Route
 where
     R: Request + Send + 'static,
@@ -231,7 +231,7 @@ fn route<R: Request>(
     run: impl Fn(&'static Arc<ApiStats>, Context, Bytes) -> Started + Send + Sync + 'static,
 ) -> Route {
     let stats = ApiStats::new(&versions);
-    // The table lives as long as the process, so a request need not count a reference.
+    // The table lives as long as the process, so leaking saves reference counting per request.
     let counted: &'static Arc<ApiStats> = Box::leak(Box::new(Arc::clone(&stats)));
     let run = Box::new(move |context: Context, body: Bytes| run(counted, context, body));
     let layouts = (0..=*versions.end()).map(|_| OnceLock::new()).collect();
@@ -239,21 +239,21 @@ fn route<R: Request>(
     Route { key: R::KEY, name: R::NAME, versions, stats, run, schema, profile: Profile::of(R::KEY), layouts }
 }
 
-/// A request on its way, as it is counted and timed.
+/// The metrics, quota and encoding state of an in-flight request.
 struct Call {
     stats: &'static Arc<ApiStats>,
     /// `None` if the response is known to be small.
     memory: Option<Arc<Memory>>,
     begun: Instant,
     producer: Option<Arc<ClientLatency>>,
-    /// While anybody has quotas.
+    /// Set only while quotas are configured.
     throttle: Option<Box<Throttle>>,
     version: i16,
     correlation_id: i32,
 }
 
 impl Call {
-    /// Reads the request. `None` when it cannot be read.
+    /// Decodes the request. Returns `None` if it is malformed.
     fn begin<R: Request>(stats: &'static Arc<ApiStats>, context: &Context, body: Bytes) -> Option<(Call, R)> {
         let begun = Instant::now();
         let producer = (R::KEY == ProduceRequest::KEY).then(|| context.producer());
@@ -273,7 +273,7 @@ impl Call {
         }
     }
 
-    /// Its effects are ordered.
+    /// Continues after the handler has ordered its effects: records metrics and encodes the response.
     fn goes_on<R, W>(self, answer: Later<R::Response, W>) -> Step
     where
         R: Request,
@@ -344,16 +344,16 @@ fn log_malformed(context: &Context, api: &str, error: &dyn std::fmt::Display) {
     warn!(%client, client_id, api, version, %error, "connection closed: malformed request; check that the client encodes this API version correctly");
 }
 
-/// Tells the producer's client id how long its request took, if it was a producer's.
+/// Records the latency of a Produce request for its client id.
 fn timed(producer: Option<&Arc<ClientLatency>>, total: Duration) {
     if let Some(producer) = producer {
         producer.record(total);
     }
 }
 
-/// What a client may ask that has not logged in, or whose session is over.
+/// The APIs allowed before authentication and after the SASL session has ended.
 const OF_STRANGERS: [i16; 3] = [ApiVersionsRequest::KEY, SaslHandshakeRequest::KEY, SaslAuthenticateRequest::KEY];
-/// How a Kerberos token begins. Clients before Kafka 0.10 send one before anything else.
+/// The first byte of a Kerberos token. Clients before Kafka 0.10 send the token without a handshake.
 const KERBEROS: u8 = 0x60;
 
 /// Starts one request. Returns when its effects are ordered before those of the next.
@@ -397,7 +397,7 @@ pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>
             drop(frame.permit);
             step
         }
-        // The one request that is answered in any version, because its answer is how the versions are learned.
+        // ApiVersions is answered even in an unsupported version, because the response lists the supported ones.
         Some(route) if key == ApiVersionsRequest::KEY => {
             Step::Now(handlers::api_versions::unsupported(&context, route.api_version()))
         }
@@ -415,7 +415,8 @@ pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>
     }
 }
 
-/// Lets a client go whose request is not even looked at, after a while: it would be back at once.
+/// Rejects a request without a valid session and closes the connection. An unauthenticated client is delayed first,
+/// because it would reconnect immediately.
 async fn turn_away(session: &Session, standing: Standing, request: Bytes) -> Step {
     let reason: &str = match standing {
         Standing::Expired => "the SASL session expired, and the client did not re-authenticate in time",
@@ -436,12 +437,12 @@ async fn turn_away(session: &Session, standing: Standing, request: Bytes) -> Ste
     Step::Close
 }
 
-/// Which API a request is for, which stands at its beginning.
+/// Reads the API key from the start of a request.
 fn key_of(request: &[u8]) -> i16 {
     request.first_chunk().map_or(-1, |key| i16::from_be_bytes(*key))
 }
 
-/// The same while its client's time is limited.
+/// Runs a request while measuring its processing time for the request quota.
 async fn metered(route: &Route, mut meter: Meter, context: Context, body: Bytes) -> Step {
     let step = match meter.time(|| (route.run)(context, body)) {
         Started::Known(step) => step,

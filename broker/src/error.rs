@@ -1,4 +1,4 @@
-//! Internal errors become Kafka's codes here, and nowhere else.
+//! Maps internal errors to Kafka error codes. All such mappings belong here.
 
 use std::fmt::Display;
 
@@ -7,33 +7,33 @@ use raft::ProposeError;
 use storage::{AppendError, ReadError, RecordError, StorageError};
 use tracing::{error, warn};
 
-/// What a coordinator says when its log cannot be read.
+/// The error when a coordinator cannot read its log.
 pub(crate) type PartitionError = ReadError;
 
-/// Why nothing was appended to a partition.
+/// Why an append was rejected.
 #[derive(Debug)]
 pub(crate) enum AppendRefusal {
-    /// What is left of the disk is kept for those who make room.
+    /// The remaining disk space is reserved for operations that free space.
     NearlyFull,
-    /// Fewer replicas are in sync than `min.insync.replicas` wants for acks=all.
+    /// The ISR is smaller than `min.insync.replicas` and the request has acks=all.
     NotEnoughReplicas,
-    /// The log's own reason.
+    /// The log rejected the append.
     Log(AppendError),
 }
 
 impl AppendRefusal {
-    /// Whether the log has no transaction that the records could be part of.
+    /// Whether the log has no open transaction for the records.
     pub(crate) fn is_invalid_txn_state(&self) -> bool {
         matches!(self, AppendRefusal::Log(AppendError::InvalidTxnState { .. }))
     }
 }
 
-/// A refused append, as a producer is told.
+/// A rejected append, as reported to the producer.
 #[derive(Clone, Debug)]
 pub(crate) struct AppendFailure {
     pub(crate) code: ErrorCode,
     pub(crate) message: Option<String>,
-    /// Indexes of the records in the batch that caused it, and why.
+    /// The batch index and reason of each offending record.
     pub(crate) records: Vec<(i32, Option<String>)>,
 }
 
@@ -47,10 +47,10 @@ impl AppendFailure {
     }
 }
 
-/// What a producer is told of a refused append. What only an operator can mend is logged.
+/// Converts a rejected append to the producer's error, and logs failures that need an operator.
 pub(crate) fn append_failure(partition: &impl Display, refusal: &AppendRefusal) -> AppendFailure {
     let error = match refusal {
-        // Clients take it for a broker in trouble: they ask for metadata and try again, until there is space.
+        // Clients treat this as retriable: they refresh metadata and retry until there is space.
         AppendRefusal::NearlyFull => {
             return AppendFailure::new(ErrorCode::KAFKA_STORAGE_ERROR, "the broker's disk is nearly full");
         }
@@ -74,10 +74,10 @@ pub(crate) fn append_failure(partition: &impl Display, refusal: &AppendRefusal) 
         AppendError::OutOfOrderSequence { .. } => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
         AppendError::InvalidTxnState { .. } => ErrorCode::INVALID_TXN_STATE,
         AppendError::TransactionCoordinatorFenced { .. } => ErrorCode::TRANSACTION_COORDINATOR_FENCED,
-        // Clients try again, until another transaction has ended.
+        // Clients retry until another transaction has ended.
         AppendError::TooManyTransactions { .. } => ErrorCode::CONCURRENT_TRANSACTIONS,
         AppendError::Storage(error) => storage_code(partition, "append", error),
-        // Told to nobody as a rule: another thread takes the batch.
+        // Normally not returned to a client, because the append is retried on another thread.
         AppendError::TakesLong(_) => ErrorCode::REQUEST_TIMED_OUT,
         AppendError::Closed | AppendError::NotLeader | AppendError::WrittenSince => ErrorCode::NOT_LEADER_OR_FOLLOWER,
     };
@@ -98,7 +98,7 @@ pub(crate) fn append_failure(partition: &impl Display, refusal: &AppendRefusal) 
     AppendFailure { code, message: Some(error.to_string()), records }
 }
 
-/// What a reader is told.
+/// Maps a read error to its error code.
 pub(crate) fn read_code(partition: &impl Display, error: &ReadError) -> ErrorCode {
     match error {
         ReadError::OutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
@@ -107,11 +107,11 @@ pub(crate) fn read_code(partition: &impl Display, error: &ReadError) -> ErrorCod
     }
 }
 
-/// What an operation on the disk is answered with, after telling the operator.
+/// Logs a storage error and returns its error code.
 pub(crate) fn storage_code(partition: &impl Display, operation: &str, error: &StorageError) -> ErrorCode {
     match error {
         StorageError::Closed | StorageError::Leads => return ErrorCode::NOT_LEADER_OR_FOLLOWER,
-        // Said once, when it happened.
+        // Already logged when the directory went offline.
         StorageError::Offline { .. } => return ErrorCode::KAFKA_STORAGE_ERROR,
         _ => {}
     }
@@ -119,12 +119,12 @@ pub(crate) fn storage_code(partition: &impl Display, operation: &str, error: &St
     ErrorCode::KAFKA_STORAGE_ERROR
 }
 
-/// What is answered for a change of the cluster that the metadata log did not take.
+/// Maps a failed metadata proposal to its error code.
 pub(crate) fn propose_code(error: &ProposeError) -> ErrorCode {
     match error {
         ProposeError::NotLeader { .. } | ProposeError::Stopped => ErrorCode::NOT_CONTROLLER,
         ProposeError::TooLarge { .. } => ErrorCode::POLICY_VIOLATION,
-        // A controller with too much to do does not come to it in time.
+        // An overloaded controller is reported as a timeout.
         ProposeError::OutcomeUnknown | ProposeError::Busy => ErrorCode::REQUEST_TIMED_OUT,
     }
 }

@@ -1,7 +1,7 @@
-//! Incremental fetch sessions (KIP-227): a consumer says once what it reads, and then only what changed.
+//! Incremental fetch sessions (KIP-227): a consumer lists its partitions once and afterwards sends only changes.
 //!
-//! Never creating a session is legal, so the cache is bounded and never fails a fetch: when it is full of sessions
-//! in use, a client is answered session id 0 and goes on sending full requests.
+//! A broker may decline to create a session, so the cache is bounded and never fails a fetch. When it is full of
+//! active sessions, the client gets session id 0 and keeps sending full requests.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -15,13 +15,13 @@ use crate::memory::{ByteBudget, BytePermit};
 use crate::mutex::lock;
 use crate::partition::{TopicKey, Wanted};
 
-/// The session id of a request or answer outside any session.
+/// The session id of a sessionless request or response.
 pub(crate) const NO_SESSION: i32 = 0;
-/// Epoch of a full request that asks for a session.
+/// The epoch of a full request that creates a session.
 const INITIAL_EPOCH: i32 = 0;
-/// Epoch of a full request that wants none.
+/// The epoch of a full request that uses no session.
 const FINAL_EPOCH: i32 = -1;
-/// A session unused for this long gives way to a new one (Kafka's `min.incremental.fetch.session.eviction.ms`).
+/// The idle time after which a session can be evicted (Kafka's `min.incremental.fetch.session.eviction.ms`).
 const EVICTION_AGE: Duration = Duration::from_secs(120);
 
 /// The estimated heap size of one partition in a session.
@@ -32,13 +32,13 @@ fn cached_bytes(topic: &TopicKey) -> usize {
     }
 }
 
-/// What a fetch found, as far as a session compares it with the answer before.
+/// The parts of a partition's fetch result that a session compares with the previous response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Seen {
     pub(crate) high_watermark: i64,
     pub(crate) log_start_offset: i64,
     pub(crate) has_records: bool,
-    /// An error or a diverging epoch: always told.
+    /// Set for an error or a diverging epoch, which is always included in the response.
     pub(crate) must_tell: bool,
 }
 
@@ -53,7 +53,7 @@ struct Session {
     next_epoch: i32,
     by_id: bool,
     last_used: Instant,
-    /// Partitions in answering order; one that returned data moves to the end, so that none starves.
+    /// Partitions in response order. A partition that returned data moves to the end, so that none starves.
     ordered: BTreeMap<u64, Cached>,
     places: BTreeMap<(TopicKey, i32), u64>,
     next_place: u64,
@@ -102,13 +102,13 @@ impl Session {
         }
     }
 
-    /// Remembers what was found; true when the answer must name the partition.
+    /// Records a partition's result. Returns whether the response must include the partition.
     fn tell(&mut self, topic: &TopicKey, partition: i32, seen: Seen) -> bool {
         let key = (topic.clone(), partition);
         let Some(place) = self.places.get(&key).copied() else { return true };
         let Some(cached) = self.ordered.get_mut(&place) else { return true };
         let changed = cached.high_watermark != seen.high_watermark || cached.log_start_offset != seen.log_start_offset;
-        // An error is told again until it heals, and the healing is told too.
+        // Resetting the cached value ensures that the first result after an error is sent too.
         cached.high_watermark = if seen.must_tell { -1 } else { seen.high_watermark };
         cached.log_start_offset = seen.log_start_offset;
         if seen.has_records
@@ -129,9 +129,9 @@ pub(crate) struct SessionRequest {
     pub(crate) forgotten: Vec<(TopicKey, i32)>,
 }
 
-/// What one fetch reads, and how its answer is trimmed.
+/// The partitions that a fetch reads, and the session that filters its response.
 pub(crate) struct FetchPlan {
-    /// What the answer carries; [`NO_SESSION`] outside any.
+    /// The id for the response, or [`NO_SESSION`].
     pub(crate) session_id: i32,
     /// Partitions to read, in order.
     pub(crate) wanted: Vec<Wanted>,
@@ -140,7 +140,7 @@ pub(crate) struct FetchPlan {
 }
 
 impl FetchPlan {
-    /// Whether the answer must name this partition. Call once per partition, in answering order.
+    /// Whether the response must include this partition. Call once per partition, in response order.
     pub(crate) fn tell(&self, topic: &TopicKey, partition: i32, seen: Seen) -> bool {
         let told = self.session.as_ref().is_none_or(|session| lock(session).tell(topic, partition, seen));
         told || !self.incremental
@@ -152,7 +152,7 @@ pub(crate) struct SessionCache {
     sessions: DashMap<i32, Arc<Mutex<Session>>>,
     slots: usize,
     budget: Arc<ByteBudget>,
-    /// Sessions that had to give way.
+    /// The number of evicted sessions.
     pub(crate) evictions: Counter,
 }
 
@@ -163,20 +163,19 @@ impl SessionCache {
         SessionCache { sessions: DashMap::with_shard_amount(8), slots, budget, evictions: Counter::new() }
     }
 
-    /// Sessions now.
     pub(crate) fn count(&self) -> usize {
         self.sessions.len()
     }
 
-    /// Partitions of all sessions together.
+    /// The total number of partitions in all sessions.
     pub(crate) fn partition_count(&self) -> usize {
         self.sessions.iter().map(|entry| lock(entry.value()).ordered.len()).sum()
     }
 
-    /// Finds or makes the session of a request.
+    /// Looks up, creates or closes the request's session.
     ///
     /// # Errors
-    /// `FETCH_SESSION_ID_NOT_FOUND`, `INVALID_FETCH_SESSION_EPOCH`, `FETCH_SESSION_TOPIC_ID_ERROR`; the client then
+    /// `FETCH_SESSION_ID_NOT_FOUND`, `INVALID_FETCH_SESSION_EPOCH` or `FETCH_SESSION_TOPIC_ID_ERROR`. The client then
     /// sends a full request.
     pub(crate) fn plan(&self, request: SessionRequest) -> Result<FetchPlan, ErrorCode> {
         match request.epoch {
@@ -192,8 +191,7 @@ impl SessionCache {
         }
     }
 
-    /// The session of an answer that names no partition because the client is throttled: an incremental one goes on, and
-    /// one that would begin does not.
+    /// Returns the session id for an empty, throttled response. An existing session continues; a new one is discarded.
     pub(crate) fn withhold(&self, plan: &FetchPlan) -> i32 {
         if plan.incremental {
             return plan.session_id;
@@ -215,8 +213,8 @@ impl SessionCache {
         FetchPlan { session_id, wanted: request.wanted, session, incremental: false }
     }
 
-    /// Under an id that nobody can guess, since whoever names it can end the session. There is none if the operating system
-    /// gives no random bytes.
+    /// Stores a session under an unguessable id, because any client that knows the id can close the session. Returns
+    /// `None` if the operating system provides no random bytes.
     fn insert(&self, session: Session) -> Option<(i32, Arc<Mutex<Session>>)> {
         let session = Arc::new(Mutex::new(session));
         loop {
@@ -232,7 +230,7 @@ impl SessionCache {
         }
     }
 
-    /// Whether one more fits; the oldest goes if nobody has used it for a while.
+    /// Whether a slot is free, after evicting an idle session if necessary.
     fn make_room(&self, now: Instant) -> bool {
         self.sessions.len() < self.slots || self.evict_idle(now)
     }

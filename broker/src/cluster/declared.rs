@@ -1,7 +1,7 @@
-//! `ottla.topics.file`: topics as a mounted file declares them, made before clients are served.
+//! Creates and updates the topics declared in `ottla.topics.file` before the broker serves clients.
 //!
-//! A mistake in the file is told in the log and does not make the broker unready: it serves every other topic, and a probe
-//! that took it out of service would take those away too.
+//! An error in the file is logged but does not fail readiness, because that would take all other topics out of service
+//! too.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,14 +14,13 @@ use tracing::{error, info};
 use super::Cluster;
 use super::topics::shape;
 
-/// The most that the files may have together, bytes: what a ConfigMap may hold.
+/// The maximum total size of the files, equal to the size limit of a ConfigMap.
 const BYTES_MAX: u64 = 1 << 20;
-/// Leaves the number to the broker (KIP-464).
+/// Selects the broker's default (KIP-464).
 const BROKERS_DEFAULT: i16 = -1;
 
 impl Cluster {
-    /// Makes topics what the files declare that `ottla.topics.file` names, if it does. What cannot be done is told, and the
-    /// rest is done.
+    /// Applies `ottla.topics.file`, if set. Logs each topic that fails and continues with the rest.
     pub(crate) async fn make_declared_topics(self: &Arc<Self>) {
         let Some(path) = self.config_source().get("ottla.topics.file").map(|path| path.value.clone()) else { return };
         let found = match read(path.clone()).await {
@@ -63,14 +62,14 @@ async fn read(path: String) -> Result<Vec<Found>, String> {
     }
 }
 
-/// The same as [`make`]. All nodes of a cluster may be at it: what another has done meanwhile need not be done again.
+/// Like [`make`], but succeeds if another node applied the same declaration concurrently.
 async fn make_once(cluster: &Arc<Cluster>, topic: &Declared) -> Result<bool, String> {
     let made = make(cluster, topic).await;
     let is_made = || matches!(declared::plan(topic, existing(cluster, &topic.name).as_ref()), Plan::Nothing);
     if made.is_err() && is_made() { Ok(false) } else { made }
 }
 
-/// Makes one topic as declared. Answers whether anything had to change.
+/// Creates or updates one topic to match its declaration. Returns whether anything changed.
 async fn make(cluster: &Arc<Cluster>, topic: &Declared) -> Result<bool, String> {
     match declared::plan(topic, existing(cluster, &topic.name).as_ref()) {
         Plan::Nothing => Ok(false),
@@ -111,7 +110,7 @@ async fn change(cluster: &Arc<Cluster>, name: &str, changes: &[Change]) -> Resul
         resource: ConfigResource::Topic(name.to_owned()),
         change: ConfigChange::Update(operations),
     });
-    // A setting that is refused leaves the topic alone whole.
+    // Validate the configs first, so that a rejected config leaves the topic entirely unchanged.
     if let Some(alteration) = &alteration {
         cluster.alter_configs(alteration.clone(), true).await?;
     }

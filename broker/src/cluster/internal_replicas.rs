@@ -21,7 +21,7 @@ use super::topics::SCHEMAS_REPLICAS;
 use crate::config::Roles;
 
 const MIN_ISR: &str = "min.insync.replicas";
-/// After each proposal, so that one that keeps failing does not flood the metadata log.
+/// The delay after each proposal, so that a persistent failure does not flood the metadata log.
 const BACKOFF: Duration = Duration::from_millis(200);
 
 /// Runs until `stop` changes. Only the active broker with the lowest id acts.
@@ -80,8 +80,10 @@ impl Cluster {
         proposed
     }
 
-    /// Kafka takes `min.insync.replicas` from each broker's settings, so files for separate roles set it only there. Here
-    /// leaders and controller must agree on it, and it comes from the metadata log: a broker-only node puts its value there.
+    /// Publishes a broker-only node's `min.insync.replicas` as the cluster default.
+    ///
+    /// Kafka reads this setting on each broker, so deployments with separate roles set it only there. In Ottla,
+    /// leaders and the controller must agree on the value and read it from the metadata log.
     pub(crate) async fn publish_min_isr(self: &Arc<Self>) {
         let own = self.source.get(MIN_ISR).and_then(|setting| setting.value.parse::<usize>().ok());
         let Some(own) = own.filter(|_| self.config().roles() == Roles::Broker) else { return };
@@ -135,7 +137,8 @@ fn additions(image: &Image, topic: &Topic, wanted: usize) -> Vec<Reassignment> {
     additions
 }
 
-/// Only when every partition has all its replicas and enough of them in sync, so that no write is refused because of it.
+/// True only if every partition has all its replicas and a large enough ISR, so that raising the minimum rejects no
+/// writes.
 fn can_raise_min_isr(image: &Image, topic: &Topic, replicas: usize, min_isr: usize) -> bool {
     image.min_insync_replicas(&topic.name) < min_isr
         && topic.partitions.iter().all(|partition| {
@@ -156,7 +159,7 @@ mod tests {
 
     use super::*;
 
-    /// Brokers 1, 2 and so on in these racks, and a topic with these replicas.
+    /// Builds an image with brokers 1, 2, ... in `racks` and one topic with `assignments`.
     fn image(racks: &[&str], assignments: &[&[i32]]) -> Image {
         let mut image = Image::default();
         for (broker_id, rack) in (1..).zip(racks) {

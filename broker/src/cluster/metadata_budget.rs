@@ -18,7 +18,7 @@ pub(super) struct MetadataBudget {
     node_id: i32,
     budget: Arc<StateBudget>,
     account: StateAccount,
-    /// The image that `account` is for.
+    /// The image currently charged to `account`.
     counted: Mutex<Image>,
 }
 
@@ -44,7 +44,7 @@ impl MetadataBudget {
     pub(super) fn reserve(&self, image: &Image, command: &Command) -> Result<StateAccount, Applied> {
         let reserved = self.budget.account(StateKind::Metadata);
         let available_bytes = match command {
-            // Groups, transactions and schemas do not work without them.
+            // Always allowed: groups, transactions and schemas depend on these topics.
             Command::CreateTopics(topics)
                 if topics.iter().all(|topic| is_internal(&topic.name) || topic.name == SCHEMAS_TOPIC) =>
             {
@@ -54,7 +54,7 @@ impl MetadataBudget {
                 reserved.headroom().new_bytes
             }
             Command::AlterScramCredentials(_) | Command::CreateDelegationToken(_) => reserved.headroom().new_bytes,
-            // Operators need these to get a full broker under control.
+            // Operators need these commands to recover a broker that is at its memory limit.
             Command::AlterConfigs(_) | Command::AlterClientQuotas(_) => reserved.headroom().existing_bytes,
             _ => return Ok(reserved),
         };

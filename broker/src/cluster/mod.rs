@@ -1,7 +1,7 @@
-//! The cluster as this broker knows it: one image and one configuration for every request, and the way to change them.
+//! This broker's view of the cluster: the metadata image and configuration that requests use, and metadata changes.
 //!
-//! A change is a command, which `propose` hands to the metadata log and then follows. `topics.rs` makes the commands that
-//! a broker needs itself, `declared.rs` those that a file of topics asks for.
+//! `propose` submits a command to the metadata log and applies the resulting image. `topics.rs` builds the commands
+//! that the broker needs itself, and `declared.rs` those for a topics file.
 
 mod declared;
 mod internal_replicas;
@@ -52,17 +52,17 @@ pub(crate) use schemas_topic::{check_deletion, keep_schemas};
 pub(crate) use session::Session;
 pub(crate) use tokens::forget_expired_tokens;
 
-/// How long the first start of a cluster waits for all brokers to have registered.
+/// How long a new cluster's first start waits for all brokers to register.
 const GATHERING_TIMEOUT: Duration = Duration::from_secs(5);
-/// The same where the list does not name the brokers, so there may be no others.
+/// The same timeout when the node list does not name the brokers, so there may be no others.
 const UNLISTED_GATHERING_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How often the configuration in the metadata could not be put in force.
+/// The number of failures to apply the dynamic configuration.
 pub(crate) static METADATA_ERRORS: Counter = Counter::new();
 
-/// The metadata log, and whatever follows it.
+/// The metadata quorum and the components that track its image.
 pub(crate) struct Cluster {
-    /// This run of this broker.
+    /// This broker's id and epoch.
     run: BrokerRun,
     source: ConfigSource,
     quorum: Quorum,
@@ -74,13 +74,14 @@ pub(crate) struct Cluster {
     telemetry: Telemetry,
     producer_ids: ProducerIds,
     peers: Peers,
-    /// The last image that was taken. Locked while one is, so that an older one never replaces a newer one.
+    /// The last applied image. Locked while an image is applied, so that an older image never replaces a newer one.
     following: Mutex<Option<Arc<Image>>>,
     followed: watch::Sender<Arc<Image>>,
 }
 
 impl Cluster {
-    /// As `partitions` have it now. `broker_epoch` is that of this broker's registration.
+    /// Starts from the current image and configuration of `partitions`. `broker_epoch` comes from this broker's
+    /// registration.
     pub(crate) fn new(
         source: ConfigSource,
         quorum: Quorum,
@@ -113,22 +114,22 @@ impl Cluster {
         self.run.broker_id
     }
 
-    /// This run of this broker, as the cluster knows it.
+    /// The id and epoch with which this broker is registered.
     pub(crate) fn run(&self) -> BrokerRun {
         self.run
     }
 
-    /// What was configured at start, and where each value came from.
+    /// The static configuration and the origin of each value.
     pub(crate) fn config_source(&self) -> &ConfigSource {
         &self.source
     }
 
-    /// The configuration in force now.
+    /// The current configuration.
     pub(crate) fn config(&self) -> Guard<Arc<BrokerConfig>> {
         self.partitions.config()
     }
 
-    /// The cluster as requests see it. What is in it is served.
+    /// The metadata image used for requests. Everything in it is ready to be served.
     pub(crate) fn image(&self) -> Arc<Image> {
         self.partitions.image()
     }
@@ -157,15 +158,15 @@ impl Cluster {
         &self.telemetry
     }
 
-    /// The way to other brokers.
+    /// Connections to other brokers.
     pub(crate) fn peers(&self) -> &Peers {
         &self.peers
     }
 
-    /// Asks another broker what a client has asked this one.
+    /// Forwards a client's request to another broker.
     ///
     /// # Errors
-    /// When it cannot be reached.
+    /// Fails if the broker is unreachable.
     pub(crate) async fn hand_on(
         &self,
         broker_id: i32,
@@ -175,11 +176,11 @@ impl Cluster {
         self.peers.hand_on(&self.image(), broker_id, caller, request).await
     }
 
-    /// Proposes a command, and follows the image it led to, before it returns: what was acknowledged is visible to the
-    /// very next request.
+    /// Proposes a command and applies the resulting image before returning, so the next request sees an acknowledged
+    /// change.
     ///
     /// # Errors
-    /// A Kafka code when the quorum cannot take it now.
+    /// A Kafka error code if the quorum cannot accept the command now.
     pub(crate) async fn propose(self: &Arc<Self>, command: Command) -> Result<Applied, ErrorCode> {
         let _reserved = match self.metadata_budget.reserve(&self.image(), &command) {
             Ok(reserved) => reserved,
@@ -190,28 +191,27 @@ impl Cluster {
         Ok(applied)
     }
 
-    /// An id for a producer, which nobody had before.
+    /// Allocates an unused producer id.
     ///
     /// # Errors
-    /// `COORDINATOR_NOT_AVAILABLE` when the metadata quorum gives no new ones; clients try again.
+    /// `COORDINATOR_NOT_AVAILABLE` if the quorum cannot allocate a block; clients retry.
     pub(crate) async fn next_producer_id(&self) -> Result<i64, ErrorCode> {
         self.producer_ids.next(&self.quorum).await
     }
 
-    /// Lets everything follow the newest image. When it returns, requests see the new state.
+    /// Applies the newest image to all components. Requests see the new state once this returns.
     pub(crate) async fn follow(self: &Arc<Self>) {
         let cluster = Arc::clone(self);
-        // A panic in it was reported by the panic hook already.
+        // The panic hook has already reported any panic.
         let followed = disk_work::run(Writers::Administrators, move || cluster.follow_newest()).await;
         if followed.unwrap_or(false) {
-            // Large files take long to remove, and nobody has to wait for it.
+            // Removing large files is slow, so it runs in the background.
             let partitions = Arc::clone(&self.partitions);
             tokio::task::spawn_blocking(move || partitions.remove_deleted());
         }
     }
 
-    /// Each image that requests see, for whoever must act after they do. Skips those that were replaced before anybody
-    /// looked.
+    /// Subscribes to images after they become visible to requests. A slow receiver skips intermediate images.
     pub(crate) fn followed(&self) -> watch::Receiver<Arc<Image>> {
         self.followed.subscribe()
     }
@@ -233,7 +233,7 @@ impl Cluster {
         }
     }
 
-    /// Blocks on the disk. Answers whether partitions were deleted.
+    /// Blocks on disk I/O. Returns whether any partitions were deleted.
     fn follow_newest(&self) -> bool {
         let mut following = lock(&self.following);
         let image = self.quorum.image();
@@ -277,7 +277,8 @@ fn budget_sizes(limits: &Limits) -> BudgetSizes {
     }
 }
 
-/// Follows what other nodes change, until `stop` changes. A broker that is alone knows all changes: it made them.
+/// Applies metadata changes made by other nodes until `stop` changes. On a single node, `propose` has already applied
+/// them all.
 pub(crate) async fn follow_images(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let mut images = cluster.quorum.watch_image();
     loop {
@@ -312,7 +313,7 @@ mod tests {
         let cluster = running.inside().cluster();
         let not_in_force = &cluster.telemetry().not_in_force;
         assert_eq!(not_in_force.get(), 0);
-        // No handler lets this pass; another release may have.
+        // Handlers reject this value, but another release may have stored it.
         let configs = BTreeMap::from([("interval.ms".to_owned(), "soon".to_owned())]);
         let resource = ConfigResource::ClientMetrics("broken".to_owned());
         let alteration = ConfigAlteration { resource, change: ConfigChange::Replace(configs) };

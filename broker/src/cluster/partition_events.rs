@@ -22,7 +22,7 @@ enum Event {
 struct Affected {
     count: usize,
     names: Vec<String>,
-    /// Of the last partition; logged only when it is the only one.
+    /// The last partition's leader epoch; logged only if `count` is 1.
     leader_epoch: i32,
 }
 

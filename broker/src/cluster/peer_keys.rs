@@ -1,4 +1,4 @@
-//! With what this broker comes to other nodes: certificates, and as whom it logs in.
+//! The TLS certificates and SASL credentials that this broker uses to connect to other nodes.
 
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -11,38 +11,38 @@ use crate::config::PeerSecurity;
 use crate::mutex::lock;
 use crate::principal::BROKER;
 
-/// By which mechanism brokers log in to each other with the cluster's secret.
+/// The SASL mechanism used to authenticate with the cluster secret.
 const MECHANISM: Mechanism = Mechanism::ScramSha512;
-/// Files may have changed after that.
+/// The minimum interval between checks for changed files.
 const FRESH: Duration = Duration::from_secs(10);
 
-/// Read at the start, and again when it is needed later: others renew certificates.
+/// Client security settings, loaded at startup and reloaded on demand because certificates are renewed externally.
 pub(crate) struct PeerKeys {
     settings: PeerSecurity,
-    /// What all nodes know.
+    /// The secret shared by all nodes.
     secret: Option<String>,
     last: Mutex<Last>,
 }
 
 struct Last {
     looked: Instant,
-    /// Of what the files held, if there are any.
+    /// The digest of the TLS files; `None` without TLS.
     digest: Option<[u8; 32]>,
     security: Arc<ClientSecurity>,
 }
 
 impl PeerKeys {
-    /// Reads them.
+    /// Loads the certificates and credentials.
     ///
     /// # Errors
-    /// A sentence with the key and the cure.
+    /// A message that names the setting and the remedy.
     pub(crate) fn load(settings: &PeerSecurity, secret: Option<&str>) -> Result<Arc<PeerKeys>, String> {
         let (settings, secret) = (settings.clone(), secret.map(str::to_owned));
         let (digest, security) = (digest(&settings)?, read(&settings, secret.as_deref())?);
         Ok(Arc::new(PeerKeys { settings, secret, last: Mutex::new(Last { looked: Instant::now(), digest, security }) }))
     }
 
-    /// For a new connection. Waits for the disk where others may have been written there.
+    /// Returns the settings for a new connection. May block on disk I/O to check for renewed certificates.
     pub(crate) fn look(&self) -> Arc<ClientSecurity> {
         let mut last = lock(&self.last);
         if last.digest.is_some() && last.looked.elapsed() >= FRESH {
@@ -51,7 +51,7 @@ impl PeerKeys {
                 Ok(found) if found == last.digest => {}
                 found => match found.and_then(|found| Ok((found, read(&self.settings, self.secret.as_deref())?))) {
                     Ok((digest, security)) => (last.digest, last.security) = (digest, security),
-                    // One file may be there, and the other not yet.
+                    // A renewal may have replaced only some of the files so far.
                     Err(problem) => warn!(
                         "failed to reload the inter-broker TLS certificates; keeping the previous ones: {problem}"
                     ),
@@ -61,7 +61,7 @@ impl PeerKeys {
         Arc::clone(&last.security)
     }
 
-    /// The same without keeping a worker.
+    /// Runs `look` on a blocking thread.
     pub(super) async fn get(self: &Arc<Self>) -> Arc<ClientSecurity> {
         let keys = Arc::clone(self);
         let looked = spawn_blocking(move || keys.look()).await;

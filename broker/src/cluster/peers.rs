@@ -1,5 +1,5 @@
-//! The way to other brokers, for replicas and coordinators: the protocol that clients speak, on the listener that
-//! `inter.broker.listener.name` names.
+//! Inter-broker connections for replication and coordinators. They use the Kafka protocol on the listener named by
+//! `inter.broker.listener.name`.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -15,40 +15,41 @@ use super::peer_keys::PeerKeys;
 use crate::access::Caller;
 use crate::mutex::lock;
 
-/// How the client ids begin by which brokers know each other.
+/// The client id prefix by which brokers recognize each other.
 pub(crate) const PEER_CLIENT_ID: &str = "broker-";
 
 /// Connections to the other brokers of the cluster.
 pub(crate) struct Peers {
     client_id: String,
-    /// Its name on every broker; without one, the first that a broker has.
+    /// The inter-broker listener's name; `None` selects each broker's first listener.
     listener: Option<String>,
     keys: Arc<PeerKeys>,
-    /// By broker. Those of brokers that are gone are closed, and leave when their number is used again.
+    /// Shared connections by broker id and kind. A closed connection stays until its key is used again.
     shared: Mutex<HashMap<(i32, Answers), Arc<Connection>>>,
 }
 
-/// How soon the answers of a shared connection come. They come in order, so nobody should wait for those of another kind.
+/// The latency class of a shared connection. Responses arrive in order, so each class has its own connection to avoid
+/// head-of-line blocking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Answers {
-    /// At once.
+    /// Requests that are answered immediately.
     Soon,
-    /// When something is committed, for which others may be missing.
+    /// Requests that wait for a commit, which may stall on unavailable replicas.
     WhenCommitted,
-    /// To what clients have asked elsewhere, whatever that is.
+    /// Forwarded client requests of any kind.
     HandedOn,
 }
 
 impl Peers {
-    /// `node_id` is who calls, for the log of the other side.
+    /// `node_id` goes into the client id, which identifies this broker in the peer's log.
     pub(crate) fn new(node_id: i32, listener: Option<String>, keys: Arc<PeerKeys>) -> Peers {
         Peers { client_id: format!("{PEER_CLIENT_ID}{node_id}"), listener, keys, shared: Mutex::default() }
     }
 
-    /// A connection of one's own, for whoever has long answers or waits for them. Names are resolved each time.
+    /// Opens a dedicated connection, for large or slow responses. Resolves the host name on every call.
     ///
     /// # Errors
-    /// When the image has no such broker, or it cannot be reached.
+    /// Fails if the broker is not in the image or is unreachable.
     pub(crate) async fn connect(&self, image: &Image, broker_id: i32) -> Result<Connection, ClientError> {
         let address = self.address(image, broker_id)?;
         self.connect_to(&address).await
@@ -56,7 +57,7 @@ impl Peers {
 
     async fn connect_to(&self, address: &str) -> Result<Connection, ClientError> {
         let connected = Connection::connect_as(address, &self.client_id, &self.keys.get().await).await;
-        // Nothing else tells why nothing is replicated: whoever is asked answers, and refuses.
+        // Log these here: the peer is reachable but rejects us, and nothing else explains the stalled replication.
         connected.inspect_err(|error| match error {
             ClientError::Login { .. } | ClientError::Tls { .. } => {
                 warn!("failed to connect to another broker: {error}")
@@ -65,7 +66,7 @@ impl Peers {
         })
     }
 
-    /// The connection to a broker that everybody shares whose requests are short.
+    /// Returns the shared connection to a broker, for short requests.
     ///
     /// # Errors
     /// As [`Peers::connect`].
@@ -80,13 +81,13 @@ impl Peers {
         if let Some(open) = open.filter(|open| open.is_open() && open.address() == address) {
             return Ok(open);
         }
-        // Two who come at once both connect; the later one's stays.
+        // Concurrent callers both connect; the later connection is kept.
         let connection = Arc::new(self.connect_to(&address).await?);
         lock(&self.shared).insert(key, Arc::clone(&connection));
         Ok(connection)
     }
 
-    /// Hands on to another broker what a client has asked, and who it is.
+    /// Forwards a client's request, with its principal and address, to another broker.
     ///
     /// # Errors
     /// As [`Peers::connect`].
@@ -103,7 +104,7 @@ impl Peers {
         };
         let envelope = EnvelopeRequest {
             request_data,
-            // A broker that asks for itself names nobody.
+            // A broker's own request carries no principal.
             request_principal: (!caller.principal.is_broker).then(|| caller.principal.name().to_owned().into()),
             client_host_address: host.into(),
         };

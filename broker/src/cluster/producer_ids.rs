@@ -1,11 +1,11 @@
-//! Ids for idempotent producers, from blocks that the metadata log hands out.
+//! Allocates producer ids from blocks reserved in the metadata log.
 
 use protocol::ErrorCode;
 use raft::Quorum;
 use state::cluster::Command;
 use tokio::sync::Mutex;
 
-/// Ids per block, as in Kafka. What is left of a block at a restart is skipped, never given out twice.
+/// Ids per block, as in Kafka. A restart skips the rest of the block, so no id is issued twice.
 const BLOCK_SIZE: i32 = 1000;
 
 /// The rest of the current block.
@@ -20,10 +20,10 @@ impl ProducerIds {
         ProducerIds { broker_id, broker_epoch, block: Mutex::new(0..0) }
     }
 
-    /// An id that nobody had before.
+    /// Allocates an unused producer id.
     ///
     /// # Errors
-    /// `COORDINATOR_NOT_AVAILABLE` when the metadata quorum gives no new block; clients try again.
+    /// `COORDINATOR_NOT_AVAILABLE` if the quorum cannot allocate a block; clients retry.
     pub(crate) async fn next(&self, quorum: &Quorum) -> Result<i64, ErrorCode> {
         let mut block = self.block.lock().await;
         if let Some(id) = block.next() {

@@ -1,11 +1,11 @@
-//! Ids that nobody else has, because they are random.
+//! Random unique ids.
 
 use protocol::{ErrorCode, Uuid};
 
-/// A fresh id, of a topic, of a start, of a client.
+/// Generates a random id, such as a topic, incarnation or client instance id.
 ///
 /// # Errors
-/// `UNKNOWN_SERVER_ERROR` when the operating system gives no random bytes.
+/// `UNKNOWN_SERVER_ERROR` if the operating system provides no random bytes.
 pub(crate) fn new_id() -> Result<Uuid, ErrorCode> {
     loop {
         let mut bytes = [0; 16];
@@ -16,7 +16,7 @@ pub(crate) fn new_id() -> Result<Uuid, ErrorCode> {
     }
 }
 
-/// A random UUID in the usual notation with hyphens, as it stands in member ids.
+/// Generates a random UUID in the hyphenated form used in member ids.
 ///
 /// # Errors
 /// As [`new_id`].

@@ -1,4 +1,4 @@
-//! What keeps schemas from being lost by accident: without them nobody can read what was written with them.
+//! Protects the schemas topic against accidental data loss. Consumers cannot decode records without their schemas.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::config::BrokerConfig;
 const POLICY: &str = "cleanup.policy";
 const COMPACT: &str = "compact";
 
-/// Gives a new topic the policy that a restore or a script left out.
+/// Defaults a new schemas topic to `cleanup.policy=compact`, which a restore or script may have omitted.
 ///
 /// # Errors
 /// As [`check_schemas_kept`].
@@ -21,10 +21,10 @@ pub(crate) fn keep_schemas(topic: &str, configs: &mut BTreeMap<String, String>) 
     check_schemas_kept(topic, configs)
 }
 
-/// Refuses settings with which old schemas would vanish.
+/// Rejects a cleanup policy that would delete old schemas.
 ///
 /// # Errors
-/// `INVALID_CONFIG` with the cure.
+/// `INVALID_CONFIG`, with the remedy in the message.
 pub(super) fn check_schemas_kept(topic: &str, configs: &BTreeMap<String, String>) -> Result<(), Refusal> {
     let policy = configs.get(POLICY).map_or("unset", String::as_str);
     if topic != SCHEMAS_TOPIC || policy == COMPACT {
@@ -35,10 +35,10 @@ pub(super) fn check_schemas_kept(topic: &str, configs: &BTreeMap<String, String>
     Err(Refusal::new(ErrorCode::INVALID_CONFIG, message))
 }
 
-/// Refuses to delete the topic while a registry is served out of it.
+/// Rejects deletion of the schemas topic while the Schema Registry is enabled.
 ///
 /// # Errors
-/// `POLICY_VIOLATION` with the cure.
+/// `POLICY_VIOLATION`, with the remedy in the message.
 pub(crate) fn check_deletion(topic: &str, config: &BrokerConfig) -> Result<(), Refusal> {
     if topic != SCHEMAS_TOPIC || config.registry.is_none() {
         return Ok(());

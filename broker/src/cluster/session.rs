@@ -1,5 +1,5 @@
-//! This broker's session with the active controller: it says that it lives, hears whether it may serve, and asks to leave.
-//! A broker that is alone has none.
+//! This broker's session with the active controller: heartbeats, fencing, the lease and controlled shutdown. A
+//! single-node broker has no session.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,23 +13,23 @@ use tracing::{info, warn};
 
 use super::Cluster;
 
-/// Between two heartbeats of a broker that waits for an answer: to be let in, or to be let go.
+/// The heartbeat interval while the broker waits to be unfenced or for permission to shut down.
 const IMPATIENCE: Duration = Duration::from_millis(20);
-/// How long others may take to lead what this broker led. Docker kills a process 10 s after it was asked to stop, and
-/// closing the logs takes its time, too.
+/// The controlled shutdown timeout. Docker kills a process 10 s after asking it to stop, and closing the logs also
+/// takes time.
 const LEAVING_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The way to the broker's own session.
+/// A handle to the heartbeat task.
 pub(crate) struct Session {
     wish: watch::Sender<Wish>,
-    /// The last answer, and when it came.
+    /// The last heartbeat response and its arrival time.
     standing: watch::Receiver<Option<(Standing, Instant)>>,
-    /// Why the broker cannot go on, once it is so.
+    /// The reason why the broker must exit, once there is one.
     ended: watch::Receiver<Option<String>>,
 }
 
 impl Session {
-    /// Begins to say that the broker lives. It stays fenced until [`Session::serve`].
+    /// Starts sending heartbeats. The broker stays fenced until [`Session::serve`].
     pub(crate) fn start(cluster: &Arc<Cluster>, stop: watch::Receiver<bool>) -> Session {
         let (wish, wishes) = watch::channel(Wish::Wait);
         let (told, standing) = watch::channel(None);
@@ -38,22 +38,22 @@ impl Session {
         Session { wish, standing, ended }
     }
 
-    /// Asks to be in service, and returns when requests see that the broker is.
+    /// Asks to be unfenced and waits until the image used for requests shows it.
     pub(crate) async fn serve(&self, cluster: &Cluster) {
         self.wish.send_replace(Wish::Serve);
         let mut images = cluster.followed();
-        // The cluster, which has the other end, is there for as long as we are.
+        // Cannot fail: `cluster` owns the sender and outlives this call.
         let _ = images.wait_for(|image| is_serving(image, cluster)).await;
     }
 
-    /// Lets others take over what this broker leads, which it goes on serving meanwhile.
+    /// Performs a controlled shutdown. The broker keeps serving its partitions while their leadership moves.
     pub(crate) async fn leave(&self, cluster: &Cluster) {
         let (begun, mut standing) = (Instant::now(), self.standing.clone());
         self.wish.send_replace(Wish::Stop);
         let session = Duration::from_millis(cluster.config().session_timeout_ms);
         let leaving = async {
             loop {
-                // Where nobody answers for so long, there is nobody to take over: all stop at once.
+                // No response for a whole session means that no node can take over: the entire cluster is stopping.
                 match timeout(session, standing.changed()).await {
                     Ok(Ok(())) if standing.borrow().is_some_and(|(standing, _)| standing.may_stop) => return true,
                     Ok(Ok(())) => {}
@@ -73,18 +73,18 @@ impl Session {
         }
     }
 
-    /// Resolves when this broker has to end, and says why.
+    /// Resolves with the reason when this broker must exit.
     pub(crate) async fn ended(&self) -> String {
         let mut ended = self.ended.clone();
         match ended.wait_for(Option::is_some).await {
             Ok(reason) => reason.clone().unwrap_or_default(),
-            // It ended because the broker stops.
+            // The heartbeat task ended because the broker is stopping.
             Err(_) => std::future::pending().await,
         }
     }
 }
 
-/// Whether an image has this run of this broker in service.
+/// Whether `image` shows this broker incarnation as registered and unfenced.
 fn is_serving(image: &Image, cluster: &Cluster) -> bool {
     let run = cluster.run();
     image.broker(run.broker_id).is_some_and(|broker| broker.epoch == run.broker_epoch && !broker.fenced)
@@ -114,7 +114,7 @@ async fn keep(
             Wish::Serve if is_stalled => Wish::Wait,
             wish => wish,
         };
-        // The lease counts from here: the controller waits from when it hears this, which is later.
+        // The lease starts at send time. The controller's session timer starts later, on receipt.
         let sent_ms = cluster.partitions().clock().monotonic_ms();
         let applied_index = images.borrow_and_update().applied_index();
         let heartbeat = Heartbeat { run: cluster.run(), applied_index, wish };
@@ -139,17 +139,18 @@ async fn keep(
                     return;
                 }
             }
-            // A new controller fences its predecessor before that one's lease ends.
+            // A new controller fences the previous one before its lease expires.
             Err(_) if was_controller => {
                 cluster.partitions().set_image_stale(true);
                 pause = pause.min(interval / 2);
             }
-            // Somebody is being elected, or cannot be reached: the lease says for how long that makes no difference.
+            // An election is under way or the controller is unreachable. The broker keeps serving until its lease
+            // expires.
             Err(_) => pause = pause.min(interval / 2),
         }
         tokio::select! {
             () = sleep(pause) => {}
-            // Somebody who asked for the change waits until the controller hears that it is in force here.
+            // Heartbeat at once: the change's requester waits until the controller learns that this broker applied it.
             changed = images.changed() => if changed.is_err() { return },
             changed = wishes.changed() => if changed.is_err() { return },
             _ = stop.changed() => return,
@@ -157,7 +158,8 @@ async fn keep(
     }
 }
 
-/// Why the controller does not know this run of this broker; `None` when it may only not have heard of it yet.
+/// Explains why the controller rejects this incarnation. Returns `None` if the controller may just not have seen the
+/// registration yet.
 fn replaced(cluster: &Cluster, code: ErrorCode) -> Option<String> {
     let (run, image) = (cluster.run(), cluster.quorum().image());
     let broker = image.broker(run.broker_id);

@@ -1,4 +1,4 @@
-//! Delegation tokens that have run out: nobody can log in with one, and after a while it is forgotten.
+//! Removes expired delegation tokens. An expired token cannot authenticate even before its removal.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,8 +11,8 @@ use tracing::{info, warn};
 use super::Cluster;
 use crate::clock::wall_ms;
 
-/// Forgets them now and then, where the controller is, until `stop` changes. Without `delegation.token.secret.key` there are
-/// none.
+/// Periodically removes expired tokens while this node is the controller, until `stop` changes. Returns at once if
+/// `delegation.token.secret.key` is unset.
 pub(crate) async fn forget_expired_tokens(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let Some(interval_ms) = cluster.config().tokens.as_ref().map(|tokens| tokens.check_interval_ms) else { return };
     loop {
@@ -37,7 +37,7 @@ impl Cluster {
         let count = ids.len();
         match self.propose(Command::RemoveDelegationTokens(ids)).await {
             Ok(_) => info!(count, "delegation tokens expired"),
-            // The next round tries again.
+            // The next check retries.
             Err(error) => warn!(%error, count, "failed to remove expired delegation tokens"),
         }
     }

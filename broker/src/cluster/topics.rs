@@ -1,4 +1,4 @@
-//! Topics and configurations, changed: what handlers ask for, and what the broker creates on its own.
+//! Creates topics, adds partitions and alters configs, for request handlers and for the broker itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,14 +17,13 @@ use crate::config::{
 };
 use crate::telemetry::Subscription;
 
-/// As many as registries of others give it.
+/// The replication factor that other schema registries use for this topic.
 pub(super) const SCHEMAS_REPLICAS: i16 = 3;
-/// Leaves both numbers to the broker (KIP-464).
+/// Selects the broker's default partition count and replication factor (KIP-464).
 const BROKERS_DEFAULT: TopicShape<'static> = TopicShape { partitions: -1, replication_factor: -1, assignments: &[] };
 
 impl Cluster {
-    /// Creates the topics of `names` that do not exist, as Metadata does on first use. Answers the code of each that
-    /// could not be created.
+    /// Auto-creates the missing topics in `names`. Returns an error code for each topic that could not be created.
     pub(crate) async fn auto_create(self: &Arc<Self>, names: &BTreeSet<String>) -> BTreeMap<String, ErrorCode> {
         let mut refused = BTreeMap::new();
         let image = self.image();
@@ -47,8 +46,8 @@ impl Cluster {
         refused
     }
 
-    /// Creates those of `create.topics` that do not exist. One that cannot be created is told and left out: the broker is
-    /// of use without it.
+    /// Creates the missing topics listed in `create.topics`. A failure is logged and skipped, because the broker is
+    /// still useful without the topic.
     pub(crate) async fn create_first_topics(self: &Arc<Self>) {
         let topics = &self.config_source().first_topics;
         for topic in topics.iter().filter(|topic| self.image().topic(&topic.name).is_none()) {
@@ -64,10 +63,10 @@ impl Cluster {
         }
     }
 
-    /// A topic in which coordinators or the Schema Registry keep their state, created if there is none yet.
+    /// Returns a coordinator or Schema Registry topic, creating it if necessary.
     ///
     /// # Errors
-    /// What creating it said; `UNKNOWN_TOPIC_OR_PARTITION` of a name that nobody here uses.
+    /// The creation error, or `UNKNOWN_TOPIC_OR_PARTITION` if `name` is not such a topic.
     pub(crate) async fn internal_topic(self: &Arc<Self>, name: &str) -> Result<Arc<Topic>, ErrorCode> {
         if let Some(topic) = self.image().topic(name) {
             return Ok(Arc::clone(topic));
@@ -79,10 +78,10 @@ impl Cluster {
         self.image().topic(name).map(Arc::clone).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
-    /// Creates a topic. One that exists by now is as good.
+    /// Creates a topic. Succeeds if the topic already exists.
     ///
     /// # Errors
-    /// What is wrong with it, or why the metadata log did not take it.
+    /// A validation error, or a failure to commit to the metadata log.
     pub(super) async fn create(
         self: &Arc<Self>,
         name: &str,
@@ -105,11 +104,11 @@ impl Cluster {
         }
     }
 
-    /// The brokers of each partition of a new topic; −1 is the broker's default. `ahead` partitions are about to be made
-    /// before it: without them, topics that are made together would all begin on the same broker.
+    /// Assigns replicas for a new topic; −1 selects the broker's default. `ahead` counts the partitions that will be
+    /// created before this topic, so that topics created together do not all start on the same broker.
     ///
     /// # Errors
-    /// What is wrong with its shape.
+    /// Fails if `shape` is invalid.
     pub(crate) fn place(&self, image: &Image, shape: &TopicShape<'_>, ahead: usize) -> Result<Vec<Vec<i32>>, Refusal> {
         let config = self.config();
         let is_default = shape.replication_factor == -1 && shape.assignments.is_empty();
@@ -124,15 +123,15 @@ impl Cluster {
         place_topic(image, shape, defaults, placement_seed(image) + ahead as u64)
     }
 
-    /// As many replicas as are wanted, or as there are brokers: a topic with fewer is of use, and none is not. `key` is the
-    /// setting that asks for them, if there is one.
+    /// Caps a replication factor at the number of brokers, because a topic with fewer replicas is better than no
+    /// topic. `key` names the setting that `wanted` came from, if any.
     ///
-    /// Where there are several, those that are away count: one that starts a little later than the others would never get
+    /// In a multi-node cluster, fenced brokers count too. Otherwise a broker that starts slightly late would never get
     /// its replicas.
     fn possible_replicas(&self, image: &Image, wanted: i16, key: Option<&str>) -> i16 {
         let alive = image.brokers().filter(|broker| !broker.fenced).count();
         let brokers = if self.quorum.is_alone() { alive } else { image.brokers().count() };
-        // Where the list does not name the brokers, the default is only an upper bound.
+        // If the node list does not name the brokers, the default is only an upper bound.
         let key = key.filter(|key| self.source.expected_brokers().is_some() || self.source.get(key).is_some());
         let possible = i16::try_from(brokers).unwrap_or(i16::MAX).max(1);
         if let Some(key) = key.filter(|_| wanted > possible) {
@@ -141,11 +140,10 @@ impl Cluster {
         wanted.min(possible)
     }
 
-    /// Gives a topic more partitions, `count` in all; `chosen` are the brokers of each new one. With `validate_only` it
-    /// only says whether it would.
+    /// Increases a topic's partition count to `count`. `chosen` gives the replicas of each new partition.
     ///
     /// # Errors
-    /// What is wrong with it, or why the metadata log did not take it.
+    /// A validation error, or a failure to commit to the metadata log.
     pub(crate) async fn grow(
         self: &Arc<Self>,
         name: &str,
@@ -165,10 +163,10 @@ impl Cluster {
         self.submit(Command::CreatePartitions(vec![more])).await
     }
 
-    /// Changes configurations when the result makes sense. With `validate_only` it only says whether it would.
+    /// Validates the resulting configuration and, unless `validate_only` is set, applies the change.
     ///
     /// # Errors
-    /// What is wrong with it, or why the metadata log did not take it; nothing changed.
+    /// A validation error, or a failure to commit to the metadata log. Nothing is changed.
     pub(crate) async fn alter_configs(
         self: &Arc<Self>,
         mut alteration: ConfigAlteration,
@@ -202,7 +200,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// A command with one item.
+    /// Proposes a single-item command and returns that item's result.
     async fn submit(self: &Arc<Self>, command: Command) -> Result<(), Refusal> {
         let not_taken = |code| Refusal::new(code, "the change could not be committed to the metadata log");
         let applied = self.propose(command).await.map_err(not_taken)?;
@@ -211,12 +209,12 @@ impl Cluster {
     }
 }
 
-/// That many partitions and replicas, wherever there is room.
+/// A topic shape with automatic replica assignment.
 pub(super) fn shape(partitions: i32, replication_factor: i16) -> TopicShape<'static> {
     TopicShape { partitions, replication_factor, assignments: &[] }
 }
 
-/// How a topic is made in which brokers keep what is theirs.
+/// Returns the shape and configs of an internal topic.
 fn internal(
     name: &str,
     config: &BrokerConfig,
@@ -250,7 +248,7 @@ fn internal(
         }
         SCHEMAS_TOPIC => (
             shape(1, possible_replicas(SCHEMAS_REPLICAS, None)),
-            // Lost schemas would leave records that nobody can read, and their ids to others.
+            // Losing schemas would make records undecodable and let their schema ids be reused.
             vec![("cleanup.policy", "compact".to_owned()), ("unclean.leader.election.enable", "false".to_owned())],
         ),
         _ => return None,
@@ -258,7 +256,7 @@ fn internal(
     Some((shape, configs.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()))
 }
 
-/// Where the placement of new replicas starts: it moves on with every topic, so that leaders spread.
+/// The starting point for replica placement. It advances with every topic, which spreads the leaders.
 fn placement_seed(image: &Image) -> u64 {
     image.partition_count() as u64
 }

@@ -1,7 +1,8 @@
-//! Batches become message sets for old consumers.
+//! Down-converts record batches to message sets for old consumers.
 //!
-//! Below Fetch v3 a request limits each partition and not the whole, and Kafka cut off a first message that is too
-//! large, so that the consumer asks again for more or gives up. Here such a message is sent whole: every client reads it.
+//! Before Fetch v3, a request limits each partition but not the whole response. Kafka truncated an oversized first
+//! message, so the consumer had to retry with a larger size or fail. Ottla sends that message whole, which every
+//! client can read.
 
 use std::sync::Arc;
 
@@ -15,20 +16,20 @@ use super::Conversions;
 use crate::error::read_code;
 use crate::partition::{Flow, Found, Partition, Slice, Wanted};
 
-/// From this version on the whole answer has a limit, and one message is enough to pass it (KIP-74).
+/// The first version with a response size limit, which a single first message may exceed (KIP-74).
 const FIRST_LIMITED_VERSION: i16 = 3;
 
-/// How an old consumer reads.
+/// The parameters of an old consumer's fetch.
 #[derive(Clone, Copy)]
 pub(crate) struct OldFetch {
     pub(crate) version: i16,
     pub(crate) format: MessageFormat,
-    /// Bytes in all partitions together.
+    /// The size limit across all partitions.
     pub(crate) total_bytes: usize,
 }
 
 impl Conversions {
-    /// Reads each wanted partition in order, as message sets, until the limit is reached.
+    /// Reads the requested partitions in order, as message sets, until the limit is reached.
     pub(crate) async fn read_sets(&self, wanted: &[Wanted], resolved: Vec<Found>, fetch: OldFetch) -> Vec<Found> {
         let reading = Reading { fetch, max_uncompressed_bytes: self.max_uncompressed_bytes };
         let idle = wanted.iter().zip(&resolved).all(|(wanted, found)| {
@@ -66,10 +67,10 @@ impl Conversions {
     }
 }
 
-/// What a partition gives a reader that stands at its end.
+/// Returns the empty result for a consumer at the end of the partition.
 fn nothing(wanted: &Wanted, resolved: Found) -> Found {
     match resolved.partition {
-        // Read all the same: meanwhile the offset may be none of the log's.
+        // Read anyway, because the offset may have gone out of range since the check.
         Some(partition) => {
             let read = partition.log().read(wanted.fetch_offset, 0, wanted.fetch_offset, false);
             let read = read.map_err(|error| code_of(&partition, &error));
@@ -106,8 +107,8 @@ struct Reading {
 }
 
 impl Reading {
-    /// The messages from the wanted offset on. Markers of transactions, of which there may be many in a row, are passed
-    /// over: a consumer that is given nothing stays where it is.
+    /// Reads messages from the fetch offset. Keeps reading past transaction markers, of which there may be many in a
+    /// row, because a consumer that receives nothing does not advance.
     fn read_one(
         &self,
         wanted: &Wanted,
@@ -126,7 +127,7 @@ impl Reading {
         let (mut set, mut offset, mut records) = (Vec::new(), wanted.fetch_offset, 0);
         'read: loop {
             let room = conversion.max_bytes.saturating_sub(set.len());
-            // A batch may be larger than what is left, and its first messages not.
+            // A batch may exceed the remaining space even though its first messages fit.
             let one_batch = room > 0 || (at_least_one && set.is_empty());
             let chunks = match partition.log().read(offset, room, high_watermark, one_batch) {
                 Ok(read) => read.records,

@@ -1,8 +1,7 @@
-//! The message formats of Kafka 0.8 to 0.10, for clients that know no other: converted where they come in and go out,
-//! as logs hold record batches alone.
+//! Converts the message formats of Kafka 0.8 to 0.10 on produce and fetch. Logs store only record batches.
 //!
-//! Converting takes a processor, and memory for what is unpacked. So it is done on threads that may block, a few at a
-//! time, and what is made for consumers counts against a budget until it has been written to the socket.
+//! Conversion needs CPU and memory for decompression, so it runs on a small number of blocking threads. Down-converted
+//! data counts against a budget until it is written to the socket.
 
 mod fetch;
 mod produce;
@@ -20,15 +19,15 @@ pub(crate) use fetch::OldFetch;
 
 /// The budget counts in units of this many bytes.
 const UNIT_BYTES: usize = 1024;
-/// How many answers of the largest size there may be at a time.
+/// The number of maximum-size responses that fit in the budget.
 const ANSWERS: usize = 4;
-/// What the records of one batch or message set may take while they are converted, however much memory there is: what
-/// storage allows, too.
+/// The cap on the uncompressed size of one batch or message set, regardless of available memory. Matches the storage
+/// limit.
 const MAX_UNCOMPRESSED_BYTES: usize = 128 << 20;
-/// With less memory than this, one conversion runs at a time, else two.
+/// Below this memory limit one conversion runs at a time; otherwise two.
 const TWO_THREADS_FROM_BYTES: u64 = 256 << 20;
 
-/// The first versions that carry record batches and nothing else.
+/// The first versions that carry only record batches.
 const FIRST_BATCH_PRODUCE_VERSION: i16 = 3;
 const FIRST_BATCH_FETCH_VERSION: i16 = 4;
 /// The first version of Fetch whose messages have timestamps.
@@ -39,7 +38,7 @@ pub(crate) fn may_produce_sets(version: i16) -> bool {
     version < FIRST_BATCH_PRODUCE_VERSION
 }
 
-/// What a consumer of this version reads, if not record batches.
+/// The message format for this Fetch version; `None` for record batches.
 pub(crate) fn fetched_format(version: i16) -> Option<MessageFormat> {
     match version {
         FIRST_BATCH_FETCH_VERSION.. => None,
@@ -48,7 +47,7 @@ pub(crate) fn fetched_format(version: i16) -> Option<MessageFormat> {
     }
 }
 
-/// What all conversions of a broker share.
+/// The thread and memory limits shared by all conversions.
 pub(crate) struct Conversions {
     threads: Arc<Semaphore>,
     budget: Arc<Semaphore>,
@@ -68,10 +67,10 @@ impl Conversions {
         }
     }
 
-    /// Runs `work` on a thread that may block, when one is free. Whoever waits is served in order.
+    /// Runs `work` on a blocking thread once a permit is free. Callers are served in FIFO order.
     ///
     /// # Errors
-    /// When `work` panicked, or the runtime stops.
+    /// Fails if `work` panics or the runtime shuts down.
     async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
         let permit = Arc::clone(&self.threads).acquire_owned().await.expect("it is never closed");
         spawn_blocking(move || {
@@ -81,8 +80,8 @@ impl Conversions {
         .await
     }
 
-    /// Room for an answer of up to `wanted_bytes`, or what one answer may take. Waits until earlier answers have left;
-    /// a peer that does not read its own is hung up on after a while.
+    /// Reserves up to `wanted_bytes`, capped at the per-response maximum. Waits until earlier responses are sent; a
+    /// client that does not read its responses is eventually disconnected.
     async fn room(&self, wanted_bytes: usize) -> Room {
         let units = wanted_bytes.div_ceil(UNIT_BYTES).clamp(1, self.budget_units / ANSWERS);
         let permits = u32::try_from(units).unwrap_or(u32::MAX);
@@ -91,14 +90,14 @@ impl Conversions {
     }
 }
 
-/// A share of the budget.
+/// A reservation from the conversion budget.
 struct Room {
     bytes: usize,
     permit: OwnedSemaphorePermit,
 }
 
 impl Room {
-    /// The bytes of a message set, which hold as much of the room as they take until the last reference to them is gone.
+    /// Wraps a message set in `Bytes` that hold their part of the reservation until the last reference is dropped.
     fn occupy(&mut self, set: Vec<u8>) -> Bytes {
         let units = set.capacity().div_ceil(UNIT_BYTES).min(self.permit.num_permits());
         match self.permit.split(units) {

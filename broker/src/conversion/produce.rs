@@ -1,4 +1,4 @@
-//! Message sets from old producers become batches.
+//! Up-converts message sets from old producers to record batches.
 
 use std::sync::Arc;
 
@@ -12,15 +12,15 @@ use super::Conversions;
 use crate::error::AppendFailure;
 use crate::partition::{Flow, Partition};
 
-/// Where a batch of format 2 has its magic byte, as messages do.
+/// The position of the magic byte, which is the same in v2 batches and legacy messages.
 const MAGIC_AT: usize = 16;
 
-/// What a set has become: a batch, or nothing if it had no messages.
+/// The converted batch, or `None` for an empty message set.
 pub(crate) type Converted = Result<Option<Bytes>, AppendFailure>;
 
 impl Conversions {
-    /// Makes one batch of each partition's message set. What is a batch already stays as it is: old versions of Produce
-    /// may carry one.
+    /// Converts each partition's message set to one batch. A v2 batch, which old Produce versions may also carry, is
+    /// passed through.
     pub(crate) async fn to_batches(&self, sets: Vec<(Arc<Partition>, Bytes)>) -> Vec<Converted> {
         let (count, max_uncompressed_bytes) = (sets.len(), self.max_uncompressed_bytes);
         let convert = move |(partition, set): (Arc<Partition>, Bytes)| {
@@ -37,7 +37,7 @@ impl Conversions {
             })
         };
         let converted = self.run(move || sets.into_iter().map(convert).collect()).await;
-        // Only a stopping runtime cancels a blocking task.
+        // A blocking task is cancelled only when the runtime shuts down.
         converted.unwrap_or_else(|_| {
             (0..count).map(|_| Err(AppendFailure::code(ErrorCode::NOT_LEADER_OR_FOLLOWER))).collect()
         })

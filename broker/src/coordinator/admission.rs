@@ -1,8 +1,8 @@
-//! Whether a producer's records may begin its transaction in a partition (KIP-890).
+//! Verifies that a partition is part of a producer's transaction before the first write to it (KIP-890).
 //!
-//! The partition gives a guard first, then the coordinator is asked, then the records are appended with the guard: a
-//! marker in between ends it. Older clients have added the partition before and it is verified; newer ones add it by
-//! writing to it.
+//! The partition issues a verification guard, the coordinator is queried, and the records are appended with the guard.
+//! A marker written in between invalidates the guard. Older clients add the partition beforehand and it is only
+//! verified; newer clients add it implicitly by writing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,36 +19,36 @@ use crate::disk_work::Writers;
 use crate::error::{AppendRefusal, append_failure};
 use crate::partition::{Partition, begin_verifications};
 
-/// How the client that sent records understands transactions.
+/// The level of transaction support in the producing client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Understanding {
-    /// It has added the partitions, and takes INVALID_TXN_STATE for "abort".
+    /// Adds partitions explicitly and treats INVALID_TXN_STATE as a signal to abort.
     Oldest,
-    /// It knows TRANSACTION_ABORTABLE.
+    /// Also understands TRANSACTION_ABORTABLE.
     Abortable,
-    /// It adds partitions by writing to them, and each of its transactions has an epoch of its own.
+    /// Adds partitions implicitly by writing, and uses a new epoch for each transaction.
     AddsByWriting,
 }
 
-/// Who writes what into which transaction.
+/// A transactional producer that wants to write.
 pub(crate) struct Writer {
     pub(crate) transactional_id: String,
     pub(crate) producer_id: i64,
     pub(crate) producer_epoch: i16,
     pub(crate) understanding: Understanding,
-    /// On whose behalf.
+    /// The class of writer on whose behalf disk work runs.
     pub(crate) writers: Writers,
 }
 
-/// What lets the records be appended, or why they are not.
+/// The check to pass to the append, or the reason for rejecting the records.
 pub(crate) type Admission = Result<TransactionCheck, ErrorCode>;
 
-/// What is said of each partition, by topic and index.
+/// Error codes by topic and partition index.
 pub(crate) type PartitionCodes = BTreeMap<(String, i32), ErrorCode>;
 
 impl Transactions {
-    /// Asks for each partition, with the first sequence of what is to be written there. A transaction that is just ending is
-    /// waited for, as long as `add.partitions.to.txn.retry.backoff.max.ms` says.
+    /// Verifies or adds each partition, given the first sequence number to be written to it. Waits up to
+    /// `add.partitions.to.txn.retry.backoff.max.ms` for a completing transaction.
     pub(crate) async fn admit(&self, writer: &Writer, places: &[(Arc<Partition>, i32)]) -> Vec<Admission> {
         let adds = writer.understanding == Understanding::AddsByWriting;
         if !adds && !self.cluster.config().transaction_partition_verification {
@@ -107,8 +107,8 @@ impl Transactions {
         }
     }
 
-    /// What the coordinator of a transaction, here, says of each partition: that it is part of the transaction now, or, if that is
-    /// all that is asked, whether it was before.
+    /// Asks the local transaction coordinator to add the partitions or, with `only_verify`, to confirm that they were
+    /// already added.
     pub(crate) async fn add_or_verify(&self, request: AddPartitionsRequest, only_verify: bool) -> PartitionCodes {
         let (id, partitions) = (request.transactional_id.clone(), request.partitions.clone());
         let everywhere = |code| for_each(&partitions, code);
@@ -130,7 +130,7 @@ impl Transactions {
     }
 }
 
-/// Partitions one by one, by topic and index.
+/// Iterates over (topic, index) pairs.
 pub(crate) fn each_partition(partitions: &Partitions) -> impl Iterator<Item = (&str, i32)> {
     partitions.iter().flat_map(|(topic, indexes)| indexes.iter().map(move |index| (topic.as_str(), *index)))
 }
@@ -140,7 +140,7 @@ pub(super) fn for_each(partitions: &Partitions, code: ErrorCode) -> PartitionCod
     each_partition(partitions).map(|(topic, index)| ((topic.to_owned(), index), code)).collect()
 }
 
-/// Codes as producers expect them of a partition's leader.
+/// Maps a coordinator's error code to the one that producers expect from a partition leader.
 fn known(code: ErrorCode, understanding: Understanding) -> ErrorCode {
     match code {
         ErrorCode::PRODUCER_FENCED => ErrorCode::INVALID_PRODUCER_EPOCH,

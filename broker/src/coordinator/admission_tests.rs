@@ -1,4 +1,5 @@
-//! Who may write into which transaction, against a broker that runs: what is let in is ended with it, and nothing else is.
+//! Tests transaction verification against a running broker: only writes that the transaction's markers will cover are
+//! accepted.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ use crate::start::{RunningBroker, start};
 
 const ID: &str = "transactional";
 const TOPIC: &str = "written";
-/// Longer than anything takes here that is waited for.
+/// A generous timeout for every wait in these tests.
 const LONG: Duration = Duration::from_secs(20);
 const FIRST_SEQUENCE: i32 = 0;
 
@@ -81,7 +82,7 @@ impl World {
         let deadline = Instant::now() + LONG;
         loop {
             let given = self.ask(init).await;
-            // The transaction of the producer before is aborted first.
+            // The previous producer's transaction is aborted first.
             if given.error != ErrorCode::CONCURRENT_TRANSACTIONS {
                 assert_eq!(given.error, ErrorCode::NONE);
                 return given;
@@ -108,7 +109,7 @@ impl World {
         ended
     }
 
-    /// As AddPartitionsToTxn of an older client does.
+    /// Adds partitions like an older client's AddPartitionsToTxn.
     async fn add(&self, producer: ProducerResponse, indexes: &[i32]) {
         let request = AddPartitionsRequest {
             transactional_id: ID.into(),
@@ -134,7 +135,7 @@ impl World {
         self.broker().transactions().admit(&writer, &places).await
     }
 
-    /// The partitions that the coordinator will tell how the transaction ended.
+    /// The partitions to which the coordinator will write markers.
     async fn known(&self) -> Vec<i32> {
         let request = TransactionRequest::Describe(vec![ID.into()]);
         match self.broker().transactions().ask(ID, request).await.unwrap() {
@@ -146,7 +147,7 @@ impl World {
         }
     }
 
-    /// Writes one record, and answers whether it was taken.
+    /// Writes one record and returns whether it was accepted.
     async fn write(&self, producer: ProducerResponse, index: i32, check: TransactionCheck) -> bool {
         let mut builder = BatchBuilder::new(0)
             .producer(producer.producer_id, producer.producer_epoch, FIRST_SEQUENCE)
@@ -157,7 +158,7 @@ impl World {
     }
 }
 
-/// Which kind of yes, or why not.
+/// Labels each admission for comparison.
 fn said(admissions: &[Admission]) -> Vec<Result<&'static str, ErrorCode>> {
     let kind = |check: TransactionCheck| match check {
         TransactionCheck::Ongoing => "open already",
@@ -230,7 +231,7 @@ async fn a_producer_that_was_replaced_or_never_known_writes_nothing() {
     assert_eq!(world.known().await, Vec::<i32>::new());
 }
 
-/// The retries are so far apart that only the end of the transaction before can be what wakes it.
+/// The retry backoff is so long that only the previous transaction's completion can wake the request.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_that_is_just_ending_is_waited_for_and_no_longer() {
     let patience = ["add.partitions.to.txn.retry.backoff.ms=60000", "add.partitions.to.txn.retry.backoff.max.ms=60000"];
@@ -248,7 +249,7 @@ async fn a_transaction_that_is_just_ending_is_waited_for_and_no_longer() {
     }
 }
 
-/// The marker of the end stands between the yes and the records.
+/// The end marker is written between the verification and the append.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_yes_is_good_for_the_transaction_that_it_was_given_for() {
     let world = World::start(&[]).await;
@@ -256,7 +257,7 @@ async fn a_yes_is_good_for_the_transaction_that_it_was_given_for() {
     world.add(producer, &[0]).await;
     let late = world.admit(producer, Understanding::Abortable, &[0]).await[0].unwrap();
     world.end(producer, TransactionVersion::V0).await;
-    // Who may write again: the end has been told to all.
+    // Wait until all markers have been written.
     let deadline = Instant::now() + LONG;
     while !world.known().await.is_empty() {
         assert!(Instant::now() < deadline, "the transaction does not end");

@@ -1,4 +1,4 @@
-//! The coordinators of one kind that run on this broker, each on a partition of the topic that keeps what they know.
+//! Manages this broker's coordinators of one kind, one per led partition of their internal topic.
 
 use std::sync::Arc;
 
@@ -13,14 +13,14 @@ use super::runtime::Led;
 use crate::cluster::Cluster;
 use crate::partition::Partition;
 
-/// Starts a coordinator on a partition, with the configuration of the moment.
+/// Starts a coordinator on a partition with the current configuration.
 type Start<M> = dyn Fn(&Cluster, Led) -> Coordinator<M> + Send + Sync;
 
-/// Started when first asked, or when there is anything in their log. Each ends when this broker does not lead its
-/// partition any more in the epoch for which it was started.
+/// The running coordinators. Each starts on its first request, or eagerly if its log has records, and stops when this
+/// broker no longer leads the partition in that leader epoch.
 pub(super) struct Coordinators<M: Machine> {
     cluster: Arc<Cluster>,
-    /// The name of their topic.
+    /// The name of the internal topic.
     topic: &'static str,
     start: Box<Start<M>>,
     running: DashMap<(Uuid, i32), Coordinator<M>>,
@@ -35,33 +35,29 @@ impl<M: Machine> Coordinators<M> {
         Coordinators { cluster, topic, start: Box::new(start), running: DashMap::new() }
     }
 
-    /// Their topic, if there is one.
+    /// Returns the internal topic if it exists.
     pub(super) fn existing_topic(&self) -> Option<Arc<Topic>> {
         self.cluster.image().topic(self.topic).map(Arc::clone)
     }
 
-    /// Their topic, created if there is none yet.
-    ///
-    /// # Errors
-    /// What creating it said.
+    /// Returns the internal topic, creating it if necessary.
     pub(super) async fn topic(&self) -> Result<Arc<Topic>, ErrorCode> {
         self.cluster.internal_topic(self.topic).await
     }
 
-    /// The broker that keeps `id`, which is of a group or of whatever else they coordinate. Creates their topic if there is
-    /// none yet.
+    /// Returns the broker that coordinates the group or transactional id. Creates the internal topic if necessary.
     ///
     /// # Errors
-    /// What creating the topic said, or `COORDINATOR_NOT_AVAILABLE`.
+    /// The topic creation error, or `COORDINATOR_NOT_AVAILABLE`.
     pub(super) async fn broker_of(&self, id: &str) -> Result<i32, ErrorCode> {
         let topic = self.topic().await?;
         leader_of(&topic, id).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
-    /// The partition of their topic that keeps `id`, if this broker leads it.
+    /// Returns the partition that stores `id`, if this broker leads it.
     ///
     /// # Errors
-    /// `NOT_COORDINATOR`, or `COORDINATOR_NOT_AVAILABLE` when its log is damaged.
+    /// `NOT_COORDINATOR`, or `COORDINATOR_NOT_AVAILABLE` if the log is corrupt.
     pub(super) fn partition_of(&self, topic: &Topic, id: &str) -> Result<Arc<Partition>, ErrorCode> {
         self.led(topic, index_of(id, topic))
     }
@@ -74,7 +70,7 @@ impl<M: Machine> Coordinators<M> {
         self.on(topic, index_of(id, topic))
     }
 
-    /// The coordinator on a partition of their topic.
+    /// Returns the coordinator of partition `index`, starting it if necessary.
     ///
     /// # Errors
     /// As [`Coordinators::partition_of`].
@@ -93,7 +89,7 @@ impl<M: Machine> Coordinators<M> {
             }
             Entry::Vacant(vacant) => vacant.insert((self.start)(&self.cluster, led)).clone(),
         };
-        // If that was lost since the partition was found, whoever ended the others did not see this one.
+        // If leadership was lost after the lookup above, `follow` may have missed this coordinator.
         if self.leads(&self.cluster.image(), key, leader_epoch) {
             return Ok(coordinator);
         }
@@ -101,7 +97,7 @@ impl<M: Machine> Coordinators<M> {
         Err(ErrorCode::NOT_COORDINATOR)
     }
 
-    /// Submits a request to every coordinator of this broker that runs or has anything in its log.
+    /// Submits a request to every local coordinator that is running or has a non-empty log.
     pub(super) async fn submit_to_all(&self, request: impl Fn() -> M::Request) -> Vec<Awaited<M::Response>> {
         let mut answers = Vec::new();
         for coordinator in self.start_existing() {
@@ -110,9 +106,9 @@ impl<M: Machine> Coordinators<M> {
         answers
     }
 
-    /// Ends those whose partition this broker does not lead any more in their epoch, and starts those whose log has
-    /// records. Requests see `image` already. False when that has to be tried again: the image says that this broker leads,
-    /// and its lease does not yet.
+    /// Stops coordinators whose leader epoch has ended and starts those with a non-empty log. `image` must already be
+    /// visible to requests. Returns false if the caller must retry because the image makes this broker leader but it
+    /// has no lease yet.
     pub(super) fn follow(&self, image: &Image) -> bool {
         let running: Vec<_> = self.running.iter().map(|one| (*one.key(), one.term.leader_epoch)).collect();
         for (key, leader_epoch) in running {
@@ -142,7 +138,7 @@ impl<M: Machine> Coordinators<M> {
         partition.is_some_and(|now| (now.leader, now.leader_epoch) == (self.cluster.node_id(), leader_epoch))
     }
 
-    /// Ends the coordinator on a partition, unless it is of a later epoch.
+    /// Stops a partition's coordinator unless it belongs to a later epoch.
     fn end(&self, key: (Uuid, i32), leader_epoch: i32) {
         let ended = self.running.remove_if(&key, |_, running| running.term.leader_epoch <= leader_epoch);
         if let Some((_, coordinator)) = ended {
@@ -150,14 +146,15 @@ impl<M: Machine> Coordinators<M> {
         }
     }
 
-    /// Starts those whose log has records, so that their deadlines run without anybody asking. Answers all that run.
+    /// Starts coordinators with a non-empty log, so that their timers run without any request. Returns all running
+    /// coordinators.
     pub(super) fn start_existing(&self) -> Vec<Coordinator<M>> {
         let Some(topic) = self.existing_topic() else { return Vec::new() };
         let exists = |index: &i32| {
             self.running.contains_key(&(topic.id, *index))
                 || self.led(&topic, *index).is_ok_and(|partition| partition.log_end_offset() > 0)
         };
-        // An error is a damaged log, which was logged; requests for what it keeps get the code.
+        // An error means a corrupt log, which is already logged. Requests for that partition get the error code.
         let start = |index| self.on(&topic, index).ok();
         (0..topic.partition_count()).filter(exists).filter_map(start).collect()
     }
@@ -170,8 +167,7 @@ impl<M: Machine> Coordinators<M> {
     }
 }
 
-/// What is inside an answer of the one kind that such a request gets. Another kind would be a mistake of ours, and is told
-/// as `UNKNOWN_SERVER_ERROR`.
+/// Unwraps the expected response variant. Any other variant is a bug and becomes `UNKNOWN_SERVER_ERROR`.
 macro_rules! expected {
     ($answer:expr, $kind:path) => {
         match $answer {
@@ -183,13 +179,13 @@ macro_rules! expected {
 }
 pub(crate) use expected;
 
-/// The broker that leads the partition which keeps `id`, if any does.
+/// The leader of the partition that stores `id`, if there is one.
 pub(super) fn leader_of(topic: &Topic, id: &str) -> Option<i32> {
     let leader = topic.partition(index_of(id, topic))?.leader;
     (leader != NO_LEADER).then_some(leader)
 }
 
-/// The partition that keeps a group or a transactional id.
+/// The index of the partition that stores a group or transactional id.
 pub(super) fn index_of(id: &str, topic: &Topic) -> i32 {
     partition_for_id(id, topic.partition_count())
 }

@@ -1,4 +1,4 @@
-//! The door to a running coordinator: how requests come in, and answers out.
+//! Handles for submitting requests to a running coordinator and awaiting the responses.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -10,24 +10,25 @@ use state::machine::Machine;
 use storage::{Applicant, TransactionCheck, TxnMarker};
 use tokio::sync::{Notify, mpsc, oneshot};
 
-/// What a coordinator is handed.
+/// A message in a coordinator's queue.
 pub(super) enum Submission<M: Machine> {
     Request(M::Request, oneshot::Sender<M::Response>),
     InTransaction(Box<InTransaction<M>>, oneshot::Sender<M::Response>),
     Marker(TxnMarker, oneshot::Sender<Result<(), ErrorCode>>),
 }
 
-/// A request whose records are part of a producer's transaction. The machine hears of it only if the log takes them.
+/// A request whose records belong to a producer's transaction. The state machine sees it only if the log will accept
+/// them.
 pub(crate) struct InTransaction<M: Machine> {
     pub(crate) request: M::Request,
     pub(crate) applicant: Applicant,
-    /// What the producer's coordinator was asked, and said yes to.
+    /// The result of verification with the transaction coordinator.
     pub(crate) check: TransactionCheck,
-    /// What is answered when the log does not take records of this transaction now.
+    /// Builds the response when the log rejects writes for this transaction.
     pub(crate) refused: Box<dyn FnOnce(ErrorCode) -> M::Response + Send>,
 }
 
-/// For how long a coordinator is the one: while its broker leads the partition in this epoch.
+/// A coordinator's lifetime: one leader epoch of its partition on this broker.
 pub(super) struct Term {
     pub(super) leader_epoch: i32,
     is_over: AtomicBool,
@@ -39,23 +40,23 @@ impl Term {
         Arc::new(Term { leader_epoch, is_over: AtomicBool::new(false), ended: Notify::new() })
     }
 
-    /// Another broker coordinates from now on, or this one anew.
+    /// Ends the term because the partition has a new leader or leader epoch.
     pub(super) fn end(&self) {
         self.is_over.store(true, Ordering::Release);
         self.ended.notify_one();
     }
 
-    /// Returns when it is over; for one who waits.
+    /// Resolves when the term ends. Supports a single waiter.
     pub(super) async fn ended(&self) {
         self.ended.notified().await;
     }
 }
 
-/// An answer on its way.
+/// A pending coordinator response.
 ///
-/// It fails when it cannot be known whether the request took effect, as after a lost connection: with `NOT_COORDINATOR`
-/// when the coordinator's term ended, and with `COORDINATOR_NOT_AVAILABLE` when it had to load again. Clients look the
-/// coordinator up again.
+/// It fails when the request's outcome is unknown, as after a lost connection: with `NOT_COORDINATOR` if the term
+/// ended, and with `COORDINATOR_NOT_AVAILABLE` if the coordinator had to reload. Clients then rediscover the
+/// coordinator.
 pub(crate) struct Awaited<R> {
     pub(super) receiver: oneshot::Receiver<R>,
     term: Arc<Term>,
@@ -73,7 +74,7 @@ impl<R> Future for Awaited<R> {
     }
 }
 
-/// A running coordinator: a door to its machine.
+/// A handle to a running coordinator.
 pub(crate) struct Coordinator<M: Machine> {
     pub(super) requests: mpsc::Sender<Submission<M>>,
     pub(super) term: Arc<Term>,
@@ -86,40 +87,41 @@ impl<M: Machine> Clone for Coordinator<M> {
 }
 
 impl<M: Machine> Coordinator<M> {
-    /// Hands a request to the machine; requests of one caller are handled in the order they were submitted.
+    /// Queues a request. One caller's requests are handled in submission order.
     pub(crate) async fn submit(&self, request: M::Request) -> Awaited<M::Response> {
         self.hand_over(|sender| Submission::Request(request, sender)).await
     }
 
-    /// The same for a request whose records are part of a transaction.
+    /// Queues a request whose records are part of a transaction.
     pub(crate) async fn submit_in_transaction(&self, asked: InTransaction<M>) -> Awaited<M::Response> {
         self.hand_over(|sender| Submission::InTransaction(Box::new(asked), sender)).await
     }
 
-    /// Ends a transaction in the coordinator's log, and tells the machine. It is answered when that is durable.
+    /// Appends a transaction marker to the coordinator's log and applies it. The response arrives once the marker is
+    /// durable.
     pub(crate) async fn submit_marker(&self, marker: TxnMarker) -> Awaited<Result<(), ErrorCode>> {
         self.hand_over(|sender| Submission::Marker(marker, sender)).await
     }
 
     async fn hand_over<R>(&self, submission: impl FnOnce(oneshot::Sender<R>) -> Submission<M>) -> Awaited<R> {
         let (sender, receiver) = oneshot::channel();
-        // A closed queue drops the sender, which is what the receiver reports.
+        // A closed queue drops the sender, which the receiver reports as an error.
         let _ = self.requests.send(submission(sender)).await;
         Awaited { receiver, term: Arc::clone(&self.term) }
     }
 
-    /// Whether it answers for this epoch of the partition's leadership. An older one does not, and one that ended neither.
+    /// Whether the coordinator is still running and is not older than `leader_epoch`.
     pub(super) fn serves(&self, leader_epoch: i32) -> bool {
         self.term.leader_epoch >= leader_epoch && !self.requests.is_closed()
     }
 
-    /// A door that does not keep it running.
+    /// Returns a handle that does not keep the coordinator running.
     pub(super) fn downgrade(&self) -> WeakCoordinator<M> {
         WeakCoordinator { requests: self.requests.downgrade(), term: Arc::clone(&self.term) }
     }
 }
 
-/// A door that does not keep the coordinator running: for whoever performs its effects.
+/// A handle that does not keep the coordinator running, for tasks that perform its effects.
 pub(crate) struct WeakCoordinator<M: Machine> {
     requests: mpsc::WeakSender<Submission<M>>,
     term: Arc<Term>,
@@ -138,7 +140,7 @@ impl<M: Machine> WeakCoordinator<M> {
     }
 }
 
-/// Held by whoever performs an effect, until the world is as the effect wants it: a machine is not replaced before that.
+/// A guard held until an effect completes. The state machine is not reloaded while any guard exists.
 #[derive(Clone)]
 pub(crate) struct Performing {
     pub(super) _held: mpsc::Sender<std::convert::Infallible>,

@@ -1,4 +1,4 @@
-//! What coordinators and partitions on this broker ask of those on others, in Kafka's own requests.
+//! Inter-broker transaction requests: WriteTxnMarkers and AddPartitionsToTxn.
 
 use std::sync::Arc;
 
@@ -17,8 +17,8 @@ use super::admission::{PartitionCodes, each_partition, for_each};
 use super::coordinators::leader_of;
 use crate::cluster::{Answers, Cluster};
 
-/// Has another broker write a marker to partitions that it leads. Answers what it said of each: nothing, when that is not
-/// known.
+/// Sends a marker to the leader of `partitions`. Returns each partition's error code, or an empty list if the outcome
+/// is unknown.
 pub(super) async fn send_markers(
     cluster: Arc<Cluster>,
     broker_id: i32,
@@ -54,7 +54,7 @@ pub(super) async fn send_markers(
     topics.flat_map(of_topic).collect()
 }
 
-/// Asks the coordinator of a transaction on another broker what [`super::Transactions::add_or_verify`] asks one here.
+/// The equivalent of [`super::Transactions::add_or_verify`] for a coordinator on another broker.
 pub(super) async fn add_or_verify(
     cluster: &Cluster,
     broker_id: i32,
@@ -89,7 +89,7 @@ pub(super) async fn add_or_verify(
     topics.flat_map(of_topic).collect()
 }
 
-/// Asks another broker for as long as it is the one to ask: one that is cut off would keep us waiting.
+/// Sends a request and abandons it once `is_right` turns false, so that a partitioned broker cannot block the caller.
 async fn send<R: Request>(
     cluster: &Cluster,
     (broker_id, answers): (i32, Answers),
@@ -107,6 +107,6 @@ async fn send<R: Request>(
             Err(ClientError::NoBroker { reason: "leadership moved to another broker".to_owned() })
         }
     };
-    // A broker that is gone is no news.
+    // An unreachable broker is routine, so log at debug level.
     answer.inspect_err(|error| debug!(broker_id, api = R::NAME, %error, "inter-broker request failed"))
 }

@@ -1,4 +1,4 @@
-//! The door to the group coordinators, on the partitions of `__consumer_offsets`.
+//! The entry point to the group coordinators, which run on the partitions of `__consumer_offsets`.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::cluster::Cluster;
 use crate::memory::StateKind;
 use crate::partition::Partition;
 
-/// How long the coordinators of groups took to load.
+/// Load times of group coordinators.
 pub(crate) static GROUP_LOADS: LoadTimes = LoadTimes::new();
 
 struct GroupRecords;
@@ -64,18 +64,18 @@ impl Groups {
         Arc::new(Groups { coordinators: Coordinators::new(cluster, OFFSETS_TOPIC, start) })
     }
 
-    /// The broker that keeps `group_id`. Creates the offsets topic if there is none yet.
+    /// Returns the broker that coordinates `group_id`. Creates the offsets topic if necessary.
     ///
     /// # Errors
-    /// What creating the topic said, or `COORDINATOR_NOT_AVAILABLE`.
+    /// The topic creation error, or `COORDINATOR_NOT_AVAILABLE`.
     pub(crate) async fn coordinator_of(&self, group_id: &str) -> Result<i32, ErrorCode> {
         self.coordinators.broker_of(group_id).await
     }
 
-    /// Submits a request about `group_id`.
+    /// Submits a request to the coordinator of `group_id`.
     ///
     /// # Errors
-    /// `NOT_COORDINATOR` and what [`Groups::coordinator_of`] says.
+    /// `NOT_COORDINATOR`, or as [`Groups::coordinator_of`].
     pub(crate) async fn submit(
         &self,
         group_id: &str,
@@ -98,7 +98,7 @@ impl Groups {
         Ok(self.coordinators.of(&topic, group_id)?.submit_in_transaction(asked).await)
     }
 
-    /// The partition that keeps `group_id`, here.
+    /// Returns the locally led partition that stores `group_id`.
     ///
     /// # Errors
     /// As [`Groups::submit`].
@@ -107,19 +107,20 @@ impl Groups {
         self.coordinators.partition_of(&topic, group_id)
     }
 
-    /// The partition of the offsets topic that keeps `group_id`, whoever leads it.
+    /// Returns the index of the offsets partition for `group_id`, regardless of its leader.
     ///
     /// # Errors
-    /// What creating the topic said.
+    /// The topic creation error.
     pub(crate) async fn partition_index_of(&self, group_id: &str) -> Result<i32, ErrorCode> {
         let topic = self.coordinators.topic().await?;
         Ok(index_of(group_id, &topic))
     }
 
-    /// Ends a producer's transaction in the partition `index` of the offsets topic. It is answered when that is durable.
+    /// Writes a transaction marker to partition `index` of the offsets topic. The response arrives once the marker is
+    /// durable.
     ///
     /// # Errors
-    /// `UNKNOWN_TOPIC_OR_PARTITION`, and as [`Groups::submit`].
+    /// `UNKNOWN_TOPIC_OR_PARTITION`, or as [`Groups::submit`].
     pub(super) async fn submit_marker(
         &self,
         index: i32,
@@ -130,19 +131,19 @@ impl Groups {
         Ok(self.coordinators.on(&topic, index)?.submit_marker(marker).await)
     }
 
-    /// Submits a request to every coordinator of this broker that knows anything.
+    /// Submits a request to every local coordinator that has state.
     pub(crate) async fn submit_to_all(&self, request: impl Fn() -> GroupRequest) -> Vec<Awaited<GroupResponse>> {
         self.coordinators.submit_to_all(request).await
     }
 
-    /// Starts the coordinators whose log has records, so that deadlines (offset retention, session time-outs of
-    /// members that were alive before a restart) run without anybody asking.
+    /// Starts coordinators with a non-empty log, so that offset retention and the session timeouts of restored members
+    /// run without any request.
     pub(crate) fn start_existing(&self) {
         self.coordinators.start_existing();
     }
 
-    /// Coordinates what this broker leads now, and nothing else. Requests see `image` already. False when that has to be
-    /// tried again.
+    /// Starts and stops coordinators to match the leadership in `image`, which must already be visible to requests.
+    /// Returns false if the caller must retry.
     pub(super) fn follow(&self, image: &Image) -> bool {
         self.coordinators.follow(image)
     }
@@ -152,7 +153,7 @@ impl Groups {
         self.coordinators.running_count()
     }
 
-    /// Topics are gone, whoever deleted them: their offsets are forgotten. Waits for nobody.
+    /// Removes the committed offsets of deleted topics in the background.
     pub(super) fn forget_topics(&self, topics: &[(String, Uuid)]) {
         for coordinator in self.coordinators.start_existing() {
             let request = GroupRequest::TopicsDeleted(topics.to_vec());
@@ -160,10 +161,11 @@ impl Groups {
         }
     }
 
-    /// Topics are gone: their offsets are forgotten. Returns when every coordinator has been told.
+    /// Removes the committed offsets of deleted topics and waits for every coordinator.
     pub(crate) async fn topics_deleted(&self, topics: Vec<(String, Uuid)>) {
         for receiver in self.submit_to_all(|| GroupRequest::TopicsDeleted(topics.clone())).await {
-            // One that has to load again keeps them, as Apache Kafka's does, until they expire: nobody is told them.
+            // As in Kafka, a coordinator that has to reload keeps the offsets until they expire. They are never
+            // returned.
             let _ = receiver.await;
         }
     }
@@ -182,7 +184,7 @@ fn log_rebalance(event: &RebalanceEvent) {
     }
 }
 
-/// What a pattern in a subscription matches.
+/// Compiles a subscription's topic pattern.
 fn matcher(pattern: &str) -> Result<TopicMatcher, String> {
     let pattern = Pattern::new(pattern)?;
     Ok(Box::new(move |name| pattern.matches(name)))

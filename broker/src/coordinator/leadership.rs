@@ -1,4 +1,4 @@
-//! Coordinators begin and end as their broker comes to lead partitions, and loses them, whether or not anybody asks.
+//! Starts and stops coordinators as partition leadership changes, independently of requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use tokio::time::sleep;
 
 use super::{Groups, Transactions};
 
-/// Between two looks at what cannot be coordinated yet.
+/// The retry interval for coordinators that cannot start yet.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Follows the images that requests see. Runs until `stop` changes.
+/// Tracks the images visible to requests until `stop` changes.
 pub(crate) async fn follow_leadership(
     groups: Arc<Groups>,
     transactions: Arc<Transactions>,
@@ -22,7 +22,7 @@ pub(crate) async fn follow_leadership(
 ) {
     let mut image = Arc::clone(&images.borrow_and_update());
     loop {
-        // Both, whatever comes of the first.
+        // `&` does not short-circuit, so both calls run.
         let is_done = groups.follow(&image) & transactions.follow(&image);
         tokio::select! {
             changed = images.changed() => if changed.is_err() { return },
@@ -38,7 +38,7 @@ pub(crate) async fn follow_leadership(
     }
 }
 
-/// Topics of one image that a later one does not have, by name and id.
+/// The names and ids of the topics in `before` that are missing from `after`.
 fn deleted_topics(before: &Arc<Image>, after: &Arc<Image>) -> Vec<(String, Uuid)> {
     let deleted = |change| match change {
         Change::TopicDeleted(topic) => Some((topic.name.to_string(), topic.id)),

@@ -1,4 +1,4 @@
-//! Coordinators of a broker that runs, while images say that it leads, and that it does not.
+//! Tests a running broker's coordinators as images grant and revoke its leadership.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::config::{ConfigInput, ConfigSource};
 use crate::start::start;
 
 const GROUP: &str = "readers";
-/// Longer than anything takes here that is waited for.
+/// A generous timeout for every wait in these tests.
 const LONG: Duration = Duration::from_secs(20);
 
 fn commit(topic: &state::cluster::Topic) -> GroupRequest {
@@ -32,7 +32,7 @@ fn commit(topic: &state::cluster::Topic) -> GroupRequest {
     })
 }
 
-/// The cluster as it would be without this broker.
+/// The current image with this broker fenced.
 fn without(broker: &Arc<Broker>) -> Image {
     let mut image = Image::clone(&broker.image());
     let broker_id = broker.node_id();

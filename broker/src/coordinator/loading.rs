@@ -1,4 +1,4 @@
-//! Loading a coordinator: its machine is told everything that its log holds.
+//! Loads a coordinator by replaying its log into the state machine.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,12 +13,12 @@ use tracing::{debug, info};
 use crate::error::PartitionError;
 use crate::partition::Partition;
 
-/// How much of the log is read at a time, bytes.
+/// The size of each log read.
 const LOAD_BYTES: usize = 1 << 20;
-/// The records of one batch, uncompressed, bytes: far more than a coordinator ever writes.
+/// The limit on a batch's uncompressed size, far above what a coordinator writes.
 pub(super) const RECORDS_MAX_BYTES: usize = 64 << 20;
 
-/// How long loading took, over all coordinators of a kind.
+/// Load time statistics for all coordinators of one kind.
 #[derive(Debug)]
 pub(crate) struct LoadTimes {
     count: AtomicU64,
@@ -49,14 +49,15 @@ impl LoadTimes {
     }
 }
 
-/// How a machine's records stand in its log.
+/// Encodes and decodes a state machine's log records.
 pub(crate) trait RecordCodec<R>: Send + Sync + 'static {
-    /// Key and value; no value is a tombstone. `None` for a record that is not a key and value in the log.
+    /// Returns the key and value; a missing value is a tombstone. Returns `None` for a record that is not stored as a
+    /// key and value.
     fn encode(&self, record: &R) -> Option<(Bytes, Option<Bytes>)>;
-    /// `None` for a record that this release does not know; it is skipped. `producer` is the id and epoch of a batch
-    /// that is part of a transaction.
+    /// Returns `None` for a record unknown to this release, which is skipped. `producer` is the id and epoch of a
+    /// transactional batch.
     fn decode(&self, key: &[u8], value: Option<&[u8]>, producer: Option<(i64, i16)>) -> Option<R>;
-    /// What a marker in the log means to the machine, if anything.
+    /// The record to apply for a transaction marker, if any.
     fn transaction_end(&self, _producer_id: i64, _committed: bool) -> Option<R> {
         None
     }
@@ -65,17 +66,17 @@ pub(crate) trait RecordCodec<R>: Send + Sync + 'static {
 /// A load that takes this long delays clients noticeably.
 const SLOW_LOAD_MS: u64 = 100;
 
-/// What came of the log's records.
+/// Record counts of one load.
 #[derive(Default)]
 struct Loaded {
     applied: u64,
     skipped: u64,
 }
 
-/// Reads the log to its end.
+/// Replays the whole log into `machine`.
 ///
 /// # Errors
-/// The log's, or that it is damaged.
+/// Fails if the log is unreadable or corrupt.
 pub(super) async fn load<M: Machine, C: RecordCodec<M::Record>>(
     partition: &Arc<Partition>,
     codec: &C,
@@ -91,7 +92,7 @@ pub(super) async fn load<M: Machine, C: RecordCodec<M::Record>>(
             for batch in records::batches(chunk) {
                 let damaged = |reason: String| PartitionError::from(partition.log().damaged(offset, reason));
                 let batch = batch.map_err(|error| damaged(error.to_string()))?;
-                // What it says is about to be believed, and no client checks it after us.
+                // Verify the checksum here: unlike fetched data, no client checks it later.
                 if !batch.is_crc_valid() {
                     return Err(damaged("checksum mismatch".to_owned()));
                 }

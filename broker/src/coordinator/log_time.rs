@@ -1,41 +1,40 @@
-//! A coordinator's time stands still while its log waits for the disk.
+//! Pauses a coordinator's clock while its log waits for a slow flush.
 //!
-//! Members of a group who asked for something hear nothing until the log is durable, and most of them say nothing
-//! meanwhile: their silence is no sign that they are gone. So none of their time passes. A flush that takes no longer than
-//! usual stops nothing.
+//! Group members get no response until the log is durable, and most send nothing while they wait. Their sessions must
+//! not expire because of that. A flush of normal duration does not pause the clock.
 
 use state::machine::Now;
 
-/// How long a flush may take before time stands still: far more than usual, far less than any session.
+/// How long a flush may take before the clock pauses: far above a normal flush and far below any session timeout.
 const PATIENCE_MS: u64 = 1_000;
 
-/// How far a coordinator's time is behind the clock.
+/// Tracks how far a coordinator's clock lags the broker's clock.
 #[derive(Debug, Default)]
 pub(super) struct LogTime {
-    /// For how long it has stood still, over all flushes that are done.
+    /// The total paused time of completed flushes.
     stood_ms: u64,
-    /// Since when the flush of the oldest append is waited for, by the clock.
+    /// The broker time at which the wait for the oldest pending append began.
     waiting_since_ms: Option<u64>,
 }
 
 impl LogTime {
-    /// What the machine is told when the clock shows `now`.
+    /// Converts broker time to the state machine's time.
     pub(super) fn at(&self, now: Now) -> Now {
         let behind_ms = self.stood_ms + self.standing_ms(now.monotonic_ms);
         Now { monotonic_ms: now.monotonic_ms.saturating_sub(behind_ms), ..now }
     }
 
-    /// When the clock will show a moment of the machine's time. `None` while time stands still.
+    /// Converts the state machine's time to broker time. Returns `None` while the clock is paused.
     pub(super) fn clock_ms(&self, monotonic_ms: u64, now: Now) -> Option<u64> {
         (self.standing_ms(now.monotonic_ms) == 0).then(|| monotonic_ms.saturating_add(self.stood_ms))
     }
 
-    /// Something was appended, beginning at `now`.
+    /// Records an append that started at `now`.
     pub(super) fn appended(&mut self, now: Now) {
         self.waiting_since_ms.get_or_insert(now.monotonic_ms);
     }
 
-    /// The oldest append is durable.
+    /// Records that the oldest append became durable.
     pub(super) fn flushed(&mut self, now: Now, others_wait: bool) {
         self.stood_ms += self.standing_ms(now.monotonic_ms);
         self.waiting_since_ms = others_wait.then_some(now.monotonic_ms);

@@ -1,4 +1,4 @@
-//! Writing markers: telling partitions how a transaction ended.
+//! Writes transaction markers to partitions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,22 +17,23 @@ use super::transaction::Transactions;
 use crate::error::{AppendRefusal, append_failure};
 use crate::partition::{Durable, append_markers};
 
-/// How long a partition that cannot commit is waited for. Whoever asks tries again: one that is told nothing for longer
-/// gives up the connection, with all that others wait for there.
+/// How long to wait for a marker to commit; the caller retries. After a longer wait, a remote caller would close the
+/// connection and fail all other requests on it.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// What became of one marker, by topic and partition.
+/// The topic, partition and result of one marker.
 type Told = (String, i32, MarkerResult);
 
 impl Transactions {
-    /// Tells partitions how a transaction ended, whoever leads them. Whoever is not in the answer may not know.
+    /// Writes a marker to each partition, local or remote. A partition missing from the result may not have received
+    /// it.
     pub(super) async fn tell_partitions(&self, marker: TxnMarker, partitions: &Partitions) -> Vec<Told> {
         let image = self.cluster.image();
         let (mut told, mut by_leader) = (Vec::new(), BTreeMap::<i32, Partitions>::new());
         for (topic, index) in each_partition(partitions) {
             match image.topic(topic).and_then(|topic| topic.partition(index)).map(|partition| partition.leader) {
                 None => told.push((topic.to_owned(), index, MarkerResult::PartitionDeleted)),
-                // It is told when it has one.
+                // Retried once the partition has a leader.
                 Some(NO_LEADER) => {}
                 Some(leader) => {
                     by_leader.entry(leader).or_default().entry(topic.to_owned()).or_default().insert(index);
@@ -46,23 +47,24 @@ impl Transactions {
         let elsewhere: Vec<_> = by_leader.into_iter().map(send).collect();
         told.extend(self.write_markers(marker, &here).await.into_iter().map(|(topic, index, code)| {
             let result = match code {
-                // The cluster's own metadata was asked, here and now.
+                // This came from the current local metadata, so the partition is really gone.
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => MarkerResult::PartitionDeleted,
                 code => MarkerResult::Answered(code),
             };
             (topic, index, result)
         }));
         for answer in elsewhere {
-            // A panic in it was reported by the panic hook already.
+            // The panic hook has already reported any panic.
             let written = answer.await.unwrap_or_default();
             told.extend(written.into_iter().map(|(topic, index, code)| (topic, index, MarkerResult::Answered(code))));
         }
         told
     }
 
-    /// Writes a marker to each partition, all of which this broker leads, and answers when all that could be written are
-    /// durable: by topic and partition. `UNKNOWN_TOPIC_OR_PARTITION` is one that the cluster does not have;
-    /// `REQUEST_TIMED_OUT` is said of all when one of them cannot commit.
+    /// Writes a marker to locally led partitions and waits until the written markers are durable.
+    ///
+    /// Returns an error code per partition: `UNKNOWN_TOPIC_OR_PARTITION` if it does not exist, and `REQUEST_TIMED_OUT`
+    /// for all partitions if any of them cannot commit.
     pub(crate) async fn write_markers(
         &self,
         marker: TxnMarker,
@@ -79,7 +81,7 @@ impl Transactions {
         let (mut logs, mut places, mut of_groups) = (Vec::new(), Vec::new(), Vec::new());
         for (topic, index) in each_partition(partitions).map(|(topic, index)| (topic.to_owned(), index)) {
             if topic == OFFSETS_TOPIC {
-                // The group coordinator is the only one to write there: offsets count when it has seen the marker.
+                // The group coordinator is the log's only writer, and offsets take effect when it applies the marker.
                 match self.groups.submit_marker(index, marker).await {
                     Ok(answer) => of_groups.push((index, answer)),
                     Err(code) => drop(outcomes.insert((topic, index), code)),
@@ -117,7 +119,7 @@ async fn durability(durable: oneshot::Receiver<Durable>) -> ErrorCode {
     match durable.await {
         Ok(Ok(())) => ErrorCode::NONE,
         Ok(Err(code)) => code,
-        // The partition was dropped under us: deleted, or the broker stops.
+        // The partition was dropped: it was deleted, or the broker is stopping.
         Err(_) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
     }
 }

@@ -1,7 +1,7 @@
-//! Coordinators: machines of `state/`, driven by one shell, on partitions of internal topics.
+//! Runs the coordinator state machines of the `state` crate on partitions of internal topics.
 //!
-//! `runtime.rs` is the shell and `door.rs` the way into it, `coordinators.rs` starts and ends those of one kind as this broker
-//! leads their partitions; the rest of the broker comes by way of `group.rs` and `transaction.rs`.
+//! `runtime.rs` drives a state machine and `door.rs` provides its handles. `coordinators.rs` starts and stops
+//! coordinators as leadership changes. The rest of the broker uses `group.rs` and `transaction.rs`.
 
 mod admission;
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! The one shell that drives every coordinator machine.
+//! The runtime that drives every coordinator state machine.
 //!
-//! It gives the machine the time and the requests, appends the records it decided, applies them, and lets each reply
-//! leave, and each effect begin, when what it depends on is committed. If an append fails, the machine is dropped and
-//! loaded again from the log: there is no second way to get the state right. If another broker leads, it just ends.
+//! It passes time and requests to the machine, then applies and appends the resulting records. Replies and effects are
+//! released once the records they depend on are committed. If an append fails, the machine is dropped and reloaded
+//! from the log, which is the only recovery path. If leadership moves, the coordinator stops.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -24,20 +24,20 @@ use crate::error::{AppendRefusal, PartitionError, append_failure};
 use crate::memory::StateAccount;
 use crate::partition::{Durable, Partition};
 
-/// Requests that may queue for one coordinator; more wait in their connections.
+/// The capacity of a coordinator's queue. Further requests wait in their connections.
 const QUEUE_MAX: usize = 256;
-/// Requests handled before the records they caused are appended together.
+/// The maximum number of requests whose records are appended together.
 const BATCH_MAX: usize = 64;
-/// Records gathered before they are appended, bytes.
+/// The size of buffered records that triggers an append.
 const BATCH_BYTES: usize = 256 * 1024;
-/// What a record takes in a batch beside its key and value, at most, bytes.
+/// An upper bound on a record's overhead beyond its key and value.
 const FRAME_BYTES: usize = 32;
-/// The header of a batch, at most, bytes.
+/// An upper bound on the size of a batch header.
 const HEADER_BYTES: usize = 128;
-/// Between two attempts to load a log that cannot be read or written.
+/// The backoff before reloading after a read or write failure.
 const RELOAD_PAUSE: Duration = Duration::from_secs(1);
 
-/// A partition that keeps what a coordinator knows, and the epoch in which this broker leads it.
+/// A coordinator's partition and the epoch in which this broker leads it.
 pub(crate) struct Led {
     pub(crate) partition: Arc<Partition>,
     pub(crate) leader_epoch: i32,
@@ -46,7 +46,7 @@ pub(crate) struct Led {
 }
 
 impl Led {
-    /// In the epoch of the moment.
+    /// Uses the partition's current leader epoch.
     pub(crate) fn now(partition: Arc<Partition>) -> Led {
         Led { leader_epoch: partition.leader_epoch(), partition, account: None }
     }
@@ -56,11 +56,11 @@ impl Led {
     }
 }
 
-/// Starts a coordinator on a partition, whose log holds its records. It ends when every [`Coordinator`] is dropped, when its
-/// broker does not lead the partition in this epoch any more, and when the log is closed.
+/// Starts a coordinator backed by the partition's log. It stops when every [`Coordinator`] is dropped, the leader
+/// epoch ends, or the log is closed.
 ///
-/// `make` gives a fresh machine, and `loaded` is told when it has seen the whole log, and how long that took. `perform`
-/// starts an effect and does not wait for it.
+/// `make` creates an empty state machine. `loaded` is called with the load time after the log is replayed. `perform`
+/// starts an effect without waiting for it.
 pub(crate) fn spawn<M, C>(
     led: Led,
     clock: Clock,
@@ -89,11 +89,11 @@ where
                 let begun = tokio::time::Instant::now();
                 if let Err(error) = load(&led.partition, &codec, &mut machine).await {
                     if matches!(error, PartitionError::Closed) {
-                        // Its topic was deleted, or the broker stops: nobody opens this log again.
+                        // The topic was deleted or the broker is stopping, so the log will not reopen.
                         return;
                     }
                     error!(partition = %led.partition, %error, "coordinator failed to load its log; retrying");
-                    // Whoever waits is told now (their receivers fail) instead of when their clients lose patience.
+                    // Fail queued requests now instead of letting their clients time out.
                     while requests.try_recv().is_ok() {}
                     if requests.is_closed() {
                         return;
@@ -109,7 +109,7 @@ where
                     Ended::AppendFailed(error) => {
                         warn!(partition = %led.partition, %error, "coordinator append failed; reloading");
                         drop(performing);
-                        // Nobody sends; it ends when the last one has let go.
+                        // Nothing is sent on this channel; `recv` returns when the last guard is dropped.
                         performed.recv().await;
                         tokio::time::sleep(RELOAD_PAUSE).await;
                     }
@@ -117,7 +117,7 @@ where
                 }
             }
         };
-        // Whoever still waits for an answer hears that the term is over when the work is dropped.
+        // Dropping `work` fails all pending responses.
         tokio::select! {
             () = work => {}
             () = term.ended() => {}
@@ -129,17 +129,17 @@ where
     coordinator
 }
 
-/// Why a machine does not go on.
+/// Why a state machine stopped running.
 enum Ended {
     Stopped,
-    /// With the cause, for the log.
+    /// Carries the cause, for logging.
     AppendFailed(String),
-    /// Another broker leads, or this one in another epoch.
+    /// The partition has another leader or a new leader epoch.
     Deposed,
 }
 
 impl Ended {
-    /// What follows when the log did not take records.
+    /// Classifies a rejected append.
     fn by_refusal(error: &AppendError) -> Ended {
         match error {
             AppendError::Closed => Ended::Stopped,
@@ -148,7 +148,7 @@ impl Ended {
         }
     }
 
-    /// What follows when it took them, and they do not count.
+    /// Classifies an append that was accepted but not committed.
     fn by_loss(durable: &Result<Durable, oneshot::error::RecvError>) -> Ended {
         match durable {
             Ok(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)) => Ended::Deposed,
@@ -158,15 +158,15 @@ impl Ended {
     }
 }
 
-/// Whether the machine goes on.
+/// `Ok` while the state machine can continue.
 type GoesOn = Result<(), Ended>;
 
-/// What waits for one append to be durable.
+/// The replies and effects waiting for one append to become durable.
 struct Committing<M: Machine> {
     durable: oneshot::Receiver<Durable>,
     replies: Vec<(oneshot::Sender<M::Response>, M::Response)>,
     effects: Vec<M::Effect>,
-    /// Whoever had a marker written by it.
+    /// The requester to notify if this append wrote a marker.
     marker: Option<oneshot::Sender<Result<(), ErrorCode>>>,
 }
 
@@ -181,17 +181,17 @@ struct Shell<'a, M: Machine, C> {
     codec: &'a C,
     machine: M,
     perform: &'a (dyn Fn(M::Effect) + Send + Sync),
-    /// Who waits for which number. As many as requests the machine holds.
+    /// The response channel of each request that the state machine has not answered yet.
     waiting: HashMap<ReplyTo, oneshot::Sender<M::Response>>,
     next_reply_to: u64,
     committing: VecDeque<Committing<M>>,
-    /// Decided and applied, not yet appended.
+    /// Records that are applied but not yet appended.
     records: Vec<(Bytes, Option<Bytes>)>,
-    /// With what they take in a batch.
+    /// The size of `records`, including per-record overhead.
     record_bytes: usize,
-    /// Where those of the last call begin.
+    /// The index in `records` at which the last state machine call's output starts.
     last_call: usize,
-    /// In whose transaction these records are.
+    /// The transaction that `records` belong to.
     transaction: Option<(Applicant, TransactionCheck)>,
     replies: Vec<Reply<M::Response>>,
     effects: Vec<M::Effect>,
@@ -227,7 +227,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
             effects: Vec::new(),
         };
         shell.report_footprint();
-        // Nobody is told of what could still be lost.
+        // Hold replies until the loaded log is committed, because its tail could still be lost.
         if let Some(durable) = led.partition.until_committed(led.leader_epoch) {
             shell.time.appended(clock.now());
             shell.committing.push_back(Committing { durable, replies: Vec::new(), effects: Vec::new(), marker: None });
@@ -244,7 +244,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
         }
     }
 
-    /// Takes what comes next, and appends what it leads to.
+    /// Handles the next commit, requests or deadline, and appends the resulting records.
     async fn step(&mut self, queue: &mut mpsc::Receiver<Submission<M>>, received: &mut Vec<Submission<M>>) -> GoesOn {
         let now = self.clock.now();
         let deadline_ms = self.machine.next_deadline_ms().and_then(|at_ms| self.time.clock_ms(at_ms, now));
@@ -273,7 +273,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
                 self.handle(request, sender);
                 if self.record_bytes > BATCH_BYTES { self.append().await } else { Ok(()) }
             }
-            // What was decided before stands before it in the log.
+            // Append the buffered records first to preserve log order.
             Submission::InTransaction(asked, sender) => {
                 self.append().await?;
                 self.in_transaction(*asked, sender).await
@@ -285,15 +285,15 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
         }
     }
 
-    /// Nobody else writes to the log, so what it would take now it takes.
+    /// The coordinator is the log's only writer, so the verification result still holds at append time.
     async fn in_transaction(&mut self, asked: InTransaction<M>, sender: oneshot::Sender<M::Response>) -> GoesOn {
         let InTransaction { request, applicant, check, refused } = asked;
         let admitted = match (self.partition.begin_verification(applicant).await, check) {
             (Ok(Verification::Ongoing), _) => Ok(TransactionCheck::Ongoing),
             (Ok(Verification::Needed(_)), TransactionCheck::Off) => Ok(TransactionCheck::Off),
             (Ok(Verification::Needed(now)), TransactionCheck::Verified(then)) if now == then => Ok(check),
-            // A marker came since. Where each transaction has an epoch of its own it was the one before's, which ended
-            // while its coordinator was asked about this one; a late request is told of its epoch when it asks again.
+            // A marker was written since verification. With an epoch per transaction, it ended the previous
+            // transaction while this one was being verified. A stale request gets an epoch error when it retries.
             (Ok(Verification::Needed(_)), TransactionCheck::Verified(_)) if applicant.supports_epoch_bump => {
                 Err(ErrorCode::CONCURRENT_TRANSACTIONS)
             }
@@ -309,7 +309,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
                 appended
             }
             Err(code) => {
-                // Whoever asked may be gone.
+                // The requester may be gone.
                 let _ = sender.send(refused(code));
                 Ok(())
             }
@@ -318,7 +318,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
 
     async fn marker(&mut self, marker: TxnMarker, sender: oneshot::Sender<Result<(), ErrorCode>>) -> GoesOn {
         if let Err(code) = self.partition.check_acks_all() {
-            // It could not be committed now, and is ordered again.
+            // The marker cannot be committed now; the transaction coordinator retries.
             let _ = sender.send(Err(code));
             return Ok(());
         }
@@ -344,7 +344,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
         }
     }
 
-    /// Notes why the machine does not go on, before those who wait are let go: they hear whether another one coordinates.
+    /// Ends the term, if deposed, before pending responses are dropped, so that they fail with the right error code.
     fn ends(&self, ended: Ended) -> Ended {
         if matches!(ended, Ended::Deposed) {
             self.term.end();
@@ -389,7 +389,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
         self.effects.extend(output.effects);
     }
 
-    /// Appends what was decided and sorts the replies.
+    /// Appends the buffered records, and sends or defers each reply.
     async fn append(&mut self) -> GoesOn {
         let effects = std::mem::take(&mut self.effects);
         let mut parked = Vec::new();
@@ -411,7 +411,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
                 let nothing = (Vec::new(), Vec::new());
                 self.committing.push_back(Committing { durable, replies: nothing.0, effects: nothing.1, marker: None });
             }
-            // Whoever waits, waits for the last of them.
+            // Replies and effects wait for the last batch.
             if let Some(last) = self.committing.back_mut() {
                 (last.replies, last.effects) = (parked, effects);
             }
@@ -424,13 +424,13 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
         Ok(())
     }
 
-    /// What is to be appended, in one batch if the log takes it. If not, that of the last call is a batch of its own; and
-    /// if that is too large it is cut, which is never so of records that are nothing without each other.
+    /// Returns the buffered records as one batch if they fit. Otherwise the last call's records get their own batch,
+    /// which is split further if still too large. Records that must be atomic are never that large.
     fn batches(&mut self) -> Vec<Vec<(Bytes, Option<Bytes>)>> {
         let mut earlier = std::mem::take(&mut self.records);
         let (bytes, last_call) = (std::mem::take(&mut self.record_bytes), std::mem::take(&mut self.last_call));
         let segment_bytes = usize::try_from(self.partition.log().config().segment_bytes).unwrap_or(usize::MAX);
-        // What is loaded again is not unpacked beyond another limit.
+        // Batches must also stay within the size limit applied at load time.
         let limit = segment_bytes.min(RECORDS_MAX_BYTES / 2).saturating_sub(HEADER_BYTES);
         if bytes <= limit {
             return vec![earlier];
@@ -467,13 +467,13 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
 
     fn release(&self, replies: Vec<(oneshot::Sender<M::Response>, M::Response)>, effects: Vec<M::Effect>) {
         for (sender, response) in replies {
-            // Whoever asked may be gone.
+            // The requester may be gone.
             let _ = sender.send(response);
         }
         effects.into_iter().for_each(self.perform);
     }
 
-    /// The oldest append ended.
+    /// Handles the completion of the oldest pending append.
     fn committed(&mut self, durable: Result<Durable, oneshot::error::RecvError>) -> GoesOn {
         let Some(done) = self.committing.pop_front() else { return Ok(()) };
         self.time.flushed(self.clock.now(), !self.committing.is_empty());
@@ -488,7 +488,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
     }
 }
 
-/// What a record takes in a batch.
+/// An upper bound on a record's size in a batch.
 fn size_bytes(key: &Bytes, value: Option<&Bytes>) -> usize {
     key.len() + value.map_or(0, Bytes::len) + FRAME_BYTES
 }

@@ -1,4 +1,4 @@
-//! The shell around a machine that adds: what is told when, and what is found again.
+//! Tests reply ordering and recovery in the coordinator runtime, using a state machine that sums numbers.
 
 use super::*;
 use crate::partition::rig::{DEADLINE, Flushes, Rig};
@@ -6,10 +6,10 @@ use state::machine::Now;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;
 
-/// So many are that many records.
+/// A request for this value produces this many records.
 const MANY: u64 = 1_000;
 
-/// Adds up what it is given and answers with the sum; a zero changes nothing and is answered at once.
+/// Adds each request to a sum and returns the sum. Zero changes nothing and is answered immediately.
 #[derive(Default)]
 struct Sum(u64);
 
@@ -87,7 +87,7 @@ async fn an_effect_begins_when_the_disk_has_what_led_to_it() {
     let coordinator = start_with(&rig, move |effect| begun.send(effect).unwrap());
     rig.disk.flushes(Flushes::Wait);
     let decided = coordinator.submit(3).await;
-    // Handled after it, and its own effect, though nothing is logged for it, comes after it too.
+    // This request is handled second, so its effect also comes second, although it writes no record.
     assert_eq!(ask(&coordinator, 0).await, Ok(3));
     tokio::task::block_in_place(|| rig.disk.until_one_waits());
     assert!(effects.try_recv().is_err(), "begun before the disk had it");
@@ -104,7 +104,7 @@ async fn what_was_logged_is_loaded_before_the_first_answer() {
     for number in 1..=50 {
         ask(&first, number).await.unwrap();
     }
-    // Its records are the log's, whoever asks first.
+    // A new coordinator recovers the sum from the log.
     assert_eq!(ask(&start(&rig), 0).await, Ok(50 * 51 / 2));
 }
 
@@ -115,12 +115,12 @@ async fn damage_is_not_believed() {
     let file = rig.log_file();
     let whole = std::fs::read(&file).unwrap();
     let mut damaged = whole.clone();
-    // The last byte of the key, behind which a record without a value has two more.
+    // Corrupt the key's last byte. In a record without a value, two more bytes follow it.
     damaged[whole.len() - 3] ^= 4;
     std::fs::write(&file, damaged).unwrap();
     let coordinator = start(&rig);
     assert!(ask(&coordinator, 0).await.is_err());
-    // It goes on by itself when the file is repaired.
+    // The coordinator recovers by itself once the file is repaired.
     std::fs::write(&file, whole).unwrap();
     let deadline = std::time::Instant::now() + DEADLINE;
     while ask(&coordinator, 0).await != Ok(3) {
@@ -194,11 +194,11 @@ async fn a_decision_that_the_disk_refused_is_not_told() {
     assert!(ask(&coordinator, 3).await.is_err(), "told, and the disk does not have it");
 }
 
-/// How long a session is, and a little more than that.
+/// The session timeout. `LONGER` slightly exceeds it.
 const SESSION_MS: u64 = 2_000;
 const LONGER: Duration = Duration::from_millis(SESSION_MS + 200);
 
-/// A member that is in from the moment it asks, and is taken for dead after a session.
+/// Models a member that joins on its first request and expires after the session timeout.
 #[derive(Default)]
 struct Session {
     until_ms: Option<u64>,

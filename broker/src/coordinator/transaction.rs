@@ -1,5 +1,5 @@
-//! The door to the transaction coordinators, on the partitions of `__transaction_state`, and who does in the world what
-//! they want done.
+//! The entry point to the transaction coordinators, which run on the partitions of `__transaction_state`. Also
+//! performs their effects: writing markers and allocating producer ids.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -26,10 +26,10 @@ use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::memory::StateKind;
 
-/// How long the coordinators of transactions took to load.
+/// Load times of transaction coordinators.
 pub(crate) static TRANSACTION_LOADS: LoadTimes = LoadTimes::new();
 
-/// Counts the machines of this process, so that an order to write markers names the one it comes from.
+/// Numbers the state machines of this process, so that a marker write identifies the instance that requested it.
 static LOADS: AtomicU64 = AtomicU64::new(0);
 
 type Door = WeakCoordinator<TransactionCoordinator>;
@@ -46,19 +46,20 @@ impl RecordCodec<TransactionRecord> for TransactionRecords {
     }
 }
 
-/// The transaction coordinators of this broker, and what they reach: every partition, and the group coordinators.
+/// This broker's transaction coordinators, with access to the partitions and group coordinators that receive their
+/// markers.
 pub(crate) struct Transactions {
     pub(super) cluster: Arc<Cluster>,
     pub(super) groups: Arc<Groups>,
     coordinators: Coordinators<TransactionCoordinator>,
-    /// Told when all partitions of some transaction know how it ended.
+    /// Notified when a transaction's markers have been written.
     ended: Notify,
 }
 
 impl Transactions {
     pub(crate) fn new(cluster: Arc<Cluster>, groups: Arc<Groups>, clock: Clock) -> Arc<Transactions> {
         Arc::new_cyclic(|own: &Weak<Transactions>| {
-            // They are owned from here, and do not own it.
+            // A weak reference, because `Transactions` owns the coordinators.
             let own = own.clone();
             let start = move |cluster: &Cluster, led| start(cluster, led, clock, own.clone());
             let coordinators = Coordinators::new(Arc::clone(&cluster), TRANSACTIONS_TOPIC, start);
@@ -66,25 +67,25 @@ impl Transactions {
         })
     }
 
-    /// The broker that keeps `transactional_id`. Creates the topic of transactions if there is none yet.
+    /// Returns the broker that coordinates `transactional_id`. Creates the transaction state topic if necessary.
     ///
     /// # Errors
-    /// What creating the topic said, or `COORDINATOR_NOT_AVAILABLE`.
+    /// The topic creation error, or `COORDINATOR_NOT_AVAILABLE`.
     pub(crate) async fn coordinator_of(&self, transactional_id: &str) -> Result<i32, ErrorCode> {
         self.coordinators.broker_of(transactional_id).await
     }
 
-    /// The other broker that keeps `transactional_id`, if one does.
+    /// Returns the coordinator of `transactional_id` if it is another broker.
     pub(super) fn coordinator_elsewhere(&self, transactional_id: &str) -> Option<i32> {
         let leader = leader_of(&*self.coordinators.existing_topic()?, transactional_id);
         leader.filter(|leader| *leader != self.cluster.node_id())
     }
 
-    /// The answer to a request about `transactional_id`.
+    /// Sends a request to the local coordinator of `transactional_id` and awaits the response.
     ///
     /// # Errors
-    /// `NOT_COORDINATOR` when another broker keeps it, and `COORDINATOR_NOT_AVAILABLE`, also before there is a topic of
-    /// transactions: it comes with the first FindCoordinator, and without it there is no transaction.
+    /// `NOT_COORDINATOR` if another broker coordinates it, or `COORDINATOR_NOT_AVAILABLE`. The latter is also returned
+    /// until the first FindCoordinator has created the transaction state topic.
     pub(crate) async fn ask(
         &self,
         transactional_id: &str,
@@ -94,10 +95,10 @@ impl Transactions {
         self.coordinators.of(&topic, transactional_id)?.submit(request).await.await
     }
 
-    /// The answer to a request that may need a producer id which nobody has.
+    /// Like `ask`, but retries with a fresh producer id if the coordinator needs one.
     ///
     /// # Errors
-    /// As [`Transactions::ask`], and what giving an id said.
+    /// As [`Transactions::ask`], or the id allocation error.
     pub(crate) async fn ask_with_id(
         &self,
         transactional_id: &str,
@@ -112,7 +113,7 @@ impl Transactions {
         }
     }
 
-    /// Submits a request to every coordinator of this broker that knows anything.
+    /// Submits a request to every local coordinator that has state.
     pub(crate) async fn submit_to_all(
         &self,
         request: impl Fn() -> TransactionRequest,
@@ -120,20 +121,20 @@ impl Transactions {
         self.coordinators.submit_to_all(request).await
     }
 
-    /// Starts the coordinators whose log has records, so that transactions which a crash left open or half told end
-    /// without anybody asking.
+    /// Starts coordinators with a non-empty log, so that transactions left open or partly completed by a crash finish
+    /// without any request.
     pub(crate) fn start_existing(&self) {
         self.coordinators.start_existing();
     }
 
-    /// Coordinates what this broker leads now, and nothing else. Requests see `image` already. False when that has to be
-    /// tried again.
+    /// Starts and stops coordinators to match the leadership in `image`, which must already be visible to requests.
+    /// Returns false if the caller must retry.
     pub(super) fn follow(&self, image: &Image) -> bool {
         self.coordinators.follow(image)
     }
 
-    /// Makes the attempt again each time that some transaction is over, and after each backoff, while one that is just
-    /// ending is in the way. When patience is at its end, the last answer stands.
+    /// Retries `attempt` while a completing transaction blocks it, after each backoff and whenever any transaction
+    /// completes. Returns the last result once the `patience` timeout expires.
     pub(crate) async fn until_out_of_the_way<T, F: Future<Output = T>>(
         &self,
         (backoff, patience): (Duration, Duration),
@@ -142,7 +143,7 @@ impl Transactions {
     ) -> T {
         let deadline = Instant::now() + patience;
         loop {
-            // Before asking, so that no end is missed.
+            // Register before the attempt, so that no notification is missed.
             let ended = self.ended.notified();
             tokio::pin!(ended);
             let _ = ended.as_mut().enable();
@@ -151,7 +152,7 @@ impl Transactions {
             if left == Duration::ZERO || !is_in_the_way(&answer) {
                 return answer;
             }
-            // Whether it was this one that ended shows when it is tried again.
+            // The notification may be for another transaction; the retry will show.
             let _ = timeout(backoff.min(left), ended).await;
         }
     }
@@ -182,7 +183,7 @@ fn start(
     )
 }
 
-/// Starts what a coordinator wants done. At most one order to write markers is under way for each open transaction.
+/// Starts an effect. Each open transaction has at most one marker write in flight.
 fn perform(transactions: &Weak<Transactions>, effect: TransactionEffect, door: &Door, performing: Performing) {
     let Some(transactions) = transactions.upgrade() else { return };
     let door = door.clone();
@@ -199,7 +200,7 @@ fn perform(transactions: &Weak<Transactions>, effect: TransactionEffect, door: &
     }
 }
 
-/// Tells the partitions of a transaction how it ended, and the coordinator what became of that.
+/// Writes a transaction's markers and reports the results to the coordinator.
 async fn tell(transactions: Arc<Transactions>, order: Markers, door: Door, performing: Performing) {
     let marker = TxnMarker {
         producer_id: order.producer_id,
@@ -209,16 +210,16 @@ async fn tell(transactions: Arc<Transactions>, order: Markers, door: Door, perfo
         transaction_version: i8::try_from(order.transaction_version.0).unwrap_or(i8::MAX),
     };
     let results = transactions.tell_partitions(marker, &order.partitions).await;
-    // From here on nothing is written for it any more.
+    // The effect writes nothing after this point.
     drop(performing);
     let (transactional_id, attempt) = (order.transactional_id, order.attempt);
     submit(&door, TransactionRequest::MarkersWritten(MarkersWritten { transactional_id, attempt, results })).await;
     transactions.ended.notify_waiters();
 }
 
-/// Returns when the coordinator has taken it, or is gone.
+/// Returns once the coordinator has handled the request or stopped.
 async fn submit(door: &Door, request: TransactionRequest) {
     let Some(coordinator) = door.upgrade() else { return };
-    // One that loads again finds in its log what it has to ask for.
+    // On failure the coordinator reloads and derives the outstanding work from its log.
     let _ = coordinator.submit(request).await.await;
 }

@@ -1,4 +1,4 @@
-//! What a coordinator's machine decides in somebody's transaction: with it, and only then, it counts.
+//! Tests that a coordinator's transactional records take effect if and only if the transaction commits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::partition::rig::{DEADLINE, Flushes, Rig};
 const PRODUCER: i64 = 7;
 const EPOCH: i16 = 3;
 
-/// A sum, and what transactions would add to it.
+/// A committed sum, and the pending additions of open transactions.
 #[derive(Default)]
 struct Account {
     sum: u64,
@@ -33,14 +33,14 @@ enum Entry {
     End(i64, bool),
 }
 
-/// Zero asks only.
+/// A request to add `number`. Zero only queries.
 #[derive(Clone, Copy)]
 struct Ask {
     number: u64,
     producer: Option<i64>,
 }
 
-/// The sum, and what is pending; or why not.
+/// The committed and pending sums, or an error.
 type Told = Result<(u64, u64), ErrorCode>;
 
 impl Machine for Account {
@@ -108,7 +108,7 @@ async fn told<T>(answer: Awaited<T>) -> T {
     timeout(DEADLINE, answer).await.unwrap().unwrap()
 }
 
-/// Sum and pending, of those that run and of one that finds only the log.
+/// Queries the running coordinator and one freshly loaded from the log.
 async fn everywhere(rig: &Rig, running: &Coordinator<Account>) -> [Told; 2] {
     let ask = Ask { number: 0, producer: None };
     [told(running.submit(ask).await).await, told(start(rig).submit(ask).await).await]
@@ -155,20 +155,20 @@ async fn what_a_transaction_holds_counts_with_its_commit_and_the_log_says_so_too
 async fn a_marker_ends_what_was_admitted_before_it() {
     let rig = Rig::new(0);
     let running = start(&rig);
-    // The producer's coordinator said yes, and then ended the transaction.
+    // The transaction coordinator verified the write and then ended the transaction.
     let late = verified(&rig).await;
     told(running.submit_marker(marker(false)).await).await.unwrap();
     let refused = told(running.submit_in_transaction(pend(3, late)).await).await;
     assert_eq!(refused, Err(ErrorCode::INVALID_TXN_STATE));
     assert_eq!(everywhere(&rig, &running).await, [Ok((0, 0)); 2]);
-    // Nobody asked at all.
+    // A write without any verification.
     let unasked = told(running.submit_in_transaction(pend(3, TransactionCheck::Ongoing)).await).await;
     assert_eq!(unasked, Err(ErrorCode::INVALID_TXN_STATE));
     let check = verified(&rig).await;
     assert_eq!(told(running.submit_in_transaction(pend(3, check)).await).await, Ok((0, 0)));
 }
 
-/// Where each transaction has an epoch of its own, the marker was that of the one before: it is worth another try.
+/// With an epoch per transaction, the marker belongs to the previous transaction, so the error is retriable.
 #[tokio::test]
 async fn who_begins_while_the_last_transaction_ends_is_asked_to_wait() {
     let rig = Rig::new(0);
@@ -196,7 +196,7 @@ async fn a_marker_is_told_when_the_disk_has_it() {
     told(running.submit_in_transaction(pend(3, check)).await).await.unwrap();
     rig.disk.flushes(Flushes::Wait);
     let mut marked = running.submit_marker(marker(true)).await;
-    // It is answered after the marker was handled, and needs no disk.
+    // This request is answered after the marker was handled, and needs no disk.
     let refused = told(running.submit_in_transaction(pend(3, TransactionCheck::Ongoing)).await).await;
     assert_eq!(refused, Err(ErrorCode::INVALID_TXN_STATE));
     tokio::task::block_in_place(|| rig.disk.until_one_waits());

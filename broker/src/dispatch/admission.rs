@@ -29,7 +29,7 @@ const RETAINED_PART: usize = 4;
 pub(super) enum Admission {
     Free,
     Charged(Cost),
-    /// It is paged if possible.
+    /// Paged if possible.
     Large,
     Malformed,
 }
@@ -90,7 +90,8 @@ async fn run_charged(route: &Route, mut context: Context, body: Bytes, cost: Cos
                 run_on(retained_bytes > HEAVY_BYTES, response).await
             })
         }
-        // In the connection's queue it would keep the work permit for as long as the client does not read.
+        // Await it here: in the connection's queue it would hold the work permit for as long as the client does not
+        // read.
         (Step::Wait(response), None) => Step::Now(run_on(is_heavy, response).await),
         (step, _) => step,
     }
@@ -124,7 +125,7 @@ async fn run_large(route: &Route, context: Context, body: Bytes) -> Step {
                 Step::Wait(response) => response.await,
                 Step::Last(_) | Step::Silent | Step::Close => Vec::new(),
             };
-            // The reason for an empty one has been logged.
+            // The cause of an empty response has already been logged.
             !response.is_empty()
                 && merger
                     .add(page.position, response)

@@ -9,7 +9,7 @@ use super::paging::Prices;
 use crate::context::Context;
 use crate::memory::StateKind;
 
-/// What a response takes from the broker's state.
+/// How much broker state a response includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reads {
     /// No more than the request's own size.

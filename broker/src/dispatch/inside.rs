@@ -1,5 +1,5 @@
-//! Requests that come by another way than a connection of Kafka's protocol: those of the console, and those that another
-//! broker hands on. They go through the same table, so that nobody is answered or allowed anything else than a client.
+//! Runs requests that do not arrive on a Kafka connection: those from the console and those forwarded by another
+//! broker. They use the same dispatch table, so responses and authorization match those of a client.
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -22,24 +22,24 @@ use crate::panics::uncontained;
 use crate::principal::Principal;
 
 const CLIENT_ID: &str = "ottla-console";
-/// The length, which stands before every request and answer on a connection.
+/// The size of the length prefix of every request and response frame.
 const LENGTH_BYTES: usize = size_of::<i32>();
 
-/// Somebody who has shown elsewhere who it is.
+/// Creates a pseudo-connection for a principal that was authenticated elsewhere.
 pub(crate) fn visitor(broker: &Broker, principal: Principal, peer: SocketAddr) -> Arc<ConnectionInfo> {
     let connection = ConnectionInfo::new(peer, peer, broker.logins().inner_door());
     connection.is_of(principal);
     Arc::new(connection)
 }
 
-/// A request as [`answer`] takes it, in the newest version that is served here.
+/// Encodes a request for [`answer`], in the newest supported version.
 pub(crate) fn written<R: Request>(request: &R) -> Bytes {
     let mut bytes = Bytes::from(encode_request(request, version_of::<R>(), 0, Some(CLIENT_ID)).concat());
     bytes.advance(LENGTH_BYTES);
     bytes
 }
 
-/// What [`answer`] gave.
+/// Decodes a response from [`answer`].
 pub(crate) fn read<R: Request>(answer: Bytes) -> Option<R::Response> {
     let (version, mut decoder) = (version_of::<R>(), Decoder::new(answer));
     skip_response_header(R::KEY, version, &mut decoder).ok()?;
@@ -51,7 +51,7 @@ fn version_of<R: Request>() -> i16 {
     route.map_or(*R::VERSIONS.end(), |route| *route.versions.end())
 }
 
-/// Answers a request as if it had come over `connection`. Nothing if a client would have been cut off.
+/// Handles a request as if it had arrived on `connection`. Returns `None` if a client would get no response.
 pub(crate) async fn answer(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>, request: Bytes) -> Option<Bytes> {
     let frame = Frame { buffer_bytes: request.len(), bytes: request, permit: None };
     let chunks = match uncontained(start(broker, connection, frame)).await {
@@ -59,7 +59,7 @@ pub(crate) async fn answer(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo
         Step::Wait(chunks) => uncontained(chunks).await,
         Step::Silent | Step::Close => return None,
     };
-    // The caller may keep it for a while, so it stays charged.
+    // The caller may retain the response, so it stays charged to the budget.
     let mut answer = match <[Bytes; 1]>::try_from(chunks) {
         Ok([whole]) => whole,
         Err(chunks) if chunks.is_empty() => return None,
@@ -80,8 +80,8 @@ fn join(memory: &Memory, chunks: Vec<Bytes>) -> io::Result<Bytes> {
     })
 }
 
-/// Opens what another broker hands on: a request of this protocol, or one of the Schema Registry. Only brokers may say who
-/// a client is.
+/// Handles an Envelope, which carries a forwarded Kafka or Schema Registry request. Only brokers may assert a client's
+/// identity.
 pub(super) async fn open(context: Context, envelope: EnvelopeRequest) -> Later<EnvelopeResponse> {
     let refused = |error_code| Later::Now(EnvelopeResponse { error_code, response_data: None });
     if !context.may(Operation::ClusterAction, Resource::CLUSTER) {

@@ -1,5 +1,5 @@
-//! DescribeAcls, CreateAcls, DeleteAcls: what principals may do (KIP-11, KIP-290). Without an authorizer nobody would
-//! enforce it, and that is the answer, as Kafka's: tools know it, and go on.
+//! DescribeAcls, CreateAcls and DeleteAcls (KIP-11, KIP-290). Without an authorizer they return `SECURITY_DISABLED`,
+//! as in Kafka, which tools recognize and tolerate.
 
 use protocol::ErrorCode;
 use protocol::messages::create_acls::{AclCreation, AclCreationResult};
@@ -15,12 +15,12 @@ use tracing::{info, warn};
 
 use crate::context::Context;
 
-/// Stands for all types, operations or permissions.
+/// Matches any resource type, operation or permission.
 const ANY: i8 = 1;
-/// Stands for all patterns that fit a name.
+/// Matches every pattern that applies to a name.
 const MATCH: i8 = 2;
 
-/// Lists the rules that a filter means, by resource.
+/// Lists the ACLs that match the filter, grouped by resource.
 pub(crate) async fn describe(context: Context, request: DescribeAclsRequest) -> DescribeAclsResponse {
     let filter = may(&context, Operation::Describe).and_then(|()| {
         filter(DeleteAclsFilter {
@@ -48,7 +48,7 @@ pub(crate) async fn describe(context: Context, request: DescribeAclsRequest) -> 
             operation: acl.operation.id(),
             permission_type: acl.permission.id(),
         };
-        // Those of one resource follow each other.
+        // The ACLs of one resource are adjacent.
         let same = |last: &&mut DescribeAclsResource| {
             (last.resource_type, last.pattern_type) == (resource_type, pattern_type) && last.resource_name == acl.name
         };
@@ -65,7 +65,7 @@ pub(crate) async fn describe(context: Context, request: DescribeAclsRequest) -> 
     DescribeAclsResponse { error_message: no_words(), resources, ..Default::default() }
 }
 
-/// Makes each rule that can be. One that is there already is a success.
+/// Creates each valid ACL. Creating an existing ACL succeeds.
 pub(crate) async fn create(context: Context, request: CreateAclsRequest) -> CreateAclsResponse {
     let permitted = may(&context, Operation::Alter);
     let wanted = request.creations.into_iter().map(|creation| permitted.clone().and_then(|()| binding(creation)));
@@ -107,7 +107,7 @@ async fn propose_all(context: &Context, acls: Vec<AclBinding>) -> Vec<Result<(),
     created
 }
 
-/// Removes the rules that each filter means, and says which they were.
+/// Deletes and returns the ACLs that match each filter.
 pub(crate) async fn delete(context: Context, request: DeleteAclsRequest) -> DeleteAclsResponse {
     let permitted = may(&context, Operation::Alter);
     let wanted = request.filters.into_iter().map(|wanted| permitted.clone().and_then(|()| filter(wanted)));
@@ -141,14 +141,14 @@ pub(crate) async fn delete(context: Context, request: DeleteAclsRequest) -> Dele
     DeleteAclsResponse { filter_results: wanted.into_iter().map(result).collect(), ..Default::default() }
 }
 
-/// The message of a success, as Kafka sends it: empty of rules made or listed, though null of those deleted.
+/// The error message on success. Kafka sends an empty string for create and describe, but null for delete.
 fn no_words() -> Option<String> {
     Some(String::new())
 }
 
 fn may(context: &Context, operation: Operation) -> Result<(), Refusal> {
     if context.broker.access().is_open() {
-        // What Kafka says, and what people look for.
+        // Kafka's wording, which users search for.
         return Err(Refusal::new(ErrorCode::SECURITY_DISABLED, "No Authorizer is configured on the broker"));
     }
     context.check_cluster(operation)
@@ -194,7 +194,7 @@ fn filter(wanted: DeleteAclsFilter) -> Result<AclFilter, Refusal> {
     })
 }
 
-/// What a number of a filter stands for: one, or any of them.
+/// Parses a filter field: `Some(None)` for ANY, and `None` for an unknown id.
 fn known<T>(id: i8, from_id: impl Fn(i8) -> Option<T>) -> Option<Option<T>> {
     if id == ANY { Some(None) } else { from_id(id).map(Some) }
 }

@@ -1,7 +1,6 @@
-//! AddOffsetsToTxn: the offsets of a group become part of a transaction.
+//! AddOffsetsToTxn: adds a group's `__consumer_offsets` partition to a transaction.
 //!
-//! v2 PRODUCER_FENCED (KIP-588). v4 TRANSACTION_ABORTABLE (KIP-890). What is added is the partition of
-//! `__consumer_offsets` that keeps the group.
+//! v2 adds PRODUCER_FENCED (KIP-588) and v4 adds TRANSACTION_ABORTABLE (KIP-890).
 
 use std::collections::BTreeSet;
 
@@ -19,7 +18,6 @@ use crate::coordinator::expected;
 
 const FIRST_FENCED_VERSION: i16 = 2;
 
-/// Adds the group's partition.
 pub(crate) async fn handle(context: Context, request: AddOffsetsToTxnRequest) -> Later<AddOffsetsToTxnResponse> {
     Later::wait(async move {
         let error_code = add(&context, request).await.unwrap_or_else(|code| code);

@@ -1,6 +1,6 @@
-//! AddPartitionsToTxn: partitions become part of a transaction, or a broker asks whether they are.
+//! AddPartitionsToTxn: adds partitions to a transaction, or verifies for a broker that they were added.
 //!
-//! v2 PRODUCER_FENCED (KIP-588). v4 several transactions at once, and questions (KIP-890): only brokers send it. v5
+//! v2 adds PRODUCER_FENCED (KIP-588). v4 adds batching and verification (KIP-890) and is sent only by brokers. v5 adds
 //! TRANSACTION_ABORTABLE.
 
 use std::collections::BTreeSet;
@@ -20,14 +20,14 @@ const FIRST_BATCHED_VERSION: i16 = 4;
 
 /// Adds all partitions of a transaction, or none.
 pub(crate) async fn handle(context: Context, request: AddPartitionsToTxnRequest) -> Later<AddPartitionsToTxnResponse> {
-    // Brokers send these, and have asked their clients' rights themselves.
+    // Only brokers send these versions, and they have already authorized their clients.
     if context.version >= FIRST_BATCHED_VERSION
         && let Err(error_code) = context.check(Operation::ClusterAction, Resource::CLUSTER)
     {
         return Later::Now(AddPartitionsToTxnResponse { error_code, ..Default::default() });
     }
     if context.version >= FIRST_BATCHED_VERSION {
-        // Begun now: a broker asks for all its producers over one connection.
+        // Start immediately, because a broker sends the requests of all its producers over one connection.
         return Later::begin(async move {
             let mut results_by_transaction = Vec::with_capacity(request.transactions.len());
             for transaction in request.transactions {
@@ -70,14 +70,14 @@ async fn one(context: &Context, transaction: AddPartitionsToTxnTransaction) -> A
     AddPartitionsToTxnResult { transactional_id, topic_results }
 }
 
-/// What is said of each partition when one of them cannot be added: nothing is then.
+/// Returns an error for every partition if any of them cannot be added, and `None` otherwise.
 fn refusals(context: &Context, transactional_id: &str, partitions: &Partitions) -> Option<PartitionCodes> {
     let image = context.broker.image();
     let from_client = context.version < FIRST_BATCHED_VERSION;
     if from_client && let Err(code) = context.check(Operation::Write, Resource::transactional_id(transactional_id)) {
         return Some(each_partition(partitions).map(|(topic, index)| ((topic.to_owned(), index), code)).collect());
     }
-    // A client writes to internal topics with TxnOffsetCommit only, and adds them with AddOffsetsToTxn.
+    // Clients write to internal topics only through TxnOffsetCommit, and add them with AddOffsetsToTxn.
     let may_write = |topic: &str| !is_internal(topic) && context.may(Operation::Write, Resource::topic(topic));
     let forbidden: BTreeSet<&str> = match from_client {
         true => partitions.keys().map(String::as_str).filter(|topic| !may_write(topic)).collect(),

@@ -1,4 +1,4 @@
-//! AlterClientQuotas: sets and removes quotas (KIP-546). What is answered with success is in force.
+//! AlterClientQuotas: sets and removes quotas (KIP-546). A change is in effect by the time it is acknowledged.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +13,10 @@ use crate::context::Context;
 
 type Outcomes = BTreeMap<QuotaEntity, Result<(), Refusal>>;
 
-/// Changes the quotas of each entity, or only says whether it would.
+/// Alters or validates the quotas of each entity.
 ///
-/// Of an entity that stands twice the first change is made, and the answer is that the second was not, as in Kafka.
+/// As in Kafka, if an entity appears twice, the first change is applied and the response reports the second as
+/// ignored.
 pub(crate) async fn handle(context: Context, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
     let permitted = context.check_cluster(Operation::AlterConfigs);
     let (mut outcomes, mut alterations) = (Outcomes::new(), Vec::new());
@@ -35,7 +36,7 @@ pub(crate) async fn handle(context: Context, request: AlterClientQuotasRequest) 
     AlterClientQuotasResponse { entries, ..Default::default() }
 }
 
-/// The changes as the log shows them: `producer_byte_rate=1000000,request_percentage=<removed>`.
+/// Formats the changes for logging: `producer_byte_rate=1000000,request_percentage=<removed>`.
 fn describe(changes: &BTreeMap<String, Option<QuotaValue>>) -> String {
     let described = changes.iter().map(|(key, value)| match value {
         Some(QuotaValue(value)) => format!("{key}={value}"),

@@ -10,7 +10,7 @@ use state::cluster::{ConfigAlteration, ConfigChange, Refusal};
 use super::config_resources::{Altered, alter_each, check_names, resource};
 use crate::context::Context;
 
-/// Replaces the overrides of each resource, or only says whether it would.
+/// Replaces the overrides of each resource, or only validates them.
 pub(crate) async fn handle(context: Context, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let name_of = |wanted: &AlterConfigsResource| (wanted.resource_type, wanted.resource_name.clone());
     let altered = alter_each(&context, request.resources, request.validate_only, name_of, alteration).await;

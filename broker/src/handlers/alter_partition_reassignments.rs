@@ -1,6 +1,6 @@
-//! AlterPartitionReassignments: partitions move to other brokers (KIP-455).
+//! AlterPartitionReassignments: moves partitions to other brokers (KIP-455).
 //!
-//! v1 may forbid that their number of replicas changes (KIP-860).
+//! v1 can forbid changing the replication factor (KIP-860).
 
 use protocol::ErrorCode;
 use protocol::messages::AlterPartitionReassignmentsRequest;
@@ -11,8 +11,8 @@ use tracing::info;
 
 use crate::context::Context;
 
-/// Begins every move that is possible, or takes it back. A partition that is where it shall be already stays, which
-/// succeeds as in Kafka.
+/// Starts or cancels each valid reassignment. As in Kafka, reassigning a partition to its current replicas succeeds
+/// and does nothing.
 pub(crate) async fn handle(
     context: Context,
     request: AlterPartitionReassignmentsRequest,
@@ -70,7 +70,7 @@ fn answer(partition_index: i32, refused: Option<Refusal>) -> ReassignablePartiti
     ReassignablePartitionResponse { partition_index, error_code, error_message }
 }
 
-/// What is to be asked of the cluster: nothing, of a partition that is to stay where it is.
+/// Validates one reassignment. Returns `None` if the partition already has the requested replicas.
 fn check(
     image: &Image,
     name: &str,
@@ -104,10 +104,10 @@ fn check(
     Ok(Some(Reassignment { partition, replicas: asked.replicas }))
 }
 
-/// Where an answer stands: topic and partition, as counted in the request.
+/// The topic and partition positions in the request and response.
 type Place = (usize, usize);
 
-/// Answers what was refused.
+/// Proposes the reassignments and returns the rejected ones.
 async fn reassign(context: &Context, moves: Vec<(Place, Reassignment)>) -> Vec<(Place, Refusal)> {
     if moves.is_empty() {
         return Vec::new();

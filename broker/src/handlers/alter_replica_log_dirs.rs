@@ -1,8 +1,8 @@
-//! AlterReplicaLogDirs: move replicas to another log directory of this broker (KIP-113). There is one, so either a replica
-//! is there already, or nobody knows the directory.
+//! AlterReplicaLogDirs (KIP-113). A broker has one log directory, so either the replica is already there or the
+//! directory is unknown.
 //!
-//! Kafka remembers the directory for a replica that is to come, and says that it is not available yet. Here it can only
-//! come where it was told to, so there is nothing to remember.
+//! For a replica that does not exist yet, Kafka remembers the directory and returns `REPLICA_NOT_AVAILABLE`. With one
+//! directory there is nothing to remember.
 
 use std::collections::BTreeMap;
 
@@ -14,12 +14,12 @@ use state::acl::{Operation, Resource};
 use super::describe_log_dirs::log_dir_name;
 use crate::context::Context;
 
-/// What Kafka adds to the name of a topic for a log that replaces another: a partition's index stands before it.
+/// The bytes that Kafka adds to a topic name and partition index to name a future log's directory.
 const FUTURE_SUFFIX_BYTES: usize = "-.".len() + 32 + "-future".len();
-/// Names of directories are not longer.
+/// The maximum length of a directory name.
 const DIR_NAME_BYTES_MAX: usize = 255;
 
-/// Answers each partition by itself. Of two directories for one partition the later counts.
+/// Handles each partition independently. If a partition is listed twice, the last directory wins.
 pub(crate) async fn handle(context: Context, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
     let permitted = context.check(Operation::Alter, Resource::CLUSTER);
     let mut chosen: BTreeMap<String, BTreeMap<i32, bool>> = BTreeMap::new();

@@ -1,5 +1,5 @@
-//! AlterUserScramCredentials: gives users credentials, and takes them away (KIP-554). They may be made before any
-//! listener asks for them.
+//! AlterUserScramCredentials: sets and deletes SCRAM credentials (KIP-554). Credentials can be created before any
+//! listener enables SCRAM.
 
 use std::collections::BTreeMap;
 
@@ -16,8 +16,8 @@ use crate::context::Context;
 type Changes = BTreeMap<i8, Option<StoredScram>>;
 type Users = BTreeMap<String, Result<Changes, Refusal>>;
 
-/// Changes the credentials of each user, all of his or none. Kafka refuses a user whose mechanisms are changed
-/// together; its own tool does so.
+/// Applies each user's changes atomically. Unlike Kafka, this accepts changes to several mechanisms of one user in a
+/// single request, which Kafka's own tool sends.
 pub(crate) async fn handle(
     context: Context,
     request: AlterUserScramCredentialsRequest,
@@ -43,8 +43,8 @@ pub(crate) async fn handle(
     AlterUserScramCredentialsResponse { results: results.collect(), ..Default::default() }
 }
 
-/// Of a user whose password stands in the settings no other counts. Whoever gives him one would believe that the old one
-/// is of no use any more.
+/// Rejects new credentials for users whose password is in the broker configuration. That password takes precedence,
+/// and the caller would wrongly assume that it had been replaced.
 fn refuse_those_of_settings(context: &Context, users: &mut Users) {
     let config = context.broker.config();
     for (user, outcome) in users.iter_mut().filter(|(user, _)| config.users.contains_key(*user)) {
@@ -68,13 +68,13 @@ fn add(users: &mut Users, user: String, mechanism: i8, change: Result<Option<Sto
     }
 }
 
-/// What is stored of a password. The client sends it salted, which is as good as the password: it is not kept.
+/// Derives the stored credential. The salted password is equivalent to the password, so it is not stored.
 fn credential(upsertion: &ScramCredentialUpsertion) -> Result<StoredScram, Refusal> {
     let iterations = u32::try_from(upsertion.iterations).unwrap_or(0);
     let (mechanism, length) = match upsertion.mechanism {
         1 => (Mechanism::ScramSha256, 32),
         2 => (Mechanism::ScramSha512, 64),
-        // Refused by its number, after the name was looked at.
+        // An unknown mechanism is rejected later, after the user name has been validated.
         _ => return Ok(StoredScram { salt: vec![], stored_key: vec![], server_key: vec![], iterations }),
     };
     let salted = &upsertion.salted_password;

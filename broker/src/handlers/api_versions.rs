@@ -1,7 +1,7 @@
-//! ApiVersions: what this broker serves, as the dispatch table says.
+//! ApiVersions: reports the APIs in the dispatch table.
 //!
-//! v3 client software name and version (KIP-511), finalized features (KIP-584). v4 features with minimum 0.
-//! An unknown version is answered with UNSUPPORTED_VERSION in the layout of version 0, which every client can read.
+//! v3 adds the client software name and version (KIP-511) and finalized features (KIP-584). v4 allows features with
+//! minimum level 0. An unknown version gets UNSUPPORTED_VERSION in the v0 layout, which every client can read.
 
 use bytes::Bytes;
 use protocol::ErrorCode;
@@ -14,20 +14,20 @@ use crate::cluster::PEER_CLIENT_ID;
 use crate::context::Context;
 use crate::features::{FEATURES, Feature};
 
-/// From this version a client names its software.
+/// The first version that carries the client software name.
 const FIRST_NAMED_VERSION: i16 = 3;
 /// From this version on a feature may have level 0.
 const FIRST_ZERO_LEVEL_VERSION: i16 = 4;
-/// Layout of the answer to a version that is not known here.
+/// The response version for an unsupported request version.
 const FALLBACK_VERSION: i16 = 0;
-/// What clients are told of only while somebody wants to know what they measure: who sees these asks, and some log it
-/// when they are met anew on each connection. Kafka, too, leaves them out when nobody takes what is pushed.
+/// Advertised only while a client metrics subscription exists. Clients that see these APIs call them, and some log it
+/// on every connection. Kafka also omits them when nothing receives the metrics.
 const TELEMETRY_KEYS: [i16; 2] = [GetTelemetrySubscriptionsRequest::KEY, PushTelemetryRequest::KEY];
 
-/// What only brokers ask of each other, and some clients would log as unknown.
+/// Inter-broker APIs, hidden because some clients would log them as unknown.
 const PEER_KEYS: [i16; 1] = [EnvelopeRequest::KEY];
 
-/// Answers with the table, which `api_keys` tells.
+/// `api_keys` lists the APIs in the dispatch table.
 pub(crate) async fn handle(
     context: Context,
     request: ApiVersionsRequest,
@@ -47,7 +47,7 @@ pub(crate) async fn handle(
     if !context.client_id.starts_with(PEER_CLIENT_ID) {
         api_keys.retain(|api| !PEER_KEYS.contains(&api.api_key));
     }
-    // Clients believe the features with the highest epoch, and a broker that starts again may be a newer release.
+    // Clients trust the features with the highest epoch, and a restarted broker may run a newer release.
     let epoch = image.broker(context.broker.node_id()).map_or(0, |registered| registered.epoch);
     ApiVersionsResponse {
         api_keys,
@@ -79,8 +79,8 @@ fn finalized_features() -> Vec<FinalizedFeatureKey> {
     FEATURES.iter().map(key).collect()
 }
 
-/// The answer to an ApiVersions request in a version that is not known here; its body was not read.
-/// It says which are `served`.
+/// Builds the response to an unsupported ApiVersions version, whose body was not read. `served` is the supported
+/// range.
 pub(crate) fn unsupported(context: &Context, served: ApiVersion) -> Vec<Bytes> {
     let api_keys = vec![served];
     let response = ApiVersionsResponse { error_code: ErrorCode::UNSUPPORTED_VERSION, api_keys, ..Default::default() };

@@ -1,6 +1,6 @@
-//! How handlers ask whether a client may do what it wants, and the code of each refusal.
+//! Authorization checks for handlers, and the error code of each denial.
 //!
-//! It is asked before anything is said of a resource, whether it exists included.
+//! Handlers authorize before they reveal anything about a resource, including whether it exists.
 
 use std::sync::Arc;
 
@@ -12,16 +12,16 @@ use state::group::Topics;
 use crate::context::Context;
 
 impl Context {
-    /// Lets pass what the client may do.
+    /// Authorizes an operation on a resource.
     ///
     /// # Errors
-    /// The code that says which kind of resource it was about.
+    /// The authorization error code of the resource type.
     pub(super) fn check(&self, operation: Operation, resource: Resource<'_>) -> Result<(), ErrorCode> {
         if self.may(operation, resource) { Ok(()) } else { Err(code_of(resource.kind)) }
     }
 
-    /// The same of a topic that a request names by its id, or by its name where it has no id. An id that no topic has is
-    /// left to whoever looks for it: ids are no secret.
+    /// Authorizes a topic by id, or by name if the id is zero. An unknown id passes and fails at lookup, because ids
+    /// are not secret.
     ///
     /// # Errors
     /// `TOPIC_AUTHORIZATION_FAILED`.
@@ -38,15 +38,15 @@ impl Context {
         }
     }
 
-    /// The same of what is done to the cluster as a whole, with the message that goes with a refusal.
+    /// Authorizes an operation on the cluster.
     ///
     /// # Errors
-    /// `CLUSTER_AUTHORIZATION_FAILED`.
+    /// `CLUSTER_AUTHORIZATION_FAILED`, with Kafka's message.
     pub(super) fn check_cluster(&self, operation: Operation) -> Result<(), Refusal> {
         self.check(operation, Resource::CLUSTER).map_err(refusal)
     }
 
-    /// Lets pass who may make a topic of that name: any, or this one.
+    /// Requires `Create` on either the cluster or the topic.
     ///
     /// # Errors
     /// `TOPIC_AUTHORIZATION_FAILED`.
@@ -57,7 +57,7 @@ impl Context {
         }
     }
 
-    /// The topics there are, for a member whose patterns match those that it may know of.
+    /// The topics that a group member's subscription patterns may match: those it is allowed to describe.
     pub(super) fn topics(&self) -> Topics {
         let topics = Topics::new(self.broker.image());
         if self.broker.access().is_open() {
@@ -67,13 +67,13 @@ impl Context {
         topics.seen_by(Arc::new(move |name: &str| member.may_see(Operation::Describe, Resource::topic(name))))
     }
 
-    /// Whether the client may do what only brokers do. Nobody is refused anything for it.
+    /// Whether the client has `ClusterAction`. Not logged as a denial.
     pub(super) fn may_act_as_broker(&self) -> bool {
         self.may_see(Operation::ClusterAction, Resource::CLUSTER)
     }
 }
 
-/// A refusal with the sentence that Kafka has for it.
+/// A refusal with Kafka's default message for `code`.
 pub(super) fn refusal(code: ErrorCode) -> Refusal {
     Refusal::new(code, code.sentence())
 }

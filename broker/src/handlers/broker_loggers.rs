@@ -1,5 +1,5 @@
-//! Loggers as a resource of DescribeConfigs and IncrementalAlterConfigs (KIP-412). Their levels last as long as the
-//! process.
+//! The BROKER_LOGGER resource of DescribeConfigs and IncrementalAlterConfigs (KIP-412). Level changes last until the
+//! process exits.
 
 use protocol::ErrorCode;
 use protocol::messages::describe_configs::DescribeConfigsResourceResult;
@@ -11,13 +11,13 @@ use super::config_resources::{APPEND, DELETE, SET};
 use crate::context::Context;
 use crate::logging;
 
-/// DYNAMIC_BROKER_LOGGER_CONFIG among the sources of values.
+/// The config source DYNAMIC_BROKER_LOGGER_CONFIG.
 const SOURCE: i8 = 6;
 
-/// Every logger with its level, of those that are asked for.
+/// Returns the level of each requested logger.
 ///
 /// # Errors
-/// `INVALID_REQUEST` when another broker is meant.
+/// `INVALID_REQUEST` if the resource names another broker.
 pub(crate) fn describe(
     context: &Context,
     broker: &str,
@@ -37,10 +37,10 @@ pub(crate) fn describe(
     Ok(logging::loggers().into_iter().filter(|(name, _)| is_wanted(name)).map(row).collect())
 }
 
-/// Sets levels, or takes them away.
+/// Sets or resets log levels.
 ///
 /// # Errors
-/// `INVALID_REQUEST` and `INVALID_CONFIG`; then nothing changed.
+/// `INVALID_REQUEST` or `INVALID_CONFIG`. Nothing is changed.
 pub(crate) fn alter(context: &Context, wanted: AlterConfigsResource, validate_only: bool) -> Result<(), Refusal> {
     check_node(context, &wanted.resource_name, "Node id", "Unexpected node id. Expected", ", ")?;
     let mut changes = Vec::with_capacity(wanted.configs.len());
@@ -84,7 +84,7 @@ pub(crate) fn alter(context: &Context, wanted: AlterConfigsResource, validate_on
     Ok(())
 }
 
-/// A broker has its own loggers and nobody else's.
+/// A broker manages only its own loggers.
 fn check_node(context: &Context, name: &str, kind: &str, unexpected: &str, but: &str) -> Result<(), Refusal> {
     let node_id = context.broker.node_id();
     let message = match name.parse::<i32>() {

@@ -1,4 +1,4 @@
-//! What has configurations, as requests name it, and how they are changed.
+//! Resolves, authorizes and alters config resources for the config APIs.
 
 use std::collections::BTreeSet;
 
@@ -10,20 +10,20 @@ use tracing::info;
 use super::authorization::refusal;
 use crate::context::Context;
 
-/// The types of resources.
+/// Resource types.
 pub(crate) const TOPIC: i8 = 2;
 pub(crate) const BROKER: i8 = 4;
 pub(crate) const BROKER_LOGGER: i8 = 8;
 pub(crate) const CLIENT_METRICS: i8 = 16;
 pub(crate) const GROUP: i8 = 32;
 
-/// What IncrementalAlterConfigs does with a key.
+/// IncrementalAlterConfigs operations.
 pub(crate) const SET: i8 = 0;
 pub(crate) const DELETE: i8 = 1;
 pub(crate) const APPEND: i8 = 2;
 pub(crate) const SUBTRACT: i8 = 3;
 
-/// What became of one resource that was to be altered.
+/// The result of altering one resource.
 pub(crate) struct Altered {
     pub(crate) error_code: ErrorCode,
     pub(crate) error_message: Option<String>,
@@ -31,8 +31,8 @@ pub(crate) struct Altered {
     pub(crate) resource_name: String,
 }
 
-/// Alters one resource after the other. `alteration` says what is asked of the cluster: nothing, when it is done already.
-/// Those that `name_of` gives the same type and name are refused: which of two changes is meant, nobody said.
+/// Alters the resources in order. `alteration` builds the metadata change, or returns `None` if it handled the
+/// resource itself. A resource that appears twice is rejected as ambiguous.
 pub(crate) async fn alter_each<R>(
     context: &Context,
     resources: Vec<R>,
@@ -48,7 +48,7 @@ pub(crate) async fn alter_each<R>(
         let asked = if twice.contains(&name) {
             Err(Refusal::new(ErrorCode::INVALID_REQUEST, "Each resource must appear at most once."))
         } else {
-            // Nothing is said of what was asked for to those who may not ask.
+            // Authorize first, so that validation errors reveal nothing to an unauthorized client.
             check_configs(context, Operation::AlterConfigs, name.0, &name.1)
                 .and_then(|()| alteration(context, wanted, validate_only))
         };
@@ -66,11 +66,11 @@ pub(crate) async fn alter_each<R>(
     altered
 }
 
-/// Whether the client may see or change configurations of that resource. Brokers, their loggers and what is asked of clients
-/// are the cluster's.
+/// Authorizes describing or altering a resource's configs. Brokers, loggers and client metrics are authorized against
+/// the cluster.
 ///
 /// # Errors
-/// A code for each kind of resource.
+/// The authorization error code of the resource type.
 pub(super) fn check_configs(
     context: &Context,
     operation: Operation,
@@ -85,10 +85,10 @@ pub(super) fn check_configs(
     context.check(operation, resource).map_err(refusal)
 }
 
-/// Which resource a request means.
+/// Resolves a resource type and name.
 ///
 /// # Errors
-/// When it does not exist, or is of a kind that has no configurations here.
+/// Fails if the resource does not exist or its type is unsupported.
 pub(crate) fn resource(context: &Context, resource_type: i8, name: &str) -> Result<ConfigResource, Refusal> {
     match resource_type {
         TOPIC if name.is_empty() => {
@@ -127,10 +127,7 @@ pub(crate) fn resource(context: &Context, resource_type: i8, name: &str) -> Resu
     }
 }
 
-/// Refuses a key that is named twice.
-///
-/// # Errors
-/// `INVALID_REQUEST`.
+/// Rejects duplicate config keys with `INVALID_REQUEST`.
 pub(crate) fn check_names<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), Refusal> {
     let mut seen = BTreeSet::new();
     for name in names {
@@ -142,10 +139,7 @@ pub(crate) fn check_names<'a>(names: impl Iterator<Item = &'a str>) -> Result<()
     Ok(())
 }
 
-/// Validates the configuration that would result, and makes it so.
-///
-/// # Errors
-/// What is wrong with it; nothing changed.
+/// Validates the resulting configuration and applies it. Nothing changes on error.
 async fn apply(context: &Context, alteration: ConfigAlteration, validate_only: bool) -> Result<(), Refusal> {
     let resource = alteration.resource.to_string();
     context.broker.cluster().alter_configs(alteration, validate_only).await?;

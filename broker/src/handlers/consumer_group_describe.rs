@@ -1,6 +1,6 @@
-//! ConsumerGroupDescribe: state, epochs, members and assignments of groups of the consumer protocol (KIP-848).
+//! ConsumerGroupDescribe: the state, epochs, members and assignments of consumer-protocol groups (KIP-848).
 //!
-//! v1 member types, for groups on their way from the classic protocol (KIP-1099).
+//! v1 adds member types, for groups migrating from the classic protocol (KIP-1099).
 
 use protocol::ErrorCode;
 use protocol::messages::consumer_group_describe::*;
@@ -11,14 +11,13 @@ use state::group::{ClassicGroupState, DescribedConsumer, DescribedConsumerGroup,
 use crate::context::{Context, Later};
 use crate::coordinator::expected;
 
-/// What a member speaks.
+/// Member types.
 const CLASSIC: i8 = 0;
 const CONSUMER: i8 = 1;
 
-/// Kafka's words for a group that reads what the client must not know of.
+/// Kafka's message for a group with topics that the client may not describe.
 const HIDDEN_TOPICS: &str = "The group has described topic(s) that the client is not authorized to describe.";
 
-/// Describes each group.
 pub(crate) async fn handle(
     context: Context,
     request: ConsumerGroupDescribeRequest,
@@ -67,7 +66,7 @@ pub(crate) async fn handle(
     })
 }
 
-/// Whether there is a group of the classic protocol by that name.
+/// Whether a classic group with this id exists.
 async fn is_classic(context: &Context, group_id: &str) -> bool {
     let describe = GroupRequest::Describe(vec![group_id.to_owned()]);
     let Ok(asked) = context.broker.groups().submit(group_id, describe).await else { return false };
@@ -75,7 +74,7 @@ async fn is_classic(context: &Context, group_id: &str) -> bool {
     matches!(asked.await, Ok(GroupResponse::Describe(groups)) if groups.iter().any(is_there))
 }
 
-/// Whether the client may know of every topic that the answer names.
+/// Requires `Describe` on every topic in the response.
 fn check_topics(context: &Context, group: &DescribedGroup) -> Result<(), ErrorCode> {
     for member in &group.members {
         let assigned = member.assignment.topic_partitions.iter().chain(&member.target_assignment.topic_partitions);
@@ -112,7 +111,7 @@ fn member(image: &Image, member: DescribedConsumer) -> Member {
         client_id: member.metadata.client_id,
         client_host: member.metadata.client_host,
         subscribed_topic_names: member.metadata.subscribed_topic_names,
-        // Empty for none, though it may be null.
+        // No pattern is sent as an empty string, although the field is nullable.
         subscribed_topic_regex: Some(member.metadata.subscribed_topic_regex.unwrap_or_default()),
         assignment: assignment(image, member.assignment),
         target_assignment: assignment(image, member.target_assignment),
@@ -120,7 +119,7 @@ fn member(image: &Image, member: DescribedConsumer) -> Member {
     }
 }
 
-/// Topics that are gone have no name, and nobody reads them.
+/// Omits deleted topics, which have no name and no consumers.
 fn assignment(image: &Image, assignment: state::group::Assignment) -> Assignment {
     let topic = |(topic_id, partitions)| {
         let topic_name = image.topic_by_id(topic_id)?.name.to_string();

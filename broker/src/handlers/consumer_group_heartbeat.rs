@@ -1,6 +1,6 @@
-//! ConsumerGroupHeartbeat: join, stay in and leave a group of the consumer protocol (KIP-848).
+//! ConsumerGroupHeartbeat: joins, stays in or leaves a consumer-protocol group (KIP-848).
 //!
-//! v1 the client makes its member id (KIP-1082), and may subscribe to a regular expression.
+//! In v1 the client generates its member id (KIP-1082) and may subscribe by regular expression.
 
 use protocol::ErrorCode;
 use protocol::messages::consumer_group_heartbeat::*;
@@ -16,7 +16,7 @@ const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
 const LEAVE_STATIC_EPOCH: i32 = -2;
 
-/// Answers at once, or when what it changed is durable.
+/// Responds immediately, or once the heartbeat's changes are durable.
 pub(crate) async fn handle(
     context: Context,
     request: ConsumerGroupHeartbeatRequest,
@@ -41,14 +41,14 @@ pub(crate) async fn handle(
     }
 }
 
-/// Whether the client may be in the group, and know of the topics that it names.
+/// Requires `Read` on the group and `Describe` on each subscribed topic.
 fn check(context: &Context, request: &ConsumerGroupHeartbeatRequest) -> Result<(), ErrorCode> {
     context.check(Operation::Read, Resource::group(&request.group_id))?;
     let mut names = request.subscribed_topic_names.iter().flatten();
     names.try_for_each(|name| context.check(Operation::Describe, Resource::topic(name)))
 }
 
-/// What can be said about a heartbeat without looking at its group.
+/// Performs the validation that needs no group state.
 fn validate(
     version: i16,
     request: &ConsumerGroupHeartbeatRequest,

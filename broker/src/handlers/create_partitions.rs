@@ -1,6 +1,6 @@
-//! CreatePartitions: a topic gets more partitions.
+//! CreatePartitions: adds partitions to topics.
 //!
-//! v3 THROTTLING_QUOTA_EXCEEDED (KIP-599).
+//! v3 adds THROTTLING_QUOTA_EXCEEDED (KIP-599).
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ use crate::quota::Mutations;
 
 const FIRST_THROTTLED_VERSION: i16 = 3;
 
-/// Adds partitions to each topic, or only says whether it would (`validate_only`).
+/// Adds partitions to each topic, or only validates the request.
 pub(crate) async fn handle(context: Context, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
     let mut seen = BTreeSet::new();
     let twice: BTreeSet<String> =

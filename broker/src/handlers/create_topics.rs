@@ -1,7 +1,7 @@
 //! CreateTopics.
 //!
-//! v1 validate_only and messages. v4 defaults by −1 (KIP-464). v5 the created topic's configuration in the answer
-//! (KIP-525). v6 THROTTLING_QUOTA_EXCEEDED (KIP-599). v7 topic ids.
+//! v1 adds `validate_only` and error messages, v4 broker defaults via −1 (KIP-464), v5 the topic's configs in the
+//! response (KIP-525), v6 THROTTLING_QUOTA_EXCEEDED (KIP-599), and v7 topic ids.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -77,7 +77,7 @@ fn refused(name: String, refusal: Refusal) -> CreatableTopicResult {
 
 fn validate(context: &Context, topic: CreatableTopic, ahead: usize) -> Result<NewTopic, Refusal> {
     let image = context.broker.image();
-    // The name first: it is what a person got wrong most often.
+    // Check the name first, because it is the most common mistake.
     check_topic_name(&topic.name)?;
     let mut configs = BTreeMap::new();
     for entry in topic.configs {
@@ -96,7 +96,7 @@ fn validate(context: &Context, topic: CreatableTopic, ahead: usize) -> Result<Ne
     };
     let assignments = context.broker.cluster().place(&image, &shape, ahead);
     let id = new_id().map_err(|code| Refusal::new(code, "failed to generate a random topic id"))?;
-    // A topic that exists is told so even when its shape or configuration would be wrong too.
+    // TOPIC_ALREADY_EXISTS takes precedence over an invalid shape or configuration.
     if image.topic(&topic.name).is_some() {
         return Err(Refusal::new(ErrorCode::TOPIC_ALREADY_EXISTS, format!("Topic '{}' already exists.", topic.name)));
     }
@@ -132,7 +132,7 @@ async fn create(context: &Context, valid: Vec<NewTopic>) -> Vec<CreatableTopicRe
     answers
 }
 
-/// What it has become is told to those who may see configurations.
+/// Builds a success result. The topic's details require `DescribeConfigs`.
 fn accepted(context: &Context, new: &NewTopic) -> CreatableTopicResult {
     if !context.may_see(Operation::DescribeConfigs, Resource::topic(&new.name)) {
         let (name, topic_id, topic_config_error_code) =

@@ -1,5 +1,5 @@
-//! CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken, DescribeDelegationToken: passes with which
-//! others log in as their owner (KIP-48), so that jobs on many machines need not have his password.
+//! The delegation token APIs (KIP-48). A token authenticates as its owner, so distributed jobs do not need the owner's
+//! password.
 
 use std::sync::Arc;
 
@@ -20,12 +20,12 @@ use crate::cluster::new_id;
 use crate::config::TokenConfig;
 use crate::context::Context;
 
-/// The only type of principals.
+/// The only supported principal type.
 const USER: &str = "User";
-/// Where there is no time to tell.
+/// The timestamp in an error response.
 const NO_TIME: i64 = -1;
 
-/// Makes a token for whoever asks, or for another who lets him.
+/// Creates a token for the requester, or for another owner if authorized.
 pub(crate) async fn create(context: Context, request: CreateDelegationTokenRequest) -> CreateDelegationTokenResponse {
     let requester = context.connection.principal().name().to_owned();
     let owner = match request.owner_principal_name.as_deref() {
@@ -60,7 +60,8 @@ async fn make(
     if owner != requester && !context.may(Operation::CreateTokens, Resource::user(&owner)) {
         return Err(ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED);
     }
-    // Whoever logs in is a user: another owner would become one of his name.
+    // Every authenticated principal is a user, so an owner of another type would authenticate as the user of that
+    // name.
     let others = request.renewers.iter().map(|renewer| &renewer.principal_type);
     if [owner_type].into_iter().chain(others).any(|kind| kind != USER) {
         return Err(ErrorCode::INVALID_PRINCIPAL_TYPE);
@@ -85,7 +86,7 @@ async fn make(
     Ok((token, hmac.into()))
 }
 
-/// Lets a token last longer.
+/// Extends a token's expiry time.
 pub(crate) async fn renew(context: Context, request: RenewDelegationTokenRequest) -> RenewDelegationTokenResponse {
     let renewed = async {
         may_ask(&context)?;
@@ -100,7 +101,7 @@ pub(crate) async fn renew(context: Context, request: RenewDelegationTokenRequest
     RenewDelegationTokenResponse { error_code, expiry_timestamp_ms, ..Default::default() }
 }
 
-/// Ends a token at another time, or at once: that works for one that has run out, too.
+/// Changes a token's expiry time, or removes it immediately. Removal also works on an expired token.
 pub(crate) async fn expire(context: Context, request: ExpireDelegationTokenRequest) -> ExpireDelegationTokenResponse {
     let expired = async {
         may_ask(&context)?;
@@ -121,7 +122,7 @@ pub(crate) async fn expire(context: Context, request: ExpireDelegationTokenReque
     ExpireDelegationTokenResponse { error_code, expiry_timestamp_ms, ..Default::default() }
 }
 
-/// Lists the tokens of those who were named, or of everybody, as far as the client may see them.
+/// Lists the tokens of the given owners, or all tokens, limited to those the client may see.
 pub(crate) async fn describe(
     context: Context,
     request: DescribeDelegationTokenRequest,
@@ -171,7 +172,8 @@ fn split(principal: &str) -> (String, String) {
     (kind.to_owned(), name.to_owned())
 }
 
-/// Whether the client has shown who it is, by other means than a token: one would never end if it could make the next.
+/// Requires a client that authenticated without a token. Otherwise a token could create its successor and never
+/// expire.
 fn may_ask(context: &Context) -> Result<(), ErrorCode> {
     let (principal, protocol) = (context.connection.principal(), context.connection.listener.security.protocol);
     let is_known = protocol != SecurityProtocol::Plaintext && !principal.is_anonymous();
@@ -182,12 +184,12 @@ fn tokens(context: &Context) -> Result<TokenConfig, ErrorCode> {
     context.broker.config().tokens.clone().ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)
 }
 
-/// What was asked for, if it was anything, and no more than there is.
+/// The requested period capped at `longest_ms`, or `longest_ms` if none was requested.
 fn shorter(asked_ms: i64, longest_ms: i64) -> i64 {
     if asked_ms > 0 { asked_ms.min(longest_ms) } else { longest_ms }
 }
 
-/// The token that has that hmac. It stands nowhere: those of all tokens are made until one is it.
+/// Finds a token by HMAC. HMACs are not stored, so each token's is computed until one matches.
 async fn find(context: &Context, config: &TokenConfig, hmac: Bytes) -> Result<Arc<DelegationToken>, ErrorCode> {
     let (image, secret) = (context.broker.image(), config.secret.clone());
     let search = move || {
@@ -212,7 +214,7 @@ async fn ends_at(context: &Context, token: &DelegationToken, expiry_timestamp_ms
 
 async fn propose(context: &Context, command: Command) -> Result<(), ErrorCode> {
     let applied = context.broker.cluster().propose(command).await?;
-    // The answer has no room for words.
+    // The response has no message field, so log the reason.
     let refused = applied.into_items().into_iter().find_map(Result::err);
     refused.map_or(Ok(()), |refusal| {
         warn!(reason = refusal.message, by = %context.connection.principal(), "delegation token request rejected");
@@ -240,7 +242,7 @@ mod tests {
 
     const SECRET: &str = "known to all brokers";
 
-    /// A client of which it is known who it is, unless the protocol is none that would ask.
+    /// Builds a context for `principal` on a listener with `protocol`.
     fn client(broker: &Arc<Broker>, protocol: SecurityProtocol, principal: Principal) -> Context {
         let security = Arc::new(ListenerSecurity { protocol, ..Default::default() });
         let mut listener = Listener::new("CLIENTS", "127.0.0.1", 0);
@@ -295,7 +297,7 @@ mod tests {
         ] {
             assert_eq!(create(user("alice"), token_of(owner, renewer)).await.error_code, code);
         }
-        // Whoever logged in with it would be the user alice.
+        // Such a token would authenticate as the user alice.
         let of_group = create(user("root"), token_of(Some(("Group", "alice")), ("User", "bob"))).await;
         assert_eq!(of_group.error_code, ErrorCode::INVALID_PRINCIPAL_TYPE);
 

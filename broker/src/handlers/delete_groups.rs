@@ -1,4 +1,4 @@
-//! DeleteGroups: empty groups and their offsets go (KIP-229).
+//! DeleteGroups: deletes empty groups and their offsets (KIP-229).
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use state::group::{GroupRequest, GroupResponse};
 use crate::context::{Context, Later};
 use crate::coordinator::expected;
 
-/// Deletes each group that is empty; the answer leaves when that is durable.
+/// Responds once the deletions are durable.
 pub(crate) async fn handle(context: Context, request: DeleteGroupsRequest) -> Later<DeleteGroupsResponse> {
     let mut asked = Vec::with_capacity(request.groups_names.len());
     // A group that is named twice is deleted and answered once.

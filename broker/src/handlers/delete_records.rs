@@ -1,4 +1,4 @@
-//! DeleteRecords: move the start of a log forward.
+//! DeleteRecords: advances log start offsets.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,11 +15,11 @@ use crate::disk_work::{self, Writers};
 use crate::error::storage_code;
 use crate::partition::Partition;
 
-/// Stands for the high watermark in a request.
+/// The request offset that means the high watermark.
 const TO_HIGH_WATERMARK: i64 = -1;
 
-/// Advances each partition's log start offset. Answers the least one that any living replica has, when all of them have
-/// come so far.
+/// Advances each partition's log start offset, waits for all live replicas to follow, and returns the lowest start
+/// offset among them.
 pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut topics = Vec::with_capacity(request.topics.len());
@@ -60,7 +60,7 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
     DeleteRecordsResponse { topics, ..Default::default() }
 }
 
-/// Returns when the partition begins at `start` or later wherever it is alive.
+/// Waits until every live replica's log starts at or after `start`. Returns the low watermark.
 async fn deleted_everywhere(context: &Context, partition: &Arc<Partition>, start: i64) -> i64 {
     loop {
         let image = context.broker.image();
@@ -69,7 +69,7 @@ async fn deleted_everywhere(context: &Context, partition: &Arc<Partition>, start
         let others = state.into_iter().flat_map(|state| &state.replicas);
         let is_living = |id: &&i32| **id != context.broker.node_id() && image.is_alive(**id);
         let followers: Vec<i32> = others.filter(is_living).copied().collect();
-        // Without others, or with another leader, there is nobody to wait for.
+        // Nothing to wait for if there are no followers or leadership has moved.
         let Some(moves) = partition.start_moves() else { return start };
         let moved = moves.notified();
         match partition.least_start(&followers) {
@@ -79,7 +79,7 @@ async fn deleted_everywhere(context: &Context, partition: &Arc<Partition>, start
     }
 }
 
-/// Deleted records must not be back after a crash, so the new starts are on disk before the answer.
+/// Checkpoints the new start offsets before responding, so that deleted records do not reappear after a crash.
 async fn remember(context: &Context) -> bool {
     let broker = Arc::clone(&context.broker);
     let written = disk_work::run(Writers::Administrators, move || broker.partitions().checkpoint()).await;
@@ -107,7 +107,7 @@ async fn delete(
     }
     let config = partition.log().config();
     if config.compact && !config.delete {
-        // Compaction alone never forgets a key; cutting the log would. A log without any policy keeps all until told.
+        // A compact-only log must retain every key. A log with no cleanup policy does allow explicit deletion.
         return Err(ErrorCode::POLICY_VIOLATION);
     }
     let high_watermark = partition.high_watermark();

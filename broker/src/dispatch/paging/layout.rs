@@ -82,7 +82,7 @@ impl Shape {
     }
 }
 
-/// What the response adds to a request's cost.
+/// The costs that the response adds to a request.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::dispatch) struct Prices {
     /// Once per request.
@@ -176,7 +176,7 @@ pub(super) struct Divided<'a> {
     pub(super) items: Range<usize>,
     /// The fields after it.
     pub(super) tail: Range<usize>,
-    /// The length of the strings in and around the struct that precede the list.
+    /// The total length of the strings that precede the list, in this struct and the enclosing ones.
     pub(super) inherited_bytes: usize,
     /// The cost of head and tail.
     pub(super) cost: Cost,
@@ -186,7 +186,7 @@ pub(super) struct Divided<'a> {
     pub(super) has_error: bool,
 }
 
-/// A position in a message, and the cost of what it has passed.
+/// A cursor in a message that accumulates the cost of the bytes it has consumed.
 pub(super) struct Walker<'a> {
     bytes: &'a [u8],
     pub(super) position: usize,
@@ -205,7 +205,7 @@ impl<'a> Walker<'a> {
         Walker { bytes, position, cost, is_flexible, prices, limit_bytes: usize::MAX, items: 0 }
     }
 
-    /// Passes one item of a list.
+    /// Consumes one list item.
     pub(super) fn item(&mut self, shape: &Shape, is_paged: bool, mut inherited_bytes: usize) -> Walked<()> {
         self.items += 1;
         let own_bytes = if matches!(shape, Shape::Fixed(_)) { NUMBER_BYTES } else { ITEM_BYTES };
@@ -217,7 +217,8 @@ impl<'a> Walker<'a> {
         self.check_limit()
     }
 
-    /// Passes a struct, and returns where its paged list is. If it has several, the first one with items counts.
+    /// Consumes a struct and returns the location of its paged list. If there are several, uses the first non-empty
+    /// one.
     pub(super) fn divide<'s>(&mut self, shape: &'s Shape, mut inherited_bytes: usize) -> Walked<Option<Divided<'s>>> {
         let Shape::Struct { fields, is_nullable: false } = shape else { return Ok(None) };
         let (start, mut divided, mut has_error) = (self.position, None::<Divided<'s>>, false);
@@ -258,7 +259,7 @@ impl<'a> Walker<'a> {
         }))
     }
 
-    /// Passes a value. The length of a string is added to `inherited_bytes`, for the lists that follow it.
+    /// Consumes a value. Adds a string's length to `inherited_bytes` for the lists that follow.
     fn value(&mut self, shape: &Shape, inherited_bytes: &mut usize) -> Walked<()> {
         match shape {
             Shape::Fixed(bytes) => self.skip(*bytes),

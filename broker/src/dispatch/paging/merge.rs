@@ -18,7 +18,7 @@ const CORRELATION_ID_BYTES: usize = 4;
 
 /// A struct whose list may get more items.
 struct Open {
-    /// The chunk that gets its head and the length of its list.
+    /// The index of the chunk reserved for the struct's head and list length.
     chunk: usize,
     head: Vec<u8>,
     tail: Vec<u8>,
@@ -26,15 +26,15 @@ struct Open {
     has_error: bool,
 }
 
-/// The response so far.
+/// Builds the merged response incrementally.
 pub(in crate::dispatch) struct Merger<'a> {
     layout: &'a Layout,
     memory: &'a Memory,
-    /// The first is for the frame's length and the response header.
+    /// The first chunk is reserved for the frame length and response header.
     chunks: Vec<Bytes>,
     header: Vec<u8>,
     buffer: Vec<u8>,
-    /// The outermost first.
+    /// The open structs, outermost first.
     open: Vec<Open>,
 }
 
@@ -43,10 +43,10 @@ impl<'a> Merger<'a> {
         Merger { layout, memory, chunks: vec![Bytes::new()], header: Vec::new(), buffer: Vec::new(), open: Vec::new() }
     }
 
-    /// Adds the response to the next page, as a whole frame.
+    /// Adds the response frame of the next page.
     ///
     /// # Errors
-    /// When there is room neither in memory nor in a spill file.
+    /// Fails if it fits neither in memory nor in a spill file.
     pub(in crate::dispatch) fn add(&mut self, page: Position, frame: Vec<Bytes>) -> io::Result<()> {
         let frame = <[Bytes; 1]>::try_from(frame).map_or_else(|chunks| chunks.concat().into(), |[whole]| whole);
         let mut position = LENGTH_BYTES + CORRELATION_ID_BYTES + usize::from(self.layout.is_flexible);
@@ -108,7 +108,7 @@ impl<'a> Merger<'a> {
         Ok(())
     }
 
-    /// Ends all structs but the `depth` outermost.
+    /// Closes all but the outermost `depth` structs.
     fn close_to(&mut self, depth: usize) -> io::Result<()> {
         for Open { chunk, mut head, tail, count, .. } in
             self.open.split_off(depth.min(self.open.len())).into_iter().rev()

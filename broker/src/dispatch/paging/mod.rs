@@ -1,7 +1,7 @@
-//! Paging: a large request is cut into smaller ones of the same API, and their responses are joined into one.
+//! Splits a large request into smaller requests of the same API and merges their responses.
 //!
-//! It works on encoded bytes, guided by the message declarations, so handlers know nothing of it and neither the whole request
-//! nor the whole response ever exists as structs.
+//! Paging works on encoded bytes, guided by the message declarations. Handlers are unaware of it, and neither the
+//! whole request nor the whole response is ever held in decoded form.
 
 mod layout;
 mod merge;

@@ -1,7 +1,7 @@
-//! Cuts a request into pages.
+//! Splits a request into pages.
 //!
-//! A page has consecutive items of one list. An item that is too large for a page is entered, and its own list is cut: each of
-//! those pages then has that item alone in the outer list.
+//! A page contains consecutive items of one list. If a single item is too large, its inner list is split instead, and
+//! each resulting page has only that item in the outer list.
 
 use std::ops::Range;
 
@@ -9,16 +9,16 @@ use bytes::Bytes;
 
 use super::layout::{Cost, Divided, Layout, Prices, Shape, Walker};
 
-/// Where a page stands in the request.
+/// A page's position in the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::dispatch) struct Position {
-    /// How many lists are around its items; 1 for those of the outermost.
+    /// The nesting depth of the page's items; 1 for the outermost list.
     pub(super) depth: usize,
-    /// How many of these lists the previous page was in too.
+    /// The number of enclosing lists shared with the previous page.
     pub(super) continued: usize,
 }
 
-/// A request of its own, not yet copied together.
+/// A sub-request, held as ranges of the original request.
 pub(in crate::dispatch) struct Page<'a> {
     pub(in crate::dispatch) position: Position,
     pub(in crate::dispatch) cost: Cost,
@@ -50,7 +50,7 @@ pub(in crate::dispatch) struct Pages<'a> {
     request: &'a [u8],
     prices: Prices,
     page_bytes: usize,
-    /// The structs that have been entered. `count` and `items` of each are what is left of its list.
+    /// The enclosing structs. Their `count` and `items` describe the remainder of each list.
     entered: Vec<Divided<'a>>,
     continued: usize,
 }

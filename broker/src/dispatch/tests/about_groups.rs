@@ -1,4 +1,4 @@
-//! Requests that name groups.
+//! Test requests for group APIs.
 
 use protocol::ErrorCode;
 use protocol::messages::*;

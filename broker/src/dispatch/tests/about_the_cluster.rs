@@ -1,4 +1,4 @@
-//! Requests about configurations, and about the cluster as a whole.
+//! Test requests for config and cluster-wide APIs.
 
 use protocol::ErrorCode;
 use protocol::messages::*;
@@ -11,7 +11,7 @@ const CLUSTER: &[ErrorCode] = &[ErrorCode::CLUSTER_AUTHORIZATION_FAILED];
 const NO_LOGIN: &[ErrorCode] = &[ErrorCode::ILLEGAL_SASL_STATE];
 const NO_TOKENS: &[ErrorCode] = &[ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED];
 
-/// The types of resources with configurations. Of a broker the name is a number, but a nobody is told nothing of it.
+/// Config resource types. A broker's name must be a number, but an unauthorized client is rejected before that check.
 pub(super) const OF_TOPIC: i8 = 2;
 const OF_BROKER: i8 = 4;
 const OF_LOGGERS: i8 = 8;
@@ -25,7 +25,7 @@ pub(super) fn rows() -> Vec<Row> {
             client_software_version: "1".to_owned(),
         }),
         row(&[], |_| DescribeClusterRequest::default()),
-        // Where nobody logs in.
+        // The test listener has no authentication.
         row(NO_LOGIN, |_| SaslHandshakeRequest { mechanism: "PLAIN".to_owned() }),
         row(NO_LOGIN, |_| SaslAuthenticateRequest::default()),
         row(NO_TOKENS, |_| CreateDelegationTokenRequest::default()),
@@ -48,7 +48,7 @@ pub(super) fn rows() -> Vec<Row> {
         row(CLUSTER, incremental_alter_configs::<OF_CLIENT_METRICS>),
         row(CLUSTER, |_| ListConfigResourcesRequest::default()),
         row(CLUSTER, alter_replica_log_dirs),
-        // Older ones have no place for a code.
+        // Older versions have no top-level error code.
         row(&[], |_| DescribeLogDirsRequest { topics: None }).in_versions(0..=2),
         row(CLUSTER, |_| DescribeLogDirsRequest { topics: None }).in_versions(3..=i16::MAX),
         row(CLUSTER, elect_leaders),
@@ -65,7 +65,7 @@ pub(super) fn rows() -> Vec<Row> {
         row(CLUSTER, create_acls),
         row(CLUSTER, delete_acls),
         row(CLUSTER, |_| EnvelopeRequest::default()),
-        // Everybody may; only one who was given an id may push.
+        // Telemetry needs no permission, but pushing requires an assigned instance id.
         row(&[], |_| GetTelemetrySubscriptionsRequest::default()),
         row(&[ErrorCode::INVALID_REQUEST], |_| PushTelemetryRequest::default()),
     ]
@@ -135,7 +135,7 @@ fn alter_user_scram_credentials(about: &About) -> AlterUserScramCredentialsReque
     AlterUserScramCredentialsRequest { deletions: vec![deletion], ..Default::default() }
 }
 
-/// Any type, operation and permission.
+/// Matches any resource type, operation or permission.
 const ANY: i8 = 1;
 
 fn describe_acls(_: &About) -> DescribeAclsRequest {

@@ -1,4 +1,4 @@
-//! Requests that name topics, or write to them.
+//! Test requests for topic APIs.
 
 use protocol::ErrorCode;
 use protocol::messages::*;
@@ -20,7 +20,7 @@ pub(super) fn rows() -> Vec<Row> {
         row(TOPIC, list_offsets),
         row(TOPIC, metadata),
         row(TOPIC, metadata_by_id).in_versions(12..=i16::MAX).by_id_since(12),
-        // All topics: no list, and before there was such a thing an empty one.
+        // All topics: an empty list in v0 and a null list from v1.
         row(&[], |_| MetadataRequest::default()).in_versions(0..=0),
         row(&[], |_| MetadataRequest { topics: None, ..Default::default() }).in_versions(1..=i16::MAX),
         row(TOPIC, create_topics),
@@ -63,7 +63,7 @@ pub(super) fn produce_in_transaction(about: &About) -> ProduceRequest {
     ProduceRequest { transactional_id: Some(about.name.to_owned()), ..request }
 }
 
-/// Only its batches say that it is one.
+/// A Produce request with transactional batches but no transactional id.
 pub(super) fn produce_in_no_transaction(about: &About) -> ProduceRequest {
     ProduceRequest { transactional_id: None, ..produce_in_transaction(about) }
 }
@@ -74,7 +74,7 @@ pub(super) fn fetch(about: &About) -> FetchRequest {
     FetchRequest { max_bytes: 1 << 20, topics: vec![topic], ..Default::default() }
 }
 
-/// By the field of each version.
+/// Sets the replica id in the fields of both old and new versions.
 pub(super) fn fetch_as_replica(about: &About) -> FetchRequest {
     let replica_state = fetch::ReplicaState { replica_id: 1, replica_epoch: -1 };
     FetchRequest { replica_id: 1, replica_state, ..fetch(about) }

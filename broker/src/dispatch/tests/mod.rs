@@ -1,4 +1,5 @@
-//! Every row of the table: what each API tells a client that may do nothing, and what one needs that may do it.
+//! Authorization tests for every API: the response to a client without permissions, and the permissions that each API
+//! requires.
 
 mod about_groups;
 mod about_the_cluster;

@@ -1,4 +1,4 @@
-//! A client that may do nothing learns nothing: not even whether there is what it asks for.
+//! Tests that a client without permissions learns nothing, not even whether a resource exists.
 
 use std::collections::BTreeSet;
 
@@ -10,19 +10,18 @@ use super::{ROUTES, about_groups, about_the_cluster, about_topics};
 
 const NOBODY: &str = "nobody";
 
-/// Whether the bytes have a word in them.
 fn has(bytes: &[u8], word: &[u8]) -> bool {
     bytes.windows(word.len()).any(|window| window == word)
 }
 
-/// The same with one word for another, which is as long.
+/// Replaces every `old` with `new`, which must have the same length.
 fn replaced(mut bytes: Vec<u8>, old: &[u8], new: &[u8]) -> Vec<u8> {
     let places: Vec<usize> = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(old)).collect();
     places.into_iter().for_each(|at| bytes[at..at + old.len()].copy_from_slice(new));
     bytes
 }
 
-/// An answer about one thing, as if it were about another.
+/// Rewrites a response about `old` as if it were about `new`.
 fn renamed(answer: &[u8], old: &About, new: &About) -> Vec<u8> {
     let answer = replaced(answer.to_vec(), old.name.as_bytes(), new.name.as_bytes());
     replaced(answer, &old.topic_id.0, &new.topic_id.0)
@@ -37,7 +36,7 @@ async fn check(world: &World, row: &Row, version: i16, name: &str) {
     assert_eq!(row.codes_of(version, of_here.clone()), expected, "{name}");
     assert!(names_it || !has(&of_here, HERE.as_bytes()), "{name} names what there is");
     if version >= row.ids_since {
-        // Which ids there are is no secret; what they stand for is.
+        // The existence of a topic id is not secret, but its name is.
         let unknown = BTreeSet::from([ErrorCode::UNKNOWN_TOPIC_ID]);
         assert_eq!(row.codes_of(version, of_nowhere), unknown, "{name}");
     } else if names_it || has_its_id {

@@ -1,4 +1,4 @@
-//! With the rights that an API asks for it answers, and with each of them missing it does not.
+//! Tests that each API succeeds with its required permissions and fails if any one is missing.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use super::about_topics::*;
 use super::row::{Row, encode, read, row};
 use super::world::{HERE, NOWHERE, World};
 
-/// What is done with a resource of which kind, and what is told to those who may not.
+/// An operation, a resource type, and the error returned without that permission.
 type Right = (Operation, ResourceType, ErrorCode);
 
 const fn right(operation: Operation, kind: ResourceType) -> Right {
@@ -33,7 +33,8 @@ const READ_GROUP: Right = right(Operation::Read, ResourceType::Group);
 const DESCRIBE_GROUP: Right = right(Operation::Describe, ResourceType::Group);
 const WRITE_AS: Right = right(Operation::Write, ResourceType::TransactionalId);
 
-/// Each with all rights that it needs. They are asked in this order: what one has done, the next may need.
+/// Each request with the permissions it needs. Order matters, because a case may depend on the effects of earlier
+/// ones.
 fn cases() -> Vec<(&'static [Right], &'static str, Row)> {
     const CREATE: &[Right] = &[right(Operation::Create, ResourceType::Topic)];
     const DELETE: &[Right] = &[right(Operation::Delete, ResourceType::Topic)];
@@ -43,7 +44,7 @@ fn cases() -> Vec<(&'static [Right], &'static str, Row)> {
     const ALTER_CONFIGS: &[Right] = &[right(Operation::AlterConfigs, ResourceType::Topic)];
     const AS_BROKER: &[Right] = &[right(Operation::ClusterAction, ResourceType::Cluster)];
     const NOT_AS_ANYBODY: &[ErrorCode] = &[ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED];
-    // Who may write somewhere is told of the cluster if he may not.
+    // Requires Write on any topic, but a denial is reported as a cluster authorization error.
     const WRITE_ANYWHERE: &[Right] = &[(WRITE.0, WRITE.1, ErrorCode::CLUSTER_AUTHORIZATION_FAILED)];
     vec![
         (&[WRITE], HERE, row(&[], produce)),
@@ -77,7 +78,7 @@ fn cases() -> Vec<(&'static [Right], &'static str, Row)> {
     ]
 }
 
-/// The user who may do all but one thing, or all.
+/// The name of the user with all of a case's permissions except `missing`.
 fn user(case: usize, missing: Option<usize>) -> String {
     missing.map_or_else(|| format!("{case}"), |missing| format!("{case}-without-{missing}"))
 }
@@ -129,7 +130,7 @@ async fn an_open_fetch_session_ends_with_the_right_to_read() {
     world.forbid("reader").await;
     let refused = ask(&next(2)).await;
     assert_eq!(refused.responses[0].partitions[0].error_code, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
-    // And is there again with it.
+    // Restoring the permission restores access.
     world.allow(vec![("reader".to_owned(), Operation::Read, ResourceType::Topic, HERE)]).await;
     assert!(ask(&next(3)).await.responses[0].partitions[0].error_code.is_none());
     world.stop().await;

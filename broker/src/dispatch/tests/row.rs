@@ -1,4 +1,4 @@
-//! A request of one API, and the codes that answer it.
+//! A test case: a request for one API and its expected error codes.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -9,30 +9,29 @@ use protocol::frame::{encode_request, skip_response_header};
 use protocol::wire::Decoder;
 use protocol::{ErrorCode, Uuid};
 
-/// What a request is about.
+/// The parameters from which a test request is built.
 pub(super) struct About {
-    /// Of a topic, a group, a transactional id, a user.
+    /// The topic, group, transactional id or user name.
     pub(super) name: &'static str,
     pub(super) topic_id: Uuid,
-    /// In which version it is asked.
     pub(super) version: i16,
-    /// Id and epoch of whoever writes in transactions.
+    /// The transactional producer's id and epoch.
     pub(super) producer: (i64, i16),
 }
 
 pub(super) struct Row {
     pub(super) key: i16,
-    /// In which it is asked like this.
+    /// The versions to which this case applies.
     pub(super) versions: RangeInclusive<i16>,
-    /// From which version on it names topics by their ids, which are no secret.
+    /// The first version that identifies topics by id. Ids are not secret.
     pub(super) ids_since: i16,
-    /// What is expected, but no success.
+    /// The expected error codes, excluding `NONE`.
     pub(super) codes: &'static [ErrorCode],
     encode: Box<dyn Fn(&About) -> Bytes>,
     codes_of: fn(i16, Bytes) -> BTreeSet<ErrorCode>,
 }
 
-/// A request in all versions that there are, and the only codes in its answer.
+/// A case for all versions of a request. `codes` are the only errors expected in the response.
 pub(super) fn row<R: Request + 'static>(codes: &'static [ErrorCode], request: fn(&About) -> R) -> Row {
     Row {
         key: R::KEY,

@@ -1,4 +1,4 @@
-//! A broker with an authorizer, and clients of whom it knows who they are.
+//! A test fixture: a broker with an authorizer, and pre-authenticated clients.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,12 +23,12 @@ use crate::memory::Frame;
 use crate::principal::Principal;
 use crate::start::RunningBroker;
 
-/// A topic, a group and a transactional id that there are; and a name as long that nothing has.
+/// `HERE` names an existing topic, group and transactional id. `NOWHERE` has the same length and names nothing.
 pub(super) const HERE: &str = "xist-one";
 pub(super) const NOWHERE: &str = "xist-two";
-/// May do everything.
+/// The super user.
 const ROOT: &str = "root";
-/// Longer than anything takes here.
+/// A generous timeout for every wait in these tests.
 const LONG: Duration = Duration::from_secs(20);
 
 pub(super) struct World {
@@ -64,7 +64,7 @@ impl World {
         assert!(committed.topics[0].partitions[0].error_code.is_none(), "{committed:?}");
         let given = timeout(LONG, async {
             loop {
-                // Its coordinator begins with the topic that it writes to.
+                // Retry until the coordinator has started on its newly created topic.
                 let answer = world.ask(ROOT, encode(&init_producer_id(&about), 0)).await;
                 let given = read::<InitProducerIdRequest>(0, answer);
                 if !given.error_code.is_retriable() {
@@ -79,13 +79,12 @@ impl World {
         world
     }
 
-    /// What a request of that version is about.
     pub(super) fn about(&self, name: &'static str, version: i16) -> About {
         let topic_id = if name == HERE { self.topic_id } else { Uuid([9; 16]) };
         About { name, topic_id, version, producer: self.producer }
     }
 
-    /// The answer to a request of a user.
+    /// Sends a request as `user` and returns the response.
     pub(super) async fn ask(&self, user: &str, request: Bytes) -> Bytes {
         let broker = self.running.inside();
         let address = self.running.addresses()[0];
@@ -103,7 +102,7 @@ impl World {
         timeout(LONG, answer).await.unwrap().concat().into()
     }
 
-    /// Lets users do things with resources of these names.
+    /// Creates an allow ACL for each entry.
     pub(super) async fn allow(&self, rights: Vec<(String, Operation, ResourceType, &str)>) {
         let rule = |(user, operation, kind, name): (String, Operation, ResourceType, &str)| AclBinding {
             kind,
@@ -119,7 +118,7 @@ impl World {
         assert!(made.iter().all(Result::is_ok), "{made:?}");
     }
 
-    /// Takes from a user all that was allowed.
+    /// Deletes all ACLs of `user`.
     pub(super) async fn forbid(&self, user: &str) {
         let all = AclFilter { principal: Some(format!("User:{user}")), ..Default::default() };
         self.running.inside().cluster().propose(Command::DeleteAcls(vec![all])).await.unwrap();
