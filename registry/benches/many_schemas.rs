@@ -1,6 +1,6 @@
-//! What 100,000 schemas cost: time to read their topic, memory, and a look at one of them.
+//! Measures topic replay time, memory use and lookup time with 100,000 schemas.
 //!
-//! cargo bench -p registry
+//! Run with `cargo bench -p registry`.
 
 #![allow(clippy::unwrap_used, reason = "a measurement fails by panicking")]
 

@@ -1,4 +1,4 @@
-//! Schemas as answers tell them.
+//! Serializes schema versions for REST responses.
 
 use std::sync::Arc;
 
@@ -12,16 +12,16 @@ use crate::http::{Request, Response};
 use crate::json::Object;
 use crate::store::Version;
 
-/// A version that somebody asked for.
+/// A schema version to return to the client.
 #[derive(Clone, Debug)]
 pub(crate) struct Found {
     pub(crate) subject: String,
     pub(crate) version: u32,
     pub(crate) id: u32,
     pub(crate) definition: Arc<Definition>,
-    /// When it was written, and whether it is deleted. What a client has sent itself is told without.
+    /// The write timestamp and deleted flag. `None` when echoing a schema that the client sent.
     pub(crate) record: Option<(i64, bool)>,
-    /// What has tags in it, for who looks for them. In JSON already.
+    /// The tagged entities, as JSON, if the request searches for tags.
     pub(crate) tags: Vec<String>,
 }
 
@@ -43,7 +43,7 @@ impl Found {
         }
     }
 
-    /// Clients older than the other types take a schema without a type for Avro, and some want none there.
+    /// Clients that predate other schema types assume Avro when the type is absent, and some reject the field.
     fn write_type(&self, object: &mut Object, request: &Request<'_>) {
         let schema_type = &self.definition.schema_type;
         if *schema_type != SchemaType::Known(Kind::Avro) || request.accepts_unknown_properties {
@@ -51,7 +51,7 @@ impl Found {
         }
     }
 
-    /// Its members, in the order of the class that Confluent's registry prints.
+    /// Serializes the version with its fields in the same order as Confluent Schema Registry.
     pub(crate) fn json(&self, text: &str, request: &Request<'_>, aliases: &[&str]) -> String {
         let definition = &self.definition;
         let mut object = Object::new();
@@ -63,7 +63,7 @@ impl Found {
         object.maybe("ruleSet", definition.rules.as_ref()).end()
     }
 
-    /// The same for who has registered it.
+    /// Serializes the response to a registration.
     pub(crate) fn registered_json(&self, text: &str, request: &Request<'_>) -> String {
         let definition = &self.definition;
         let mut object = Object::new();
@@ -74,7 +74,7 @@ impl Found {
         object.end()
     }
 
-    /// The same for who knows its id or its guid. The version is told if a subject was asked for.
+    /// Serializes the response to a lookup by ID or GUID. The version is included if the request named a subject.
     pub(crate) fn known_json(
         &self,
         text: &str,
@@ -96,7 +96,7 @@ impl Found {
 }
 
 impl Registry {
-    /// The text in the format that a request wants. Formats that its type does not have are passed over.
+    /// Returns the schema text in the requested format. A format that the schema type does not support is ignored.
     pub(crate) fn formatted(&self, found: &Found, format: Option<&str>) -> Result<String, Error> {
         let text = &found.definition.text;
         let Some(format) = format else { return Ok(text.to_string()) };

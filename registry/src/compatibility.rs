@@ -1,4 +1,4 @@
-//! Whether a schema may follow those that a subject has.
+//! Checks a new schema for compatibility with the existing versions of a subject.
 
 use std::collections::BTreeSet;
 
@@ -16,16 +16,16 @@ use crate::store::Version;
 use crate::submission::{Candidate, Submission};
 use crate::version::VersionId;
 
-/// Larger schemas are cut in messages.
+/// Longer schemas are truncated in messages.
 const SHOWN_MAX_CHARS: usize = 10 * 1024;
-/// Nobody reads more differences.
+/// The maximum number of differences reported.
 const DIFFERENCES_MAX: usize = 1000;
 const OTHER_TYPE: &str = "Incompatible because of different schema type";
-/// Names of fields that nobody may use any more, in the metadata.
+/// The metadata property that lists reserved field names.
 const RESERVED: &str = "confluent:reserved";
 
 impl Registry {
-    /// `POST /compatibility/subjects/{subject}/versions`, with a version or without
+    /// `POST /compatibility/subjects/{subject}/versions`, with an optional version.
     pub(crate) fn check_compatibility(
         &self,
         subject: &str,
@@ -60,7 +60,8 @@ impl Registry {
         Ok(Response::json(object.end()))
     }
 
-    /// Why a schema must not follow `earlier` versions, which come in their order; nothing if it may.
+    /// Returns the incompatibilities with the `earlier` versions, which must be in ascending order. Empty if the
+    /// schema is compatible.
     pub(crate) fn incompatibilities(
         &self,
         subject: &str,
@@ -121,7 +122,7 @@ impl Registry {
         let forward_messages = forward.iter().map(|difference| message(kind, difference, ["old", "new"]));
         let backward_messages = backward.iter().map(|difference| message(kind, difference, ["new", "old"]));
         let mut messages: Vec<String> = forward_messages.chain(backward_messages).take(DIFFERENCES_MAX).collect();
-        // The schema is shown with the last direction that was looked into, if that was the one that failed.
+        // The old schema is included only if the last direction checked is one that failed.
         if !backward.is_empty() || !level.looks_back() && !forward.is_empty() {
             messages.push(format!("{{oldSchemaVersion: {}}}", version.number));
             messages.push(match definition.text.char_indices().nth(SHOWN_MAX_CHARS) {
@@ -136,7 +137,7 @@ impl Registry {
     }
 }
 
-/// A difference in the words of the library that finds it.
+/// Formats a difference as Confluent's checker for that schema type does.
 fn message(kind: Kind, difference: &Difference, [reader, writer]: [&str; 2]) -> String {
     let error_type = difference.error_type;
     let description = difference.description.replacen("%s", reader, 1).replacen("%s", writer, 1);
@@ -168,7 +169,7 @@ fn reserved_names(definition: &Definition) -> impl Iterator<Item = &str> {
     names.map(String::as_str).unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty())
 }
 
-/// The names of the fields at the top of a record. In Protobuf that is the first message.
+/// Returns the names of the top-level fields. For Protobuf, these are the fields of the first message.
 fn top_fields(definition: &Definition) -> BTreeSet<String> {
     let document = Value::parse(&definition.text).ok();
     let document = document.as_ref();
@@ -178,7 +179,7 @@ fn top_fields(definition: &Definition) -> BTreeSet<String> {
             fields.iter().filter_map(|field| field.get("name")?.as_str()).map(str::to_owned).collect()
         }
         SchemaType::Known(Kind::Protobuf) => {
-            // The stored text has a field a line, and two spaces a level.
+            // The stored text has one field per line and is indented by two spaces per level.
             let is_message = |line: &str| {
                 ["message ", "export message ", "local message "].iter().any(|start| line.starts_with(start))
             };

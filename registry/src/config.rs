@@ -1,4 +1,4 @@
-//! What holds for a subject, a context or everybody: how schemas may change, and what is added to them.
+//! Compatibility levels, modes and other configuration, set per subject, per context or globally.
 
 use std::str::FromStr;
 
@@ -8,22 +8,22 @@ use crate::json::{Fields, Object};
 use crate::metadata::Metadata;
 use crate::rules::RuleSet;
 
-/// Which earlier versions a new one has to get along with, and in which direction.
+/// A compatibility level: the earlier versions that a new schema is checked against, and in which direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
-    /// Anything may follow.
+    /// No compatibility check.
     None,
-    /// The new schema reads what the latest has written.
+    /// The new schema can read data written with the latest version.
     Backward,
-    /// The same for all versions.
+    /// The new schema can read data written with any earlier version.
     BackwardTransitive,
-    /// The latest reads what the new schema writes.
+    /// The latest version can read data written with the new schema.
     Forward,
-    /// The same for all versions.
+    /// All earlier versions can read data written with the new schema.
     ForwardTransitive,
-    /// Both.
+    /// Backward and forward compatible with the latest version.
     Full,
-    /// Both, for all versions.
+    /// Backward and forward compatible with all earlier versions.
     FullTransitive,
 }
 
@@ -38,7 +38,7 @@ const LEVELS: [(Level, &str); 7] = [
 ];
 
 impl Level {
-    /// As the registry writes it.
+    /// The level's name in the REST API.
     pub fn name(self) -> &'static str {
         LEVELS.iter().find(|(level, _)| *level == self).map_or("", |(_, name)| name)
     }
@@ -58,7 +58,7 @@ impl Level {
     }
 }
 
-/// No level has this name.
+/// The error for an unknown compatibility level name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnknownLevel;
 
@@ -75,11 +75,11 @@ impl FromStr for Level {
 pub(crate) enum Mode {
     ReadWrite,
     ReadOnly,
-    /// An old name for read-only everywhere.
+    /// A legacy name for global read-only mode.
     ReadOnlyOverride,
-    /// With ids and versions that another registry gave.
+    /// Schemas are registered with IDs and versions assigned by another registry.
     Import,
-    /// Another registry writes.
+    /// Another registry is the writer.
     Forward,
 }
 
@@ -104,7 +104,7 @@ impl Mode {
         matches!(self, Mode::ReadOnly | Mode::ReadOnlyOverride)
     }
 
-    /// Whether schemas come from another registry, and are taken as they are.
+    /// Whether schemas come from another registry and are accepted unchanged.
     pub(crate) fn takes_as_is(self) -> bool {
         matches!(self, Mode::Import | Mode::Forward)
     }
@@ -120,7 +120,7 @@ pub(crate) enum Policy {
 const POLICIES: [(Policy, &str); 2] = [(Policy::Strict, "STRICT"), (Policy::Lenient, "LENIENT")];
 
 impl Policy {
-    /// Names that Confluent's registry does not know are passed over there too.
+    /// Unknown names are ignored, as in Confluent Schema Registry.
     fn named(name: &str) -> Option<Policy> {
         POLICIES.iter().find(|(_, known)| known.eq_ignore_ascii_case(name)).map(|(policy, _)| *policy)
     }
@@ -130,7 +130,7 @@ impl Policy {
     }
 }
 
-/// All that can be said; what is missing is said elsewhere, or nowhere.
+/// The configuration of one scope. `None` means that the scope does not set the field.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Config {
     pub(crate) alias: Option<String>,
@@ -149,7 +149,7 @@ pub(crate) struct Config {
 }
 
 impl Config {
-    /// What stands in an object. Only requests call the level `compatibility`.
+    /// Parses a JSON object. `level_name` is the key of the level, which is `compatibility` only in requests.
     pub(crate) fn read(fields: Fields<'_>, level_name: &str) -> Result<Config, Error> {
         let level = fields.text(level_name)?.map(|name| name.parse().map_err(|UnknownLevel| Error::invalid_level()));
         let metadata = |name| fields.object(name)?.map(Metadata::read).transpose();
@@ -174,7 +174,7 @@ impl Config {
         })
     }
 
-    /// This with what a request changes: what it names gets the new value, and nothing where that is `null`.
+    /// Applies an update. Each field present in the request is replaced, and `null` clears it.
     pub(crate) fn updated(self, sent: Fields<'_>, update: Config) -> Config {
         fn choose<T>(sent: Fields<'_>, name: &str, old: Option<T>, new: Option<T>) -> Option<T> {
             if sent.has(name) { new } else { old }
@@ -208,7 +208,8 @@ impl Config {
         optional_bytes([&self.alias, &self.alias_for_deks, &self.group]) + metadata.chain(rules).sum::<usize>()
     }
 
-    /// Whether something is added to every schema, so that what is sent is not yet what is stored.
+    /// Whether metadata or rules are merged into every schema, so that the stored schema differs from the submitted
+    /// one.
     pub(crate) fn adds_to_schemas(&self) -> bool {
         self.default_metadata.is_some()
             || self.override_metadata.is_some()
@@ -216,7 +217,7 @@ impl Config {
             || self.override_rules.is_some()
     }
 
-    /// What a client is told that has just sent it, empty texts too. Nobody else sees those.
+    /// Serializes the response to an update. Unlike other responses, it includes empty strings.
     pub(crate) fn echo(&self) -> String {
         let text = |text: &Option<String>| text.as_ref().filter(|text| text.is_empty()).map(|_| r#""""#);
         let mut object = Object::new();
@@ -225,7 +226,7 @@ impl Config {
         object.maybe("compatibilityGroup", text(&self.group)).end()
     }
 
-    /// The members of its object, into one that has been begun.
+    /// Writes the fields into an open JSON object.
     pub(crate) fn write(&self, object: &mut Object, level_name: &str) {
         object.maybe_text("alias", self.alias.as_deref()).maybe_text("aliasForDeks", self.alias_for_deks.as_deref());
         object.maybe("normalize", self.normalize).maybe("validateFields", self.validate_fields);

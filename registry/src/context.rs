@@ -1,4 +1,4 @@
-//! The ids of a context: who has them, and which come next.
+//! Tracks the schema IDs of a context: the versions that use each ID, and the next ID to assign.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,22 +8,22 @@ use schemas::allocation_bytes;
 use crate::definition::{Definition, Guid};
 use crate::footprint::{tree_entry_bytes, tree_root_bytes};
 
-/// Clients read ids as signed 32-bit numbers.
+/// Clients parse IDs as signed 32-bit integers.
 const ID_MAX: u32 = i32::MAX.cast_unsigned();
 
-/// The facts about a context's ids that its schemas do not show after compaction.
+/// The ID state of a context that cannot be recovered from its schema records after compaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct IdRecord {
-    /// The highest id so far.
+    /// The highest ID so far.
     pub(crate) last_id: u32,
-    /// The latest id that was issued after the highest possible one was taken.
+    /// The most recent ID assigned after the maximum ID was taken.
     pub(crate) wrapped_id: Option<u32>,
-    /// Protobuf schemas from this id on are printed so that protoc reads them as their source. Those before it may have
-    /// the text of `schemas::protobuf::legacy_text`.
+    /// From this ID on, Protobuf schemas are printed so that protoc parses them like their source. Earlier IDs may
+    /// have the text of `schemas::protobuf::legacy_text`.
     pub(crate) exact_protobuf_from: Option<u32>,
 }
 
-/// A version of a subject that has an id.
+/// A subject version that uses an ID.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Holder<'a> {
     pub(crate) subject: &'a Arc<str>,
@@ -33,34 +33,34 @@ pub(crate) struct Holder<'a> {
 
 type HolderEntry = ((u32, Arc<str>, u32), Arc<Definition>);
 
-/// One tree for all ids costs less memory than a list for each.
+/// The ID index of a context. One tree for all IDs takes less memory than a list per ID.
 #[derive(Debug, Default)]
 pub(crate) struct Context {
-    /// The highest id that was ever seen.
+    /// The highest ID ever seen.
     last_id: u32,
-    /// What the context's own record says.
+    /// The state in the context's ID record.
     recorded: IdRecord,
     holders: BTreeMap<(u32, Arc<str>, u32), Arc<Definition>>,
     ids: BTreeSet<(Guid, u32)>,
 }
 
 impl Context {
-    /// In the order of names and versions.
+    /// Returns the versions that use `id`, ordered by subject and version.
     pub(crate) fn holders(&self, id: u32) -> impl Iterator<Item = Holder<'_>> {
         let first = (id, Arc::from(""), 0);
         let from_here = self.holders.range(first..).take_while(move |((other, _, _), _)| *other == id);
         from_here.map(|((_, subject, version), definition)| Holder { subject, version: *version, definition })
     }
 
-    /// The lowest one, should another registry have given several.
+    /// Returns the schema's ID, or the lowest if another registry assigned several.
     pub(crate) fn id_of(&self, guid: Guid) -> Option<u32> {
         self.ids.range((guid, 0)..).next().filter(|(other, _)| *other == guid).map(|(_, id)| *id)
     }
 
-    /// The id of a new schema; none if they are used up.
+    /// Returns the ID for a new schema, or `None` if all IDs are taken.
     ///
-    /// An import can take the highest possible id. Ids then continue from the middle of the widest unused range: a schema
-    /// that was deleted permanently leaves no trace, but its id was issued close to others, not half a range away.
+    /// An import can take the maximum ID. Assignment then continues from the middle of the widest unused range. A
+    /// permanently deleted schema leaves no trace, but its ID was close to other IDs, so this avoids reusing it.
     pub(crate) fn next_id(&self) -> Option<u32> {
         if self.last_id < ID_MAX {
             return Some(self.last_id + 1);
@@ -75,7 +75,7 @@ impl Context {
         })
     }
 
-    /// The record as it would be written now.
+    /// Returns the ID record for the current state.
     pub(crate) fn id_record(&self) -> IdRecord {
         IdRecord { last_id: self.last_id, ..self.recorded }
     }
@@ -84,13 +84,13 @@ impl Context {
         self.last_id
     }
 
-    /// Whether the highest id would be known after a restart if these versions were gone.
+    /// Whether the highest ID would survive a restart if the versions in `gone` were removed.
     pub(crate) fn remembers_last_id_without(&self, gone: &[(&str, u32)]) -> bool {
         let stays = |holder: Holder<'_>| !gone.contains(&(&**holder.subject, holder.version));
         self.recorded.last_id >= self.last_id || self.holders(self.last_id).any(stays)
     }
 
-    /// Earlier releases write only the last id, which must not undo the rest.
+    /// Merges an ID record. Earlier releases write only the last ID, which must not clear the other fields.
     pub(crate) fn apply(&mut self, record: IdRecord) {
         self.recorded = IdRecord {
             last_id: self.recorded.last_id.max(record.last_id),
@@ -104,7 +104,7 @@ impl Context {
         self.last_id = self.last_id.max(id);
     }
 
-    /// The memory of an empty context with this name, and of the first nodes of its trees.
+    /// The memory of an empty context with this name, including the root nodes of its trees.
     pub(crate) fn base_bytes(name: &str) -> usize {
         let trees = tree_root_bytes::<HolderEntry>() + tree_root_bytes::<(Guid, u32)>();
         tree_entry_bytes::<(Arc<str>, Context)>() + allocation_bytes(16 + name.len()) + trees

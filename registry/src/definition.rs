@@ -1,4 +1,4 @@
-//! A schema as the registry keeps it: its text and all that makes it another schema.
+//! The stored form of a schema: its text and everything else that determines its identity.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -13,7 +13,7 @@ use crate::json::{Fields, Object};
 use crate::metadata::Metadata;
 use crate::rules::RuleSet;
 
-/// The hash by which schemas are told apart, shown as a UUID.
+/// The hash that identifies a schema, displayed as a UUID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct Guid(pub(crate) [u8; 16]);
 
@@ -40,7 +40,7 @@ impl fmt::Display for Guid {
     }
 }
 
-/// What a schema is written in. Registries with plugins know more than ours, and their topics are read too.
+/// The schema language. Registries with plugins support other types, and their topics must still be readable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SchemaType {
     Known(Kind),
@@ -55,7 +55,7 @@ impl SchemaType {
         }
     }
 
-    /// The error of a text that is none of this type.
+    /// Returns the error for text that is not a valid schema of this type.
     pub(crate) fn invalid(&self, why: &Invalid) -> Error {
         match self {
             SchemaType::Known(kind) => {
@@ -73,11 +73,11 @@ impl SchemaType {
     }
 }
 
-/// What a schema says of another that it needs.
+/// A reference to a version of another schema.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Reference {
     pub(crate) subject: String,
-    /// -1 means the latest, until the schema is stored.
+    /// -1 means the latest version, and is resolved before the schema is stored.
     pub(crate) version: i32,
     pub(crate) name: String,
 }
@@ -101,7 +101,7 @@ impl fmt::Display for Reference {
     }
 }
 
-/// A schema apart from who has it. All that have the same one share it.
+/// A schema independent of any subject. Versions with the same schema share one definition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Definition {
     pub(crate) guid: Guid,
@@ -113,8 +113,8 @@ pub(crate) struct Definition {
     pub(crate) normalized: Normalized,
 }
 
-/// What the normalized text hashes to, once somebody had to know: it takes reading the schema, and subjects have thousands of
-/// versions. It follows from the rest, so that equal definitions may have it or not.
+/// The lazily computed hash of the normalized text. It is cached because computing it parses the schema, and a subject
+/// can have thousands of versions. As derived data, it is ignored in comparisons.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Normalized(pub(crate) OnceLock<[u8; 16]>);
 

@@ -1,4 +1,4 @@
-//! Deletion in two steps: first out of sight, then for good.
+//! Soft and permanent deletion of versions, subjects and contexts.
 
 use std::collections::BTreeSet;
 
@@ -72,7 +72,7 @@ impl Registry {
         let all = self.store.versions(subject);
         let versions: Vec<&Version> = all.iter().filter(|version| is_permanent || version.is_live()).collect();
         for version in &versions {
-            // What refers to itself can go as a whole.
+            // References from within the subject do not block its deletion.
             if self.store.referrers(subject, version.number, is_permanent).any(|(referrer, _)| referrer != subject) {
                 return Err(Error::referenced(subject, version.number));
             }
@@ -85,7 +85,8 @@ impl Registry {
             versions.iter().rev().for_each(|version| plan.remove_version(&self.store, subject, version.number));
             self.delete_settings(subject, &mut plan);
         } else {
-            // It takes the place of the last such record, and has to cover what that one has deleted.
+            // Compaction replaces the previous DELETE_SUBJECT record with this one, so it must also cover the versions
+            // that the previous one deleted.
             let covered = all.iter().rev().find(|version| version.deletion != Deletion::ByVersion);
             covered.into_iter().for_each(|last| plan.write(records::delete_subject(subject, last.number)));
         }
@@ -93,7 +94,7 @@ impl Registry {
         Ok(plan.outcome(&self.store, Response::json(numbers)))
     }
 
-    /// What was said for a subject goes with its last version.
+    /// Deletes a subject's mode and config. Called when its last version is removed.
     fn delete_settings(&self, subject: &str, plan: &mut Plan) {
         if Name::parse(subject).subject.is_empty() {
             return;
@@ -120,7 +121,8 @@ impl Registry {
         Ok(plan.outcome(&self.store, Response::empty()))
     }
 
-    /// Forgets all that was deleted in a scope, so that another registry's schemas can come there with their numbers.
+    /// Permanently removes the soft-deleted versions of a scope, so that imported schemas can keep their IDs and
+    /// version numbers.
     pub(crate) fn clear(&self, scope: &str, plan: &mut Plan) -> Result<(), Error> {
         let everything = if scope.is_empty() { crate::subject::GLOBAL_SCOPE } else { scope };
         if self.store.has_subject(everything, false) {

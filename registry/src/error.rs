@@ -1,11 +1,11 @@
-//! What goes wrong, with the codes and sentences that clients know.
+//! REST API errors, with the codes and messages that clients expect.
 
 use crate::http::Response;
 
-/// The code of a write that was refused for lack of memory. Confluent's registry has none for that.
+/// The error code for a write rejected by the memory limit. Confluent Schema Registry has no equivalent.
 pub(crate) const OVER_MEMORY_LIMIT: u32 = 42290;
 
-/// An answer that is not what was asked for.
+/// An error response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Error {
     status: u16,
@@ -21,7 +21,7 @@ impl From<Error> for Response {
 
 impl Error {
     fn new(code: u32, message: String) -> Error {
-        // The first three digits of a code are its status.
+        // The first three digits of an error code are its HTTP status.
         let status = if code > 999 { code / 100 } else { code };
         Error { status: u16::try_from(status).unwrap_or(500), code, message }
     }
@@ -30,7 +30,7 @@ impl Error {
         &self.message
     }
 
-    /// Whether a text was no schema, which some answers say in their own words.
+    /// Whether this is an invalid-schema error, which some endpoints report in their own format.
     pub(crate) fn is_invalid_schema(&self) -> bool {
         self.code == 42201
     }

@@ -1,10 +1,10 @@
-//! Upper estimates of the heap memory of what the store holds.
+//! Upper estimates of the heap memory used by the store's collections.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use schemas::allocation_bytes;
 
-/// A node of a B-tree has room for this many entries.
+/// The capacity of a B-tree node.
 const NODE_ENTRIES: usize = 11;
 
 pub(crate) fn text_bytes(text: &str) -> usize {
@@ -15,17 +15,17 @@ pub(crate) fn optional_bytes<const N: usize>(texts: [&Option<String>; N]) -> usi
     texts.into_iter().flatten().map(|text| text_bytes(text)).sum()
 }
 
-/// The first node of a B-tree, which even one entry takes.
+/// The root node of a B-tree, which is allocated for the first entry.
 pub(crate) fn tree_root_bytes<Entry>() -> usize {
     allocation_bytes(16 + NODE_ENTRIES * size_of::<Entry>())
 }
 
-/// An entry's share of a B-tree: a node holds at least five, and inner nodes also have pointers.
+/// The amortized size of a B-tree entry. A node holds at least five entries, and internal nodes also hold pointers.
 pub(crate) fn tree_entry_bytes<Entry>() -> usize {
     tree_root_bytes::<Entry>() / 5 + 8
 }
 
-/// A B-tree with this many entries, without what the entries own.
+/// The size of a B-tree, excluding heap memory owned by its entries.
 pub(crate) fn tree_bytes<Entry>(entries: usize) -> usize {
     match entries {
         0 => 0,
@@ -34,7 +34,7 @@ pub(crate) fn tree_bytes<Entry>(entries: usize) -> usize {
     }
 }
 
-/// An entry's share of a hash table, which doubles when seven eighths are taken.
+/// The amortized size of a hash table entry. The table doubles at a load factor of 7/8.
 pub(crate) fn table_entry_bytes<Entry>() -> usize {
     3 * (size_of::<Entry>() + 1)
 }

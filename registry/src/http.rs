@@ -1,4 +1,4 @@
-//! Requests and responses, without the connection that they travel on.
+//! Transport-independent HTTP requests and responses, and content negotiation.
 
 use std::fmt;
 
@@ -7,33 +7,34 @@ use schemas::document::Quoted;
 use crate::error::{Error, OVER_MEMORY_LIMIT};
 use crate::json::Object;
 
-/// What answers are, unless the client asks for a more general type.
+/// The response media type, unless the client asks for a more generic one.
 pub const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 pub(crate) const JSON: &str = "application/json";
 const TEXT: &str = "text/plain";
-/// What answers may be, the best first.
+/// The supported response media types, in order of preference.
 const ANSWER_TYPES: [&str; 3] = [MEDIA_TYPE, "application/vnd.schemaregistry+json", JSON];
-/// What is taken for JSON because clients forget to say what they send.
+/// Treated as JSON, because some clients do not set a content type.
 const UNTYPED: &str = "application/octet-stream";
 
-/// A request as it came.
+/// An HTTP request.
 #[derive(Clone, Copy)]
 pub struct Request<'a> {
-    /// `GET`, `POST`, `PUT`, `DELETE`
+    /// The HTTP method, such as `GET` or `POST`.
     pub method: &'a str,
-    /// As sent, still percent-encoded, without the query.
+    /// The percent-encoded path, without the query.
     pub path: &'a str,
-    /// What stands after the question mark, still percent-encoded; empty if there is none.
+    /// The percent-encoded query string. Empty if absent.
     pub query: &'a str,
-    /// The header `Accept`.
+    /// The `Accept` header.
     pub accept: Option<&'a str>,
-    /// The header `Content-Type`.
+    /// The `Content-Type` header.
     pub content_type: Option<&'a str>,
-    /// The header `Confluent-Accept-Unknown-Properties: true`: the client takes all that newer registries say.
+    /// Whether `Confluent-Accept-Unknown-Properties: true` is set, meaning that the client tolerates fields added by
+    /// newer registries.
     pub accepts_unknown_properties: bool,
-    /// Whole, and not larger than 1 MB.
+    /// The complete body, at most 1 MB.
     pub body: &'a [u8],
-    /// Which subjects the caller may read: lists leave the others out. None: all of them.
+    /// Whether the caller may read a subject. Lists omit other subjects. `None` allows all.
     pub may_read: Option<&'a dyn Fn(&str) -> bool>,
 }
 
@@ -56,7 +57,7 @@ impl Request<'_> {
         if has_body && !is_known { Err(Error::wrong_media_type()) } else { Ok(()) }
     }
 
-    /// The type that the client likes best, and among several the most exact.
+    /// Negotiates the response media type. Ties go to the most specific type.
     pub(crate) fn answer_type(&self) -> Result<&'static str, Error> {
         let accept = self.accept.filter(|accept| !accept.trim().is_empty()).unwrap_or("*/*");
         let mut best = None;
@@ -70,7 +71,8 @@ impl Request<'_> {
     }
 }
 
-/// How much an `Accept` header likes a type, from 0 to 1000: what the most exact of its ranges says.
+/// Returns the quality, from 0 to 1000, that the most specific matching range of an `Accept` header gives a media
+/// type.
 fn liking(accept: &str, media_type: &str) -> u32 {
     let ranges = accept.split(',').filter_map(|range| {
         let mut parts = range.split(';').map(str::trim);
@@ -82,35 +84,35 @@ fn liking(accept: &str, media_type: &str) -> u32 {
         };
         let quality = parts.find_map(|part| part.strip_prefix("q=")).map_or(Some(1.0), |quality| quality.parse().ok());
         let quality: f32 = quality?;
-        // The header allows three digits.
+        // Quality values have at most three decimal places.
         Some((exactness, (1..=1000_u16).rev().find(|step| f32::from(*step) <= quality * 1000.0).map_or(0, u32::from)))
     });
     ranges.max_by_key(|(exactness, _)| *exactness).map_or(0, |(_, liked)| liked)
 }
 
-/// A response, apart from the headers that every one has.
+/// An HTTP response, without the headers common to all responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
-    /// The status of HTTP.
+    /// The HTTP status code.
     pub status: u16,
-    /// The header `Content-Type`; empty if there is no body.
+    /// The `Content-Type` header. Empty if there is no body.
     pub content_type: &'static str,
-    /// Mostly JSON.
+    /// The body, usually JSON.
     pub body: String,
 }
 
 impl Response {
-    /// What was asked for.
+    /// A 200 response with a JSON body.
     pub(crate) fn json(body: String) -> Response {
         Response { status: 200, content_type: MEDIA_TYPE, body }
     }
 
-    /// What is no JSON, whatever the client would like.
+    /// A plain text response, regardless of the `Accept` header.
     pub(crate) fn text(body: String) -> Response {
         Response { status: 200, content_type: TEXT, body }
     }
 
-    /// Done, and nothing to say.
+    /// A 204 response.
     pub(crate) fn empty() -> Response {
         Response { status: 204, content_type: "", body: String::new() }
     }
@@ -131,18 +133,19 @@ impl Response {
         if self.content_type == MEDIA_TYPE { Response { content_type: media_type, ..self } } else { self }
     }
 
-    /// Whether this refuses a write that exceeds [`crate::MemoryLimits::growth_bytes`].
+    /// Whether this response rejects a write that exceeds [`crate::MemoryLimits::growth_bytes`].
     pub fn is_over_memory_limit(&self) -> bool {
         self.status == 422 && self.body.starts_with(&format!(r#"{{"error_code":{OVER_MEMORY_LIMIT},"#))
     }
 
-    /// For a record that the topic does not take.
+    /// The response for a record that is too large for the topic.
     pub fn schema_too_large() -> Response {
         Error::too_large().into()
     }
 
-    /// An error as all clients parse it. The broker says with it what only it can know: 50002 with 500 when a record was not
-    /// committed in time, 50004 with 500 when nobody leads the partition, 40301 with 403 when the caller lacks a right.
+    /// An error in the format that all clients parse. The broker uses it for errors that only it can detect: 50002
+    /// (HTTP 500) when a write times out, 50004 (HTTP 500) when the partition has no leader, and 40301 (HTTP 403) when
+    /// authorization fails.
     pub fn error(status: u16, error_code: u32, message: &str) -> Response {
         let body = format!(r#"{{"error_code":{error_code},"message":{}}}"#, Quoted(message));
         Response { status, content_type: MEDIA_TYPE, body }

@@ -1,4 +1,4 @@
-//! Objects of JSON, written without what is empty and read as liberally as Java's library reads them.
+//! JSON helpers. Writing omits empty members, and reading is as lenient as Confluent's Java parser.
 
 use std::fmt::{Display, Write as _};
 
@@ -6,7 +6,7 @@ use schemas::document::{Quoted, Value};
 
 use crate::error::Error;
 
-/// An object while it is written. Members that are empty are left out.
+/// A JSON object builder that omits empty members.
 pub(crate) struct Object(String);
 
 impl Object {
@@ -14,15 +14,15 @@ impl Object {
         Object("{".to_owned())
     }
 
-    /// A number, a truth value, or what is JSON already.
+    /// Adds a number, a boolean or already serialized JSON.
     pub(crate) fn value(&mut self, name: &str, value: impl Display) -> &mut Object {
         let separator = if self.0.len() > 1 { "," } else { "" };
-        // Writing to a text cannot fail.
+        // Writing to a `String` cannot fail.
         let _ = write!(self.0, "{separator}\"{name}\":{value}");
         self
     }
 
-    /// The same, if there is one.
+    /// Like `value`, but omits `None`.
     pub(crate) fn maybe(&mut self, name: &str, value: Option<impl Display>) -> &mut Object {
         match value {
             Some(value) => self.value(name, value),
@@ -50,7 +50,7 @@ impl Object {
     }
 }
 
-/// An array of what is JSON already.
+/// Builds an array from already serialized JSON values.
 pub(crate) fn list(items: impl IntoIterator<Item = impl Display>) -> String {
     let mut text = "[".to_owned();
     for item in items {
@@ -63,12 +63,12 @@ pub(crate) fn list(items: impl IntoIterator<Item = impl Display>) -> String {
     text
 }
 
-/// An array of texts.
+/// Builds an array of strings.
 pub(crate) fn texts<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
     list(items.into_iter().map(Quoted))
 }
 
-/// The members of an object that somebody sent. `null` is as good as nothing, unless somebody asks.
+/// The members of a parsed object. Except in `has`, `null` is treated as absent.
 #[derive(Clone, Copy)]
 pub(crate) struct Fields<'a>(&'a Value);
 
@@ -81,7 +81,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// Whether it was sent, be it as `null`.
+    /// Whether the member is present, even if it is `null`.
     pub(crate) fn has(self, name: &str) -> bool {
         self.0.get(name).is_some()
     }
@@ -134,7 +134,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// The items of a list; none for `null`.
+/// Returns the items of an array. `null` counts as empty.
 pub(crate) fn items<'a>(value: &'a Value, name: &str) -> Result<&'a [Value], Error> {
     match value {
         Value::Null => Ok(&[]),
@@ -143,7 +143,7 @@ pub(crate) fn items<'a>(value: &'a Value, name: &str) -> Result<&'a [Value], Err
     }
 }
 
-/// A text, or another scalar as a text.
+/// Returns a string, or another scalar converted to a string.
 pub(crate) fn text(value: &Value, name: &str) -> Result<String, Error> {
     match value {
         Value::String(text) => Ok(text.clone()),

@@ -1,9 +1,10 @@
-//! THE REGISTRY: what the Schema Registry answers, and what it writes to `_schemas`. No I/O, no clock.
+//! The Schema Registry state machine: computes REST responses and the records to write to `_schemas`. Uses no I/O and
+//! no clock.
 //!
-//! The broker gives every record of the topic to [`Registry::apply`], in the order of offsets, and every HTTP request to
-//! [`Registry::handle`]. Reads are answered by whichever broker has the topic; what has to be written is decided by the one
-//! that leads its partition, one request after the other: it appends the records, waits until they are committed, applies them,
-//! and only then sends the answer and takes the next request that writes.
+//! The broker passes every record of the topic to [`Registry::apply`] in offset order, and every HTTP request to
+//! [`Registry::handle`]. Any broker that has the topic serves reads. The partition leader handles writes one at a
+//! time: it appends the records, waits for them to be committed and applies them, and only then responds and starts
+//! the next write.
 
 mod answer;
 mod compatibility;
@@ -57,21 +58,22 @@ pub fn changes_mode(request: &Request<'_>) -> bool {
     ["PUT", "DELETE"].contains(&request.method) && Call::parse(request).is_ok_and(is_mode_change)
 }
 
-/// What the operator may choose.
+/// The operator's settings for the registry.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The id of the Kafka cluster, which `GET /v1/metadata/id` tells.
+    /// The Kafka cluster ID, returned by `GET /v1/metadata/id`.
     pub cluster_id: String,
-    /// `schema.compatibility.level`: what subjects have for which nothing was said.
+    /// `schema.compatibility.level`: the default compatibility level.
     pub compatibility: Level,
 }
 
-/// The memory that the broker has left for one request.
+/// The memory available to one request.
 #[derive(Clone, Copy, Debug)]
 pub struct MemoryLimits {
-    /// By how much [`Registry::retained_bytes`] may rise. Deletions, and requests that write nothing, need none.
+    /// The maximum increase of [`Registry::retained_bytes`]. Deletions and reads are exempt.
     pub growth_bytes: usize,
-    /// The schemas in one response to `GET /schemas`. The error for a larger one suggests a page size.
+    /// The maximum size of the schemas in one response to `GET /schemas`. The error for a larger response suggests a
+    /// page size.
     pub list_bytes: usize,
 }
 
@@ -83,30 +85,31 @@ impl MemoryLimits {
 /// A record of `_schemas`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// Compaction compares its bytes.
+    /// The key. Compaction compares keys byte for byte.
     pub key: Vec<u8>,
-    /// None deletes what the key stands for.
+    /// The value, or `None` for a tombstone.
     pub value: Option<Vec<u8>>,
 }
 
-/// What became of a request.
+/// The result of handling a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// That is all.
+    /// The response can be sent immediately.
     Answer(Response),
-    /// These records have to be written in this order and in one batch, so that all of them are there or none; when they are
-    /// committed and applied, this is the answer.
+    /// The records must be written in order and in one batch, so that the write is atomic. The response may be sent
+    /// only after they are committed and applied.
     Write {
-        /// At least one.
+        /// Never empty.
         records: Vec<Record>,
-        /// What the client is told when they are committed.
+        /// The response to send after the commit.
         answer: Response,
     },
-    /// Only the broker that leads the partition can say.
+    /// The request must be handled by the partition leader.
     Leader,
 }
 
-/// The state that the topic `_schemas` describes. Any number of requests may be handled at once, between records.
+/// The state materialized from the `_schemas` topic. Requests may be handled concurrently, but not while a record is
+/// applied.
 #[derive(Debug)]
 pub struct Registry {
     settings: Settings,
@@ -116,13 +119,13 @@ pub struct Registry {
 }
 
 impl Registry {
-    /// An empty one.
+    /// Creates an empty registry.
     pub fn new(settings: Settings) -> Registry {
         Registry { settings, store: Store::default(), next_offset: 0, schemas: SchemaCache::default() }
     }
 
-    /// Takes over a record of the topic. Every one has to come, in order; what came before is passed over, and what is not
-    /// understood too.
+    /// Applies a record of the topic. The caller must pass every record, in order. Already applied offsets and
+    /// unrecognized records are skipped.
     pub fn apply(&mut self, offset: i64, timestamp_ms: i64, key: &[u8], value: Option<&[u8]>) {
         if offset >= self.next_offset {
             self.next_offset = offset.saturating_add(1);
@@ -135,17 +138,18 @@ impl Registry {
         self.next_offset
     }
 
-    /// An upper estimate of the heap memory of all subjects, versions and settings. It takes constant time.
+    /// An upper estimate of the heap memory of all subjects, versions and settings. Runs in constant time.
     pub fn retained_bytes(&self) -> usize {
         self.store.retained_bytes()
     }
 
-    /// An upper estimate of the cache of parsed schemas, which holds 6 MiB or one larger schema and 3 MiB.
+    /// An upper estimate of the parsed schema cache, which holds up to 6 MiB, or one oversized schema plus 3 MiB.
     pub fn cached_bytes(&self) -> usize {
         self.schemas.retained_bytes()
     }
 
-    /// What the caller of a request has to be allowed, all of it. Ask before [`Registry::handle`].
+    /// Returns the permissions that a request requires. The broker must check all of them before calling
+    /// [`Registry::handle`].
     pub fn rights(&self, request: &Request<'_>) -> Vec<Right> {
         let Ok(call) = Call::parse(request) else { return Vec::new() };
         let mut rights = self.rights_of(&call);
@@ -153,8 +157,8 @@ impl Registry {
         rights
     }
 
-    /// Answers a request, or says what has to be written first. `leads` means that this broker leads the partition, and that
-    /// all that was ever written to it has been applied.
+    /// Returns the response to a request, or the records to write first. `leads` means that this broker is the
+    /// partition leader and has applied every record written so far.
     pub fn handle(&self, request: &Request<'_>, leads: bool) -> Outcome {
         self.handle_within(request, leads, MemoryLimits::NONE)
     }
@@ -235,12 +239,12 @@ impl Registry {
             }
             Route::Config { scope } => self.get_config(&normalized(scope), query),
             Route::Mode { scope } => self.get_mode(&normalized(scope), query),
-            // What writes was answered before.
+            // Write routes were handled by `answer`.
             _ => Err(Error::no_such_path()),
         }
     }
 
-    /// The schema that a record was written with; none if it is unknown or cannot be understood. Numbers are those of the
+    /// Returns the schema with this ID, or `None` if it is unknown or cannot be parsed. Numeric IDs refer to the
     /// default context.
     pub fn schema(&self, id: SchemaId) -> Option<Arc<Schema>> {
         let id = match id {
@@ -259,7 +263,7 @@ impl Registry {
         self.schemas.schema(&self.store, &found.subject, &found.definition).ok()
     }
 
-    /// Whether a subject has this schema, in a version that is not deleted.
+    /// Whether a non-deleted version of the subject has this schema.
     pub fn is_registered(&self, subject: &str, id: SchemaId) -> bool {
         let subject = normalized(subject);
         let mut versions = self.store.versions(&subject).iter().filter(|version| version.is_live());

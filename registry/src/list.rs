@@ -1,4 +1,4 @@
-//! Lists: of subjects, of versions, of schemas, of contexts.
+//! The endpoints that list subjects, versions, schemas and contexts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::route::Call;
 use crate::store::Version;
 use crate::subject::{DEFAULT_CONTEXT, EVERY_CONTEXT, as_seen_from, has_prefix};
 
-/// The texts of one list, together.
+/// The maximum combined size of the schemas in one list response.
 const LIST_MAX_BYTES: usize = 64 * 1024 * 1024;
 
 impl Registry {
@@ -68,7 +68,8 @@ impl Registry {
             let rules = version.definition.rules.as_ref();
             rule_type.is_none_or(|rule_type| rules.is_some_and(|rules| rules.has_type(rule_type)))
         };
-        // No subject belongs to a topic here, so these ask for nothing, or for those without one.
+        // Associations are not supported, so these filters match nothing unless they select subjects without an
+        // association.
         let wants_associations =
             ["resourceType", "associationType", "lifecycle"].iter().any(|name| query.get(name).is_some());
         let is_empty =
@@ -105,7 +106,7 @@ impl Registry {
         Ok(Response::json(list(schemas)))
     }
 
-    /// Subjects that have other names, with those names that begin as wanted.
+    /// Maps each aliased subject to its aliases that start with `prefix`.
     fn aliases(&self, prefix: &str) -> BTreeMap<String, Vec<&str>> {
         let mut aliases: BTreeMap<String, Vec<&str>> = BTreeMap::new();
         for (scope, config) in self.store.configs().filter(|(scope, _)| has_prefix(scope, prefix)) {

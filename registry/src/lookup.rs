@@ -1,4 +1,4 @@
-//! Whether a subject has a schema already.
+//! Finds the version of a subject that matches a submitted schema.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::store::Version;
 use crate::subject::Name;
 use crate::submission::{Candidate, Submission};
 
-/// How a schema is looked up.
+/// Options for a lookup.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Lookup {
     pub(crate) normalize: bool,
@@ -27,7 +27,7 @@ pub(crate) struct Lookup {
 }
 
 impl Lookup {
-    /// Among the versions that are not deleted, as they are stored.
+    /// Searches non-deleted versions without normalizing their stored text.
     pub(crate) fn live(normalize: bool) -> Lookup {
         Lookup { normalize, normalize_stored: false, with_deleted: false, latest_only: false }
     }
@@ -42,7 +42,7 @@ impl Registry {
         let lookup = Lookup { with_deleted, ..Lookup::live(normalize) };
         let mut found = self.find_or_inherit(subject, &submission, lookup)?;
         if found.is_none() && normalize {
-            // It may have been registered by somebody who did not ask for that.
+            // The schema may have been registered without normalization.
             found = self.find_or_inherit(subject, &submission, Lookup { normalize_stored: true, ..lookup })?;
         }
         if found.is_none() && Name::parse(subject).is_in_default_context() {
@@ -62,7 +62,7 @@ impl Registry {
         }
     }
 
-    /// Also with the metadata that the schema would get when it is registered.
+    /// Like `find`, but retries with the metadata and rules that the schema would inherit on registration.
     fn find_or_inherit(&self, subject: &str, submission: &Submission, lookup: Lookup) -> Result<Option<Found>, Error> {
         let found = self.find(subject, submission, lookup)?;
         let Some(latest) = self.store.latest(subject).filter(|_| found.is_none()) else { return Ok(found) };
@@ -74,13 +74,13 @@ impl Registry {
         self.find(subject, &inheriting, lookup)
     }
 
-    /// The version of a subject that a schema is.
+    /// Returns the version of the subject that matches the submission.
     pub(crate) fn find(&self, subject: &str, submission: &Submission, lookup: Lookup) -> Result<Option<Found>, Error> {
         if !submission.has_text() {
             return Ok(None);
         }
         let Submission { schema_type, text, references, metadata, rules, .. } = submission.clone();
-        // Mostly the very text comes that is stored. Then nobody has to understand it.
+        // Fast path: clients usually send exactly the stored text, which needs no parsing.
         let as_sent = Arc::new(Definition::new(schema_type, text, references, metadata, rules));
         if !lookup.latest_only
             && !lookup.normalize
@@ -108,14 +108,14 @@ impl Registry {
         Some(Found { subject, version, id, definition, record: None, tags: Vec::new() })
     }
 
-    /// The version of a subject with exactly this schema, and its id.
+    /// Returns the version number and ID under which the subject has exactly this schema.
     pub(crate) fn version_with(&self, subject: &str, guid: Guid, with_deleted: bool) -> Option<(u32, u32)> {
         let id = self.store.id_of(subject, guid)?;
         let mut versions = self.store.versions(subject).iter().rev().filter(|version| version.id == id);
         versions.find(|version| version.is_live() || with_deleted).map(|version| (version.number, id))
     }
 
-    /// Whether a schema is a version in another form.
+    /// Whether the candidate is equivalent to a stored version, even if the texts differ.
     pub(crate) fn is_same(&self, subject: &str, candidate: &Candidate, version: &Version, lookup: Lookup) -> bool {
         let (new, old) = (&candidate.definition, &*version.definition);
         if new.schema_type != old.schema_type
@@ -129,7 +129,7 @@ impl Registry {
                 && new.references.iter().all(|one| old.references.contains(one))
         };
         let has_same_references = new.references == old.references || lookup.normalize_stored && in_any_order();
-        // Avro's clients send schemas with all types put in.
+        // Avro clients send schemas with all referenced types inlined.
         let is_resolved = new.references.is_empty() && !old.references.is_empty();
         if !has_same_references && !is_resolved {
             return false;
@@ -140,7 +140,8 @@ impl Registry {
             return true;
         }
         let is_avro = new.schema_type == SchemaType::Known(Kind::Avro);
-        // In Avro, attributes may come in any order, which changes no length. Others write with spaces.
+        // Avro attributes may be in any order, which does not change the length. Other registries store JSON with
+        // spaces.
         let may_differ = is_avro && (is_resolved || new.text.len() == old.text.len() || old.text.contains("\": "));
         if !(may_differ || is_avro && lookup.normalize || lookup.normalize_stored || version.is_of_karapace) {
             return false;
@@ -159,15 +160,15 @@ impl Registry {
             return Some(*hash);
         }
         let hash = Normalized::hash(&*self.schemas.schema(&self.store, subject, definition).ok()?);
-        // What others refer to may be another schema in another context.
+        // Do not cache the hash of a schema with references, which may resolve differently in another context.
         if definition.references.is_empty() {
             let _ = definition.normalized.0.set(hash);
         }
         Some(hash)
     }
 
-    /// Adds what a schema takes over from the latest version, and what the configuration adds to every schema. `version` is
-    /// the one that it is going to be.
+    /// Adds the metadata and rules that a schema inherits from the latest version and from the config. `version` is
+    /// the number that the schema will be registered under.
     pub(crate) fn inherit(
         &self,
         subject: &str,
@@ -192,7 +193,7 @@ impl Registry {
     }
 }
 
-/// Whether metadata is the same apart from the version that clients are told, which only one of them may have.
+/// Compares metadata, allowing `confluent:version` to be present on only one side.
 fn is_same_metadata(new: Option<&Metadata>, old: Option<&Metadata>, old_version: u32) -> bool {
     let told = |metadata: Option<&Metadata>| metadata.and_then(Metadata::confluent_version)?.parse::<u32>().ok();
     let without = |metadata: Option<&Metadata>| {

@@ -1,4 +1,4 @@
-//! What people say about a schema besides its text.
+//! User-defined schema metadata.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,10 +10,10 @@ use crate::error::Error;
 use crate::footprint::{map_bytes, set_bytes, text_bytes, tree_bytes};
 use crate::json::{Fields, Object, items, text, texts};
 
-/// Clients that ask for "latest or this version" find the version here.
+/// The property in which clients find a schema's version number.
 pub(crate) const CONFLUENT_VERSION: &str = "confluent:version";
 
-/// Tags by path, properties, and which of them are secret.
+/// Tags by path, properties, and the names of sensitive properties.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Metadata {
     pub(crate) tags: BTreeMap<String, BTreeSet<String>>,
@@ -44,7 +44,7 @@ impl Metadata {
         paths + tags + map_bytes(&self.properties) + set_bytes(&self.sensitive)
     }
 
-    /// Both together; where they differ, `newer` wins.
+    /// Merges two sets of metadata. `newer` wins conflicts.
     pub(crate) fn merged(older: Option<Metadata>, newer: Option<Metadata>) -> Option<Metadata> {
         let (mut merged, newer) = match (older, newer) {
             (Some(older), Some(newer)) => (older, newer),
@@ -56,7 +56,7 @@ impl Metadata {
         Some(merged)
     }
 
-    /// The version that clients were told.
+    /// The value of the `confluent:version` property.
     pub(crate) fn confluent_version(&self) -> Option<&str> {
         self.properties.get(CONFLUENT_VERSION).map(String::as_str)
     }
@@ -89,7 +89,7 @@ impl fmt::Display for Metadata {
     }
 }
 
-/// An object whose names somebody else chose, and whose values are JSON already.
+/// Builds a JSON object from names that need escaping and already serialized values.
 pub(crate) fn map<'a>(members: impl Iterator<Item = (&'a String, String)>) -> String {
     let members: Vec<String> = members.map(|(name, value)| format!("{}:{value}", Quoted(name))).collect();
     format!("{{{}}}", members.join(","))

@@ -1,4 +1,4 @@
-//! Records that are going to be written together.
+//! Collects the records that a request writes atomically.
 
 use crate::context::IdRecord;
 use crate::http::Response;
@@ -7,13 +7,13 @@ use crate::store::Store;
 use crate::subject::Name;
 use crate::{Outcome, Record};
 
-/// What a request changes.
+/// The pending changes of one request.
 #[derive(Debug, Default)]
 pub(crate) struct Plan {
     records: Vec<Record>,
-    /// Versions that are no longer there afterwards, at least not as they are.
+    /// The versions that the plan removes or overwrites.
     gone: Vec<(String, u32)>,
-    /// The scope whose record of ids is already among the records.
+    /// The scope whose ID record is already in `records`.
     ids_scope: Option<String>,
 }
 
@@ -27,7 +27,7 @@ impl Plan {
         self.ids_scope = Some(scope);
     }
 
-    /// Deletes a key in all its forms.
+    /// Adds tombstones for every byte form of a key.
     pub(crate) fn delete(&mut self, store: &Store, key: &Key) {
         self.records.extend(store.tombstones(key));
     }
@@ -37,12 +37,13 @@ impl Plan {
         self.gone.push((subject.to_owned(), version));
     }
 
-    /// A version is going to be written over.
+    /// Notes that a version will be overwritten.
     pub(crate) fn replace_version(&mut self, subject: &str, version: u32) {
         self.gone.push((subject.to_owned(), version));
     }
 
-    /// With a record of the highest id wherever it would be forgotten after compaction, which would give it to another schema.
+    /// Finishes the plan. Adds an ID record wherever compaction would lose the highest ID, which could then be reused
+    /// for another schema.
     pub(crate) fn outcome(mut self, store: &Store, answer: Response) -> Outcome {
         if self.records.is_empty() {
             return Outcome::Answer(answer);

@@ -1,8 +1,8 @@
-//! What stands in a URL after the question mark, and the percent signs before it.
+//! Query string parsing and percent-decoding.
 
 use crate::error::Error;
 
-/// The parameters of a request, in their order.
+/// The query parameters of a request, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Query(Vec<(String, String)>);
 
@@ -28,12 +28,12 @@ impl Query {
         self.get(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
-    /// The format that somebody wants schemas in.
+    /// The requested schema format.
     pub(crate) fn format(&self) -> Option<&str> {
         self.get("format").filter(|format| !format.trim().is_empty())
     }
 
-    /// That part of a list that was asked for. Without a limit, or past the largest one, there are `default_limit`.
+    /// Parses `offset` and `limit`. A missing or out-of-range limit becomes `default_limit`.
     pub(crate) fn page(&self, default_limit: usize) -> Result<Page, Error> {
         let number =
             |name, default| self.get(name).map_or(Ok(default), |text| text.parse().map_err(|_| Error::no_such_path()));
@@ -44,7 +44,7 @@ impl Query {
     }
 }
 
-/// A part of a list.
+/// A pagination window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Page {
     offset: usize,
@@ -57,12 +57,12 @@ impl Page {
     }
 }
 
-/// Percent-encoded bytes as the text that they are.
+/// Like `percent_decoded`, but fails with a 400 error.
 pub(crate) fn decoded(text: &str) -> Result<String, Error> {
     percent_decoded(text).ok_or_else(|| Error::malformed("The URL is not percent-encoded UTF-8"))
 }
 
-/// A part of a URL as the text that it is; nothing if that is no UTF-8, or a percent sign has no number.
+/// Percent-decodes part of a URL. Returns `None` for a malformed escape or invalid UTF-8.
 #[must_use]
 pub fn percent_decoded(text: &str) -> Option<String> {
     let mut parts = text.split('%');

@@ -1,4 +1,4 @@
-//! Schemas by their version, their id or their guid.
+//! The endpoints that read a schema by version, ID or GUID.
 
 use crate::Registry;
 use crate::answer::Found;
@@ -13,7 +13,7 @@ use crate::subject::{DEFAULT_CONTEXT, Name, as_seen_from, normalized};
 use crate::version::VersionId;
 
 impl Registry {
-    /// A version of a subject; of one without a context, also where it stands in another.
+    /// Finds a version of a subject. An unqualified subject is also searched for in the other contexts.
     pub(crate) fn version_anywhere(
         &self,
         subject: &str,
@@ -41,7 +41,7 @@ impl Registry {
         })
     }
 
-    /// `GET /subjects/{subject}/versions/{version}` and what stands below it
+    /// `GET /subjects/{subject}/versions/{version}` and its subresources.
     pub(crate) fn get_version(
         &self,
         subject: &str,
@@ -69,7 +69,8 @@ impl Registry {
         }
     }
 
-    /// The version by which an id is shown. Clients name the subject that they read from, which may be any.
+    /// Chooses the version that represents an ID in responses. `subject` is only a hint, because clients may pass any
+    /// subject.
     pub(crate) fn known_as(&self, id: i32, subject: &str) -> Option<Found> {
         let id = u32::try_from(id).ok()?;
         let name = Name::parse(subject);
@@ -101,12 +102,12 @@ impl Registry {
         contexts.find_map(|context| in_subject(&Name { context, ..name }.full())).or_else(anywhere)
     }
 
-    /// The subject that an id is asked for.
+    /// The `subject` parameter of a lookup by ID, with aliases resolved.
     pub(crate) fn id_subject(&self, call: &Call) -> String {
         self.unaliased(&normalized(&call.id_subject))
     }
 
-    /// `GET /schemas/ids/{id}` and what stands below it
+    /// `GET /schemas/ids/{id}` and its subresources.
     pub(crate) fn get_id(&self, id: i32, part: Part, call: &Call, request: &Request<'_>) -> Result<Response, Error> {
         let query = &call.query;
         let found = self.known_as(id, &self.id_subject(call));
@@ -129,7 +130,7 @@ impl Registry {
         }
     }
 
-    /// Who has the schema: of each subject the newest version.
+    /// Lists the subjects that use the schema, each with its newest such version.
     fn get_holders(&self, found: &Found, part: Part, query: &Query, request: &Request<'_>) -> Result<Response, Error> {
         let with_deleted = query.is("deleted");
         let mut subjects: Vec<(&str, u32)> = Vec::new();
@@ -171,7 +172,7 @@ impl Registry {
         Ok(Response::json(found.known_json(&self.formatted(&found, query.format())?, request, false, None)))
     }
 
-    /// The ids of a schema, by context.
+    /// Returns the schema's ID in each context that has it.
     fn ids_of_guid(&self, guid: &str) -> impl Iterator<Item = (&str, u32)> {
         let contexts = std::iter::once(DEFAULT_CONTEXT).chain(self.store.named_contexts());
         let guid = Guid::parse(guid);
@@ -210,10 +211,10 @@ impl Registry {
     }
 }
 
-/// Lists of schemas are never longer.
+/// The maximum length of a list of schemas.
 pub(crate) const SCHEMAS_MAX: usize = 1000;
 
-/// With references that name their context, if a client wants that.
+/// Qualifies the references with their context if the request has `referenceFormat=qualified`.
 fn qualified(mut found: Found, query: &Query) -> Found {
     let is_wanted =
         query.get("referenceFormat") == Some("qualified") && !Name::parse(&found.subject).is_in_default_context();

@@ -1,4 +1,5 @@
-//! The records of `_schemas`, byte for byte as Confluent's registry writes them, and read as anybody has written them.
+//! The record format of `_schemas`. Records are written byte for byte as Confluent Schema Registry writes them, and
+//! read leniently so that other registries' topics work too.
 
 use schemas::document::Value;
 
@@ -11,7 +12,7 @@ use crate::metadata::Metadata;
 use crate::rules::RuleSet;
 use crate::subject::normalized;
 
-/// What a record is about. Scopes are names of subjects or contexts; nothing is the default context.
+/// A record key. A scope is the name of a subject or a context; the empty scope is the default context.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Key {
     Schema {
@@ -33,15 +34,15 @@ pub(crate) enum Key {
     Context {
         context: String,
     },
-    /// The highest id that a context has given, where no schema that is left tells it. To others it is a record that does
-    /// nothing: it has the type of those that they write to learn where the topic ends.
+    /// The highest ID assigned in a context, for when no remaining schema has it. Uses the NOOP key type, which other
+    /// registries write to find the end of the topic and otherwise ignore.
     LastId {
         scope: String,
     },
 }
 
 impl Key {
-    /// None for what has no meaning here.
+    /// Returns `None` for a malformed or unrecognized key.
     pub(crate) fn read(bytes: &[u8]) -> Option<Key> {
         let value = Value::parse(std::str::from_utf8(bytes).ok()?).ok()?;
         let fields = Fields::of(&value, "a key").ok()?;
@@ -96,12 +97,12 @@ impl Key {
     }
 }
 
-/// The value of a schema's record.
+/// The value of a SCHEMA record.
 pub(crate) struct SchemaValue {
     pub(crate) id: u32,
     pub(crate) definition: Definition,
     pub(crate) is_deleted: bool,
-    /// Karapace has written it: the type stands behind the schema.
+    /// Whether Karapace wrote the record, detected by `schemaType` following `schema`.
     pub(crate) is_of_karapace: bool,
 }
 
@@ -121,7 +122,7 @@ impl SchemaValue {
     }
 }
 
-/// The record of a version.
+/// Builds a SCHEMA record.
 pub(crate) fn schema(subject: &str, version: u32, id: u32, definition: &Definition, is_deleted: bool) -> Record {
     let mut object = Object::new();
     object.text("subject", subject).value("version", version).value("id", id);
@@ -131,38 +132,38 @@ pub(crate) fn schema(subject: &str, version: u32, id: u32, definition: &Definiti
     Key::Schema { subject: subject.to_owned(), version }.with(value)
 }
 
-/// The record of what holds in a scope.
+/// Builds a CONFIG record.
 pub(crate) fn config(scope: &str, config: &Config) -> Record {
     let mut object = Object::new();
     config.write(object.text("subject", scope), "compatibilityLevel");
     Key::Config { scope: scope.to_owned() }.with(object.end())
 }
 
-/// The record of a mode.
+/// Builds a MODE record.
 pub(crate) fn mode(scope: &str, mode: Mode) -> Record {
     let value = Object::new().text("subject", scope).text("mode", mode.name()).end();
     Key::Mode { scope: scope.to_owned() }.with(value)
 }
 
-/// The record that deletes all versions of a subject up to one.
+/// Builds the record that soft-deletes a subject's versions up to `last_version`.
 pub(crate) fn delete_subject(subject: &str, last_version: u32) -> Record {
     let value = Object::new().text("subject", subject).value("version", last_version).end();
     Key::DeleteSubject { subject: subject.to_owned() }.with(value)
 }
 
-/// The record that forgets what was deleted in a scope.
+/// Builds the record that purges the soft-deleted versions of a scope.
 pub(crate) fn clear_subject(scope: &str) -> Record {
     let value = Object::new().text("subject", scope).end();
     Key::ClearSubject { scope: scope.to_owned() }.with(value)
 }
 
-/// The record that makes a context known.
+/// Builds the record that declares a context.
 pub(crate) fn context(context: &str) -> Record {
     let value = Object::new().text("tenant", "default").text("context", context).end();
     Key::Context { context: context.to_owned() }.with(value)
 }
 
-/// The record that keeps ids from being given twice.
+/// Builds the record that prevents ID reuse.
 pub(crate) fn ids(scope: &str, record: IdRecord) -> Record {
     let mut object = Object::new();
     object.value("lastId", record.last_id).maybe("wrappedId", record.wrapped_id);

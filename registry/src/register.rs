@@ -1,4 +1,4 @@
-//! How a subject gets a new version.
+//! Registers new schema versions.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::subject::{Name, is_valid};
 use crate::submission::{Candidate, Submission};
 use crate::{Outcome, Registry};
 
-/// Versions and ids are whole numbers of 32 bits to all clients.
+/// All clients treat versions and IDs as signed 32-bit integers.
 const NUMBER_MAX: u32 = i32::MAX.cast_unsigned();
 
 impl Registry {
@@ -57,7 +57,7 @@ impl Registry {
         Ok(plan.outcome(&self.store, answer))
     }
 
-    /// What the subject has already, so that most registrations write nothing.
+    /// Finds an existing version for the submission. Most registrations end here and write nothing.
     fn find_registered(&self, subject: &str, submission: &Submission, normalize: bool) -> Result<Option<Found>, Error> {
         let latest_only = submission.version == -1;
         let lookup = Lookup { latest_only, ..Lookup::live(normalize) };
@@ -71,7 +71,7 @@ impl Registry {
         if version.number == found.version {
             return Ok(Some(found));
         }
-        // An import may have given one schema two versions.
+        // An import may have registered the same schema under two versions.
         let is_it = version.is_live() && version.id == found.id && version.definition.guid == found.definition.guid;
         Ok(is_it.then(|| Found::stored(subject, version)))
     }
@@ -161,7 +161,7 @@ impl Registry {
         if messages.is_empty() { Ok(()) } else { Err(Error::incompatible(subject, &messages)) }
     }
 
-    /// Updates the context's record of ids, if issuing this id changes more than the highest one.
+    /// Updates the context's ID record if assigning `id` changes more than the highest ID.
     fn plan_ids(&self, subject: &str, id: u32, definition: &Definition, plan: &mut Plan) {
         let before = self.store.context(subject).map(Context::id_record).unwrap_or_default();
         let is_protobuf = definition.schema_type == SchemaType::Known(Kind::Protobuf);
@@ -175,7 +175,7 @@ impl Registry {
         }
     }
 
-    /// What was not sent is taken from the latest version.
+    /// Fills in what the submission omits from the latest version.
     fn complete(&self, subject: &str, submission: &mut Submission, next_version: u32) -> Result<(), Error> {
         let latest = self.store.latest(subject);
         if !submission.has_text() {
@@ -191,7 +191,7 @@ impl Registry {
         Ok(())
     }
 
-    /// The id that a schema brings, if no other has it, or a new one.
+    /// Returns the requested ID if no other schema has it, or a new ID if none was requested.
     fn id_for(&self, subject: &str, id: Option<u32>, definition: &Definition) -> Result<u32, Error> {
         let context = self.store.context(subject);
         let Some(id) = id else {
@@ -214,7 +214,8 @@ impl Registry {
             plan.write(records::context(context));
         }
         for old in self.store.versions(subject) {
-            // Its id goes on with the new version. Who refers to the old one does so by its number.
+            // The new version takes over the ID of a soft-deleted one. Keep the old version if it is referenced,
+            // because references use version numbers.
             let is_replaced = !old.is_live() && old.id == id && old.number < version;
             if is_replaced && self.store.referrers(subject, old.number, true).next().is_none() {
                 plan.remove_version(&self.store, subject, old.number);
@@ -224,7 +225,7 @@ impl Registry {
             plan.replace_version(subject, version);
         }
         let record = records::schema(subject, version, id, definition, false);
-        // The store skips records that it cannot read, and the client would hold an id that stands for nothing.
+        // The store skips records that it cannot read, which would leave the client with a dangling ID.
         if Store::of_records(std::slice::from_ref(&record)).version(subject, version).is_none() {
             let why = "Invalid schema: it cannot be stored, because its subject or the name or subject of a reference is empty or ambiguous";
             return Err(Error::invalid_schema(why));

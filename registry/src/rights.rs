@@ -1,4 +1,4 @@
-//! What somebody has to be allowed for a request.
+//! Determines the permissions that a request requires.
 
 use crate::Registry;
 use crate::answer::Found;
@@ -8,27 +8,27 @@ use crate::route::{Call, Part, Route};
 use crate::subject::{Name, as_seen_from, normalized};
 use crate::submission::{self, Submission};
 
-/// What is done.
+/// An operation that requires authorization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Operation {
-    /// Schemas are read.
+    /// Read schemas.
     Read,
-    /// A schema is registered.
+    /// Register a schema.
     Write,
-    /// Schemas are deleted.
+    /// Delete schemas.
     Delete,
-    /// A level of compatibility or a mode is read.
+    /// Read a config or mode.
     ReadConfig,
-    /// The same is changed.
+    /// Change a config or mode.
     WriteConfig,
 }
 
-/// One thing that a caller has to be allowed.
+/// A permission that the caller must have.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Right {
-    /// What is done.
+    /// The operation to authorize.
     pub operation: Operation,
-    /// With what: being allowed it for one of these subjects is enough. None of them: with the whole registry.
+    /// Permission on any one of these subjects suffices. If empty, permission on the whole registry is required.
     pub subjects: Vec<String>,
 }
 
@@ -36,13 +36,13 @@ impl Registry {
     pub(crate) fn rights_of(&self, call: &Call) -> Vec<Right> {
         let one = |operation, subject: &str| {
             let subject = normalized(subject);
-            // A context as a whole is nobody's topic.
+            // A context does not map to a topic, so it requires registry-wide permission.
             let is_one = !Name::parse(&subject).subject.is_empty();
             vec![Right { operation, subjects: if is_one { vec![subject] } else { Vec::new() } }]
         };
         let real = |operation, subject: &str| one(operation, &self.unaliased(&normalized(subject)));
         match &call.route {
-            // Lists leave out what their caller may not read.
+            // List endpoints filter out the subjects that the caller may not read.
             Route::Root
             | Route::Types
             | Route::ClusterId
@@ -70,10 +70,10 @@ impl Registry {
         }
     }
 
-    /// The permissions that depend on the body of a request.
+    /// Returns the permissions that depend on the request body.
     ///
-    /// All subjects of a context share its ids, so choosing ids, and setting a mode that permits it, is a matter of the whole
-    /// registry.
+    /// All subjects of a context share one ID space, so choosing an ID, or setting a mode that allows it, requires
+    /// registry-wide permission.
     pub(crate) fn rights_of_body(&self, call: &Call, body: &[u8]) -> Vec<Right> {
         let of_registry = |operation| Right { operation, subjects: Vec::new() };
         let subject = match &call.route {
@@ -85,11 +85,11 @@ impl Registry {
         };
         let Ok(submission) = Submission::read(body) else { return Vec::new() };
         let parent = self.unaliased(&normalized(subject));
-        // What a schema refers to can be read out of it.
+        // Referenced schemas can be read through the referring schema, so they require read permission.
         let right =
             |subject: &str| Right { operation: Operation::Read, subjects: vec![as_seen_from(&parent, subject)] };
         let mut rights: Vec<Right> = submission.references.iter().map(|reference| right(&reference.subject)).collect();
-        // Other modes refuse to store a schema with an id, and these modes refuse one without.
+        // Only import and forward modes store a schema with an explicit ID, and they reject schemas without one.
         let imports = submission.id.is_some() && self.mode_in_scope(&parent).takes_as_is();
         if imports && matches!(call.route, Route::Register { .. }) {
             rights.push(of_registry(Operation::Write));
@@ -97,7 +97,7 @@ impl Registry {
         rights
     }
 
-    /// Who may read one subject with a schema has read the schema. Whether an id exists is no secret.
+    /// Read permission on any subject that uses the schema suffices. The existence of an ID is not secret.
     fn right_to_holders(&self, found: Option<Found>) -> Vec<Right> {
         let holders = found.iter().flat_map(|found| self.store.holders(&found.subject, found.id));
         let mut subjects: Vec<String> = holders.map(|holder| holder.subject.to_string()).collect();

@@ -1,15 +1,15 @@
-//! Which question a path asks.
+//! Maps the method and path of a request to a route.
 
 use crate::error::Error;
 use crate::http::Request;
 use crate::query::{Query, decoded};
 use crate::subject::{EVERY_CONTEXT, scope_of_context};
 
-/// Which form of a schema, or what about it.
+/// The subresource of a schema that a request addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
     Whole,
-    /// The bare text.
+    /// Only the schema text.
     Text,
     Subjects,
     Versions,
@@ -17,20 +17,20 @@ pub(crate) enum Part {
     Ids,
 }
 
-/// A question or an order. Names are decoded and have their context.
+/// An API endpoint. Names are percent-decoded and qualified with their context.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Route {
     Root,
     Types,
     ClusterId,
     ServerVersion,
-    /// What the registry runs on: there is nothing to tell.
+    /// Deployment metadata, which is always empty.
     Deployment,
-    /// Which methods a path has: load balancers ask it to see whether somebody is there.
+    /// An `OPTIONS` request. Load balancers use it as a health check.
     Methods {
         allowed: String,
     },
-    /// Subjects that belong to topics. There are none, and clients go on with the topic's name.
+    /// Associations between subjects and topics. Always empty, so clients fall back to the topic name.
     Associations,
     Contexts,
     DeleteContext {
@@ -70,12 +70,12 @@ pub(crate) enum Route {
         subject: String,
         version: String,
     },
-    /// A new version, with other tags.
+    /// Registers a new version with changed tags.
     PostTags {
         subject: String,
         version: String,
     },
-    /// Without a version: with as many as the level demands.
+    /// Without a version, checks against all versions that the compatibility level requires.
     Compatibility {
         subject: String,
         version: Option<String>,
@@ -101,7 +101,7 @@ pub(crate) enum Route {
 }
 
 impl Route {
-    /// Whether its records can make the store larger.
+    /// Whether the route's records can increase the store's memory use.
     pub(crate) fn may_grow(&self) -> bool {
         matches!(
             self,
@@ -109,7 +109,7 @@ impl Route {
         )
     }
 
-    /// Whether it always changes something, or says why not.
+    /// Whether the route always needs the leader. Registration does not, because the schema may already exist.
     pub(crate) fn writes(&self) -> bool {
         matches!(
             self,
@@ -130,9 +130,9 @@ impl Route {
 pub(crate) struct Call {
     pub(crate) route: Route,
     pub(crate) query: Query,
-    /// The subject that an id is asked for, with its context: empty if none was named.
+    /// The context-qualified `subject` parameter of a lookup by ID. Empty if absent.
     pub(crate) id_subject: String,
-    /// The subjects that a list is about; none: all of them.
+    /// The subject prefix of a list request. `None` if the request names neither a prefix nor a context.
     pub(crate) prefix: Option<String>,
 }
 
@@ -143,7 +143,7 @@ impl Call {
             return Err(Error::malformed("Ambiguous URI empty segment"));
         }
         let segments = request.path.split('/').filter(|segment| !segment.is_empty());
-        // What follows a semicolon are parameters of the segment, which none has.
+        // Ignore path parameters after a semicolon. No route uses them.
         let segments = segments.map(|segment| segment.split(';').next().unwrap_or_default());
         let segments = segments.map(decoded).collect::<Result<Vec<_>, _>>()?;
         if segments.iter().any(|segment| segment.contains(|letter: char| letter.is_ascii_control())) {
@@ -178,7 +178,7 @@ impl Call {
     }
 }
 
-/// The route of a method among those that a path has.
+/// Selects the route for `method` among those of a path.
 fn only(method: &str, routes: &[(&str, Route)]) -> Result<Route, Error> {
     if method == "OPTIONS" {
         let has = |wanted: &str| routes.iter().any(|(known, _)| *known == wanted);
@@ -196,7 +196,7 @@ fn route(method: &str, context: &str, segments: &[&str]) -> Result<Route, Error>
         [] => only(method, &[("GET", Route::Root), ("POST", Route::Root)]),
         ["contexts"] => only(method, &[("GET", Route::Contexts)]),
         ["associations", "subjects", _] | ["associations", "resources", _] | ["associations", "resources", _, _] => {
-            // Who wants to make one hears that there is no such thing.
+            // Attempts to create an association get 404 rather than 405.
             only(method, &[("GET", Route::Associations)]).map_err(|_| Error::no_such_path())
         }
         ["v1", "metadata", "id"] => only(method, &[("GET", Route::ClusterId)]),

@@ -1,4 +1,5 @@
-//! Rules that clients run on records: encryption, checks, migrations. The registry keeps them and looks whether they can be run.
+//! Data contract rules that clients run on records, such as encryption, validation and migration. The registry only
+//! validates and stores them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -18,7 +19,6 @@ const MIGRATION_MODES: [&str; 3] = ["UPGRADE", "DOWNGRADE", "UPDOWN"];
 const RECORD_MODES: [&str; 3] = ["WRITE", "READ", "WRITEREAD"];
 const ENVIRONMENTS: [&str; 5] = ["ALL", "CLIENT", "GATEWAY", "SERVER", "NONE"];
 
-/// One rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Rule {
     name: Option<String>,
@@ -34,7 +34,7 @@ pub(crate) struct Rule {
     is_disabled: bool,
 }
 
-/// The rules of a schema, by when they run.
+/// The rules of a schema, grouped by phase.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RuleSet {
     migration: Vec<Rule>,
@@ -43,7 +43,7 @@ pub(crate) struct RuleSet {
     enable_at: Option<&'static str>,
 }
 
-/// One of the words that are allowed.
+/// Reads a field whose value must be one of `words`.
 fn word(fields: Fields<'_>, name: &str, words: &[&'static str]) -> Result<Option<&'static str>, Error> {
     let Some(text) = fields.text(name)? else { return Ok(None) };
     let known = words.iter().find(|word| **word == text).copied();
@@ -150,12 +150,12 @@ impl RuleSet {
         [&self.migration, &self.domain, &self.encoding].into_iter().map(phase_bytes).sum()
     }
 
-    /// Whether it says nothing, as if it had not been sent.
+    /// An empty rule set is treated as absent.
     pub(crate) fn is_empty(&self) -> bool {
         *self == RuleSet::default()
     }
 
-    /// Whether clients could run them.
+    /// Validates the rules' names, types, actions and modes.
     pub(crate) fn check(&self) -> Result<(), Error> {
         let phases = [
             (&self.migration, &MIGRATION_MODES, "Migration rules can only be UPGRADE, DOWNGRADE, UPDOWN"),
@@ -178,7 +178,7 @@ impl RuleSet {
         Ok(())
     }
 
-    /// Both together; a newer rule takes the place of an older one of its name.
+    /// Merges two rule sets. A newer rule replaces an older one with the same name.
     pub(crate) fn merged(older: Option<RuleSet>, newer: Option<RuleSet>) -> Option<RuleSet> {
         let (older, newer) = match (older, newer) {
             (Some(older), Some(newer)) => (older, newer),
@@ -196,7 +196,7 @@ impl RuleSet {
         })
     }
 
-    /// Without those of these names.
+    /// Removes the rules with these names.
     pub(crate) fn without(mut self, names: &BTreeSet<String>) -> RuleSet {
         for rules in [&mut self.migration, &mut self.domain, &mut self.encoding] {
             rules.retain(|rule| rule.name.as_ref().is_none_or(|name| !names.contains(name)));

@@ -1,4 +1,4 @@
-//! Schemas that were understood lately, and what they refer to. The store keeps texts alone.
+//! Caches recently parsed schemas and resolves their references. The store holds only schema text.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,18 +9,20 @@ use crate::definition::{Definition, Guid, Reference, SchemaType};
 use crate::store::{Store, Version};
 use crate::subject::{Name, as_seen_from};
 
-/// A schema refers to fewer, all in all.
+/// The maximum number of transitive references of a schema.
 const REFERENCES_MAX: usize = 1000;
-/// Half of the cache's memory. One larger schema is kept too, because the records of a topic need it one after the other.
+/// Half of the cache's memory. One larger schema is also kept, because consecutive records of a topic need it
+/// repeatedly.
 const HALF_BYTES: usize = 3 * 1024 * 1024;
-/// An entry's share of the table and its `Arc`.
+/// The overhead per entry: its share of the table, and its `Arc`.
 const ENTRY_BYTES: usize = 256;
 
 type Understood = Result<Arc<Schema>, Invalid>;
-/// References mean something else in another context.
+/// Includes the context, because references resolve differently in each context.
 type CacheKey = (Guid, Box<str>);
 
-/// Two halves: when the younger one is full, the older one is forgotten. What is in use moves back to the younger.
+/// A two-generation cache. When the younger half is full, the older half is dropped. A hit in the older half moves the
+/// entry to the younger.
 #[derive(Debug, Default)]
 struct Halves {
     younger: HashMap<CacheKey, (Understood, usize)>,
@@ -58,7 +60,7 @@ impl Halves {
     }
 }
 
-/// The cache. Readers of the registry share it.
+/// The cache of parsed schemas, shared by concurrent requests.
 #[derive(Debug, Default)]
 pub(crate) struct SchemaCache(Mutex<Halves>);
 
@@ -68,7 +70,7 @@ impl SchemaCache {
         halves.younger_bytes + halves.older_bytes
     }
 
-    /// A schema that somebody has stored under `subject`.
+    /// Returns the parsed form of a definition stored under `subject`.
     pub(crate) fn schema(&self, store: &Store, subject: &str, definition: &Definition) -> Understood {
         let context = if definition.references.is_empty() { "" } else { Name::parse(subject).context };
         let key = (definition.guid, context.into());
@@ -77,7 +79,7 @@ impl SchemaCache {
         if let Some(schema) = halves.get(&key, generation) {
             return schema;
         }
-        // Others may look up theirs while this one is read.
+        // Release the lock while parsing.
         drop(halves);
         let schema = imports(store, subject, &definition.references, Strictness::Known)
             .and_then(|imports| parse(&definition.schema_type, &definition.text, &imports, Strictness::Known));
@@ -90,7 +92,7 @@ impl SchemaCache {
     }
 }
 
-/// Reads a text of any type.
+/// Parses a schema of any supported type.
 pub(crate) fn parse(schema_type: &SchemaType, text: &str, imports: &[Import], strictness: Strictness) -> Understood {
     match schema_type {
         SchemaType::Known(kind) => Schema::parse(*kind, text, imports, strictness).map(Arc::new),
@@ -98,7 +100,7 @@ pub(crate) fn parse(schema_type: &SchemaType, text: &str, imports: &[Import], st
     }
 }
 
-/// The version that a reference means.
+/// Resolves a reference to its subject and version.
 pub(crate) fn referenced<'a>(
     store: &'a Store,
     subject: &str,
@@ -115,7 +117,7 @@ pub(crate) fn referenced<'a>(
     Some((target, version?))
 }
 
-/// All that a schema refers to, and what those refer to in turn; whoever is referred to comes first.
+/// Returns the transitive references of a schema, with dependencies before their dependents.
 pub(crate) fn imports(
     store: &Store,
     subject: &str,

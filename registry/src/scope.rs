@@ -1,11 +1,11 @@
-//! What holds for a subject: what was said for it, for its context, or for everybody.
+//! Resolves the effective config and mode of a subject from the subject, context and global scopes.
 
 use crate::Registry;
 use crate::config::{Config, Mode};
 use crate::subject::{GLOBAL_CONTEXT, GLOBAL_SCOPE, Name};
 
 impl Registry {
-    /// What was said for exactly this scope. For everybody there is always something.
+    /// Returns the config of exactly this scope. Global scopes always have one.
     pub(crate) fn config_of(&self, scope: &str) -> Option<Config> {
         let default = self.default_config();
         let mut config = match self.store.config(scope) {
@@ -16,12 +16,12 @@ impl Registry {
         Some(config)
     }
 
-    /// What holds where nobody has said anything.
+    /// The config that applies when none is set.
     fn default_config(&self) -> Config {
         Config { level: Some(self.settings.compatibility), ..Config::default() }
     }
 
-    /// One configuration holds as a whole: the nearest.
+    /// Returns the config of the nearest scope that has one. Fields are not merged across scopes.
     pub(crate) fn config_in_scope(&self, subject: &str) -> Config {
         let scopes = [subject, &Name::parse(subject).scope(), GLOBAL_SCOPE];
         let nearest = scopes.into_iter().find(|scope| self.store.config(scope).is_some());
@@ -37,7 +37,7 @@ impl Registry {
         scopes.into_iter().find_map(|scope| self.store.mode(scope)).unwrap_or(Mode::ReadWrite)
     }
 
-    /// The subject that a name means: its own, or that which it is an alias of.
+    /// Returns the alias target of a subject, or the subject itself if it is not an alias.
     pub(crate) fn unaliased(&self, subject: &str) -> String {
         let alias = self.store.config(subject).and_then(|config| config.alias.as_deref());
         match alias.filter(|alias| !alias.is_empty() && !subject.is_empty()) {
@@ -47,7 +47,8 @@ impl Registry {
     }
 }
 
-/// The default context's settings are called global, and there is a context that stands behind all others.
+/// Whether a scope is global: either the default context, whose settings the API calls global, or the fallback context
+/// `.__GLOBAL`.
 fn is_for_everybody(scope: &str) -> bool {
     scope.is_empty() || Name::parse(scope).context == GLOBAL_CONTEXT
 }

@@ -1,4 +1,4 @@
-//! Configurations and modes, as clients read and change them.
+//! The `/config` and `/mode` endpoints.
 
 use crate::config::{Config, Mode};
 use crate::error::Error;

@@ -1,4 +1,4 @@
-//! What the topic says: subjects with their versions, configurations, modes. It changes by records alone.
+//! The state materialized from the topic: subjects, versions, configs and modes. It changes only by applying records.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
@@ -16,13 +16,13 @@ use crate::json::Fields;
 use crate::records::{Key, SchemaValue, read_id, read_ids};
 use crate::subject::{DEFAULT_CONTEXT, GLOBAL_SCOPE, Name, as_seen_from, is_within};
 
-/// Whether a version is there, and what would bring it back.
+/// Whether a version is soft-deleted, and by which record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Deletion {
     Live,
-    /// Its own record says that it is deleted.
+    /// The version's own record has the deleted flag.
     ByVersion,
-    /// Only the record of the subject's deletion says it, which has to go on covering it.
+    /// Deleted only by a DELETE_SUBJECT record. Later such records must keep covering the version.
     BySubject,
 }
 
@@ -34,7 +34,7 @@ pub(crate) struct Version {
     pub(crate) definition: Arc<Definition>,
     pub(crate) timestamp_ms: i64,
     pub(crate) deletion: Deletion,
-    /// Its text is not as clients send it: Karapace sorts what stands in JSON, and prints Protobuf in its own way.
+    /// Karapace stores a different text than clients send: it sorts JSON keys and has its own Protobuf formatting.
     pub(crate) is_of_karapace: bool,
 }
 
@@ -47,23 +47,24 @@ impl Version {
 /// A version by its subject and number.
 type VersionOf<Name> = (Name, u32);
 
-/// Everything that is known.
+/// The registry's in-memory state.
 #[derive(Debug, Default)]
 pub(crate) struct Store {
-    /// Versions in their order, by full name.
+    /// The versions of each subject in ascending order, by qualified name.
     subjects: HashMap<Arc<str>, Vec<Version>>,
-    /// The same names in theirs.
+    /// The keys of `subjects`, sorted.
     names: BTreeSet<Arc<str>>,
     contexts: BTreeMap<Arc<str>, Context>,
-    /// Those that have a record of their own. The default context has none.
+    /// The contexts that have a CONTEXT record. The default context has none.
     named_contexts: BTreeSet<String>,
     configs: BTreeMap<String, Config>,
     modes: BTreeMap<String, Mode>,
-    /// Versions that refer to a version.
+    /// For each referenced version, the versions that refer to it.
     referrers: HashMap<VersionOf<String>, BTreeSet<VersionOf<Arc<str>>>>,
-    /// Other byte forms of keys that still have a value: compaction knows nothing of their meaning, so each has to be deleted.
+    /// Live keys that other registries serialized differently. Compaction compares bytes, so each form needs its own
+    /// tombstone.
     foreign_keys: HashMap<Key, Vec<Vec<u8>>>,
-    /// Grows when a reference may mean something else than before.
+    /// Incremented whenever a reference may resolve differently, to invalidate the schema cache.
     generation: u64,
     /// An upper estimate of the memory of all entries.
     entries_bytes: usize,
@@ -72,7 +73,7 @@ pub(crate) struct Store {
 impl Store {
     pub(crate) fn apply(&mut self, timestamp_ms: i64, key_bytes: &[u8], value: Option<&[u8]>) {
         let Some(key) = Key::read(key_bytes) else { return };
-        // Karapace deletes with an empty value.
+        // Karapace writes an empty value as a tombstone.
         let value = value.filter(|value| !value.is_empty());
         let text = value.map(std::str::from_utf8);
         let document = match text {
@@ -165,7 +166,7 @@ impl Store {
             return;
         };
         let context = self.context(subject);
-        // An id that means two texts would make old records unreadable: the first text keeps it.
+        // If an ID mapped to two texts, old records would become unreadable. The first text keeps the ID.
         let is_taken = context.is_some_and(|context| {
             let mut others =
                 context.holders(id).filter(|holder| **holder.subject != *subject || holder.version != version);
@@ -198,7 +199,7 @@ impl Store {
             *old = Version { definition: Arc::clone(&old.definition), ..version };
             return;
         }
-        // Requests hold definitions only between records, so all other owners are versions in this store.
+        // Requests never hold a definition while a record is applied, so any other owner is a version in this store.
         if Arc::strong_count(&version.definition) == 1 {
             self.entries_bytes += version.definition.retained_bytes();
         }
@@ -218,7 +219,7 @@ impl Store {
             self.referrers.entry(target).or_default().insert((Arc::clone(&name), version.number));
         }
         let versions = self.subjects.entry(name).or_default();
-        // Most subjects have few versions, and there are many subjects.
+        // Grow slowly, because there are many subjects and most have few versions.
         if versions.len() == versions.capacity() {
             versions.reserve_exact(if versions.len() < 4 { 1 } else { versions.len() / 2 });
         }
@@ -289,7 +290,7 @@ impl Store {
     }
 }
 
-/// Keeps a table within the share that its entries are charged.
+/// Shrinks a table so that its size stays within the per-entry estimate.
 fn shrink_if_sparse<K: Eq + std::hash::Hash, V>(table: &mut HashMap<K, V>) {
     if table.len() < table.capacity() / 5 * 2 {
         table.shrink_to_fit();
@@ -301,7 +302,7 @@ fn subject_bytes(subject: &str) -> usize {
     entries + allocation_bytes(16 + subject.len())
 }
 
-/// Without the definition, which versions may share.
+/// The memory of a version, excluding its definition, which may be shared.
 fn version_bytes(subject: &str, definition: &Definition) -> usize {
     let context_bytes = Name::parse(subject).context.len() + 2;
     let referrers = definition.references.iter().map(|reference| {
@@ -323,9 +324,9 @@ fn form_bytes(form: &[u8]) -> usize {
     table_entry_bytes::<(Key, Vec<Vec<u8>>)>() + 4 * size_of::<Vec<u8>>() + 2 * allocation_bytes(form.len())
 }
 
-/// The store's memory.
+/// Memory accounting.
 impl Store {
-    /// The first nodes of the store's trees, and its smallest tables.
+    /// Covers the root nodes of the store's trees and its minimum-size tables.
     const BASE_BYTES: usize = 16 * 1024;
 
     /// An upper estimate of the heap memory.
@@ -333,17 +334,17 @@ impl Store {
         Store::BASE_BYTES + self.entries_bytes
     }
 
-    /// A store that has only these records.
+    /// Builds a store from only these records.
     pub(crate) fn of_records(records: &[Record]) -> Store {
         let mut store = Store::default();
         records.iter().for_each(|record| store.apply(0, &record.key, record.value.as_deref()));
         store
     }
 
-    /// By how much [`Store::retained_bytes`] would rise with these records, at most.
+    /// Returns an upper bound on the increase of [`Store::retained_bytes`] from applying these records.
     pub(crate) fn growth_bytes(&self, records: &[Record]) -> usize {
         let added = Store::of_records(records);
-        // The records' entries that replace or share what is already here.
+        // Subtract the entries that replace or share existing ones.
         let configs = added.configs().filter_map(|(scope, _)| Some(config_bytes(scope, self.config(scope)?)));
         let modes = added.modes().filter(|scope| self.mode(scope).is_some()).map(mode_bytes);
         let contexts = added.contexts.keys().filter(|name| self.contexts.contains_key(*name));
@@ -357,14 +358,14 @@ impl Store {
     }
 }
 
-/// What there is to read.
+/// Queries.
 impl Store {
-    /// The context that a subject stands in, if anything ever did.
+    /// Returns the subject's context, if it has ever been used.
     pub(crate) fn context(&self, subject: &str) -> Option<&Context> {
         self.contexts.get(Name::parse(subject).context)
     }
 
-    /// The contexts that have a record, and with it are searched and listed. The default one is always there besides.
+    /// The contexts that have a CONTEXT record, and are therefore searched and listed. Excludes the default context.
     pub(crate) fn named_contexts(&self) -> impl Iterator<Item = &str> {
         self.named_contexts.iter().map(String::as_str)
     }
@@ -373,7 +374,7 @@ impl Store {
         self.named_contexts.contains(context)
     }
 
-    /// All versions of a subject, deleted ones too, in their order.
+    /// All versions of a subject in ascending order, including soft-deleted ones.
     pub(crate) fn versions(&self, subject: &str) -> &[Version] {
         self.subjects.get(subject).map_or(&[], Vec::as_slice)
     }
@@ -387,12 +388,12 @@ impl Store {
         self.versions(subject).iter().rev().find(|version| version.is_live())
     }
 
-    /// Every subject in the order of full names.
+    /// All subjects, ordered by qualified name.
     pub(crate) fn subjects(&self) -> impl Iterator<Item = (&Arc<str>, &Vec<Version>)> {
         self.names.iter().filter_map(|name| self.subjects.get_key_value(name))
     }
 
-    /// The subject that a scope names, or those of the context that it names.
+    /// Returns the subject that `scope` names, or all subjects of the context that it names.
     pub(crate) fn subjects_within(&self, scope: &str) -> impl Iterator<Item = (&Arc<str>, &Vec<Version>)> {
         let parts = Name::parse(scope);
         let is_range = !parts.is_in_default_context() && parts.context != crate::subject::GLOBAL_CONTEXT;
@@ -403,13 +404,13 @@ impl Store {
         names.filter(move |name| is_within(name, scope)).filter_map(|name| self.subjects.get_key_value(name))
     }
 
-    /// Whether there is anything under a name, which may be that of a context.
+    /// Whether a subject or context has any versions.
     pub(crate) fn has_subject(&self, scope: &str, with_deleted: bool) -> bool {
         let counts = |version: &Version| with_deleted || version.is_live();
         self.subjects_within(scope).any(|(_, versions)| versions.iter().any(counts))
     }
 
-    /// Who has an id in the context of `subject`.
+    /// Returns the versions that use `id` in the context of `subject`.
     pub(crate) fn holders(&self, subject: &str, id: u32) -> impl Iterator<Item = Holder<'_>> {
         self.context(subject).into_iter().flat_map(move |context| context.holders(id))
     }
@@ -418,7 +419,7 @@ impl Store {
         self.context(subject)?.id_of(guid)
     }
 
-    /// Who refers to a version; with deleted ones if asked.
+    /// Returns the versions that refer to a version.
     pub(crate) fn referrers(
         &self,
         subject: &str,
@@ -430,12 +431,12 @@ impl Store {
         versions.filter(move |(_, version)| with_deleted || version.is_live())
     }
 
-    /// What was said for exactly this scope.
+    /// The config set for exactly this scope.
     pub(crate) fn config(&self, scope: &str) -> Option<&Config> {
         self.configs.get(scope)
     }
 
-    /// Everything that was said, by scope.
+    /// All configs, by scope.
     pub(crate) fn configs(&self) -> impl Iterator<Item = (&str, &Config)> {
         self.configs.iter().map(|(scope, config)| (scope.as_str(), config))
     }
@@ -449,7 +450,7 @@ impl Store {
         self.modes.keys().map(String::as_str)
     }
 
-    /// The records that delete a key in all forms that are left of it.
+    /// Returns tombstones for every live byte form of a key.
     pub(crate) fn tombstones(&self, key: &Key) -> Vec<Record> {
         let foreign = self.foreign_keys.get(key).into_iter().flatten();
         let foreign = foreign.map(|form| Record { key: form.clone(), value: None });

@@ -1,15 +1,15 @@
-//! Names of subjects, and the contexts that they stand in: `orders-value`, `:.billing:orders-value`.
+//! Subject names and their contexts, such as `orders-value` and `:.billing:orders-value`.
 
-/// The context of names that name none.
+/// The context of unqualified names.
 pub(crate) const DEFAULT_CONTEXT: &str = ".";
-/// Its configuration and mode hold where nothing nearer says anything.
+/// The context whose config and mode are the fallback for all other scopes.
 pub(crate) const GLOBAL_CONTEXT: &str = ".__GLOBAL";
 /// The scope of [`GLOBAL_CONTEXT`], as a name without a subject.
 pub(crate) const GLOBAL_SCOPE: &str = ":.__GLOBAL:";
-/// In front of a prefix it means every context.
+/// The wildcard context in a subject prefix.
 pub(crate) const EVERY_CONTEXT: &str = ":*:";
 
-/// A name in its two parts. A context as such has no subject.
+/// A name split into context and subject. `subject` is empty if the name denotes a context.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Name<'a> {
     pub(crate) context: &'a str,
@@ -35,7 +35,7 @@ impl<'a> Name<'a> {
         self.context == DEFAULT_CONTEXT
     }
 
-    /// The one form that the registry stores.
+    /// The canonical form, as stored.
     pub(crate) fn full(self) -> String {
         if self.is_in_default_context() {
             self.subject.to_owned()
@@ -44,7 +44,7 @@ impl<'a> Name<'a> {
         }
     }
 
-    /// The scope of its context: nothing for the default one.
+    /// The scope of the name's context. Empty for the default context.
     pub(crate) fn scope(self) -> String {
         Name { subject: "", ..self }.full()
     }
@@ -55,7 +55,7 @@ pub(crate) fn normalized(name: &str) -> String {
     Name::parse(name).full()
 }
 
-/// A name that somebody in `parent` uses: without a context of its own it means the parent's.
+/// Qualifies `name` with the context of `parent`, unless it has its own.
 pub(crate) fn as_seen_from(parent: &str, name: &str) -> String {
     let name = Name::parse(name);
     if name.is_in_default_context() {
@@ -65,7 +65,8 @@ pub(crate) fn as_seen_from(parent: &str, name: &str) -> String {
     }
 }
 
-/// The scope that a context in a path means, which may lack its delimiters and its dot; nothing for the default context.
+/// Converts a context from a URL path, where the colons and the dot are optional, to a scope. The default context
+/// gives an empty scope. Returns `None` if the name contains a colon.
 pub(crate) fn scope_of_context(context: &str) -> Option<String> {
     let bare = context.strip_prefix(':').unwrap_or(context);
     let bare = bare.strip_suffix(':').unwrap_or(bare);
@@ -76,7 +77,7 @@ pub(crate) fn scope_of_context(context: &str) -> Option<String> {
     Some(if bare.is_empty() { String::new() } else { format!(":.{bare}:") })
 }
 
-/// Whether somebody may register schemas under a name, or configure it.
+/// Whether a name is valid for registering schemas or, with `for_config`, for configuration.
 pub(crate) fn is_valid(name: &str, for_config: bool) -> bool {
     let parts = Name::parse(name);
     !name.chars().any(char::is_control)
@@ -84,7 +85,7 @@ pub(crate) fn is_valid(name: &str, for_config: bool) -> bool {
         && (for_config || parts.context != GLOBAL_CONTEXT)
 }
 
-/// Whether a stored name begins with what somebody looks for.
+/// Whether a stored name matches a `subjectPrefix`.
 pub(crate) fn has_prefix(name: &str, prefix: &str) -> bool {
     let parts = Name::parse(name);
     if let Some(prefix) = prefix.strip_prefix(EVERY_CONTEXT) {
@@ -99,7 +100,7 @@ pub(crate) fn has_prefix(name: &str, prefix: &str) -> bool {
     }
 }
 
-/// Whether a stored name is `scope`, or stands in the context that `scope` is.
+/// Whether a stored name equals `scope` or is in the context that `scope` denotes.
 pub(crate) fn is_within(name: &str, scope: &str) -> bool {
     let parts = Name::parse(scope);
     name == scope

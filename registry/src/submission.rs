@@ -1,4 +1,4 @@
-//! A schema as a client sends it: to register it, to look it up, or to compare it.
+//! Parses and validates the schema in a register, lookup or compatibility request.
 
 use std::sync::Arc;
 
@@ -15,15 +15,16 @@ use crate::schema_cache::{imports, parse, referenced};
 use crate::store::Version;
 use crate::tags::TagChanges;
 
-/// The JSON values in the body of a request. The schema is one; each reference, tag, property and rule adds a few.
+/// The maximum number of JSON values in a request body. The schema counts as one; each reference, tag, property and
+/// rule adds a few.
 const BODY_VALUES_MAX: usize = 40_000;
-/// The memory of the metadata and rules in one request.
+/// The memory limit for the metadata and rules in one request.
 const ATTACHMENTS_MAX_BYTES: usize = 2 << 20;
 
-/// What the body of a request says.
+/// A parsed request body.
 #[derive(Clone, Debug)]
 pub(crate) struct Submission {
-    /// 0 if the client leaves it to the registry, -1 for the latest.
+    /// 0 lets the registry choose, and -1 means the latest.
     pub(crate) version: i32,
     pub(crate) id: Option<u32>,
     pub(crate) schema_type: SchemaType,
@@ -31,13 +32,13 @@ pub(crate) struct Submission {
     pub(crate) metadata: Option<Metadata>,
     pub(crate) rules: Option<RuleSet>,
     pub(crate) text: String,
-    /// What is to be changed in the text before it is registered.
+    /// The tag changes to apply to the text before registration.
     pub(crate) tags: TagChanges,
-    /// Whether it gets the tags of the latest version too.
+    /// Whether to also copy the tags of the latest version.
     pub(crate) propagates_tags: bool,
 }
 
-/// The object that a request has to bring.
+/// Parses a required JSON request body.
 pub(crate) fn body(bytes: &[u8]) -> Result<Value, Error> {
     if bytes.trim_ascii().is_empty() {
         return Err(Error::no_body());
@@ -59,7 +60,7 @@ fn count_values(value: &Value) -> usize {
     1 + value.as_array().unwrap_or_default().iter().chain(members).map(count_values).sum::<usize>()
 }
 
-/// Refuses metadata and rules of this size in memory: a request copies them several times.
+/// Rejects oversized metadata and rules, because handling a request copies them several times.
 pub(crate) fn check_attachments(bytes: usize) -> Result<(), Error> {
     if bytes > ATTACHMENTS_MAX_BYTES { Err(Error::attachments_too_large(ATTACHMENTS_MAX_BYTES)) } else { Ok(()) }
 }
@@ -72,11 +73,11 @@ impl Submission {
         let rules = fields.object("ruleSet")?.map(RuleSet::read).transpose()?.filter(|rules| !rules.is_empty());
         rules.as_ref().map_or(Ok(()), RuleSet::check)?;
         let submission = Submission {
-            // What the registry has changed tells its version.
+            // With tag changes, the default of -1 makes the registry record `confluent:version` in the metadata.
             version: fields.number("version")?.unwrap_or(if tags.is_empty() { 0 } else { -1 }),
             id: fields.number("id")?.and_then(|id| u32::try_from(id).ok()),
             schema_type: match fields.text("schemaType")?.as_deref() {
-                // An empty type is none; only one that was left out is Avro.
+                // An empty type is invalid. Only an absent type defaults to Avro.
                 Some("") => SchemaType::Foreign("".into()),
                 name => SchemaType::named(name),
             },
@@ -96,7 +97,7 @@ impl Submission {
         check_attachments(metadata + self.rules.as_ref().map_or(0, RuleSet::heap_bytes))
     }
 
-    /// Whether something else will be registered than was sent.
+    /// Whether tag changes make the registered text differ from the submitted one.
     pub(crate) fn changes_tags(&self) -> bool {
         self.propagates_tags || !self.tags.is_empty()
     }
@@ -106,12 +107,12 @@ impl Submission {
     }
 }
 
-/// A schema that was understood, in the form in which it would be stored.
+/// A parsed schema, in the form in which it would be stored.
 #[derive(Clone, Debug)]
 pub(crate) struct Candidate {
     pub(crate) schema: Arc<Schema>,
     pub(crate) definition: Definition,
-    /// The text that an earlier release or Confluent's registry has stored for the same request.
+    /// The text that an earlier release or Confluent Schema Registry would have stored for the same request.
     pub(crate) legacy_text: Option<String>,
 }
 
@@ -150,11 +151,11 @@ impl Registry {
             references = distinct;
         }
         let text = if normalize { schema.normalized_text() } else { schema.text() };
-        // A Protobuf file of comments alone has no canonical text, and a record without a text is no schema.
+        // A Protobuf file with only comments has an empty canonical text, which cannot be stored as a schema.
         if text.trim().is_empty() {
             return Err(Error::invalid_schema("Empty schema"));
         }
-        // What is stored has to be read again.
+        // The stored text must also be within the parser's size limit.
         check_size(&text, &imports).map_err(|why| schema_type.invalid(&why))?;
         if self.config_in_scope(subject).validate_fields == Some(true) && has_reserved_prefix(schema_type, &text) {
             return Err(Error::invalid_schema("Invalid schema, details: #: Field names cannot start with $$ prefix"));
@@ -170,8 +171,8 @@ impl Registry {
             && exact_from().is_none_or(|first| version.id < first)
     }
 
-    /// Refuses a schema whose stored text could not be parsed again. Printing can nest an Avro schema more deeply, and a
-    /// Protobuf descriptor can have names that no text can spell.
+    /// Rejects a schema whose stored text could not be parsed again. Printing can nest an Avro schema more deeply, and
+    /// a Protobuf descriptor can have names that are invalid in text form.
     pub(crate) fn check_readable(&self, subject: &str, definition: &Definition) -> Result<(), Error> {
         let Definition { schema_type, text, references, .. } = definition;
         imports(&self.store, subject, references, Strictness::Known)
@@ -181,7 +182,7 @@ impl Registry {
     }
 }
 
-/// Fields with this prefix belong to Confluent's tools. Only JSON Schema allows such names at all.
+/// Field names starting with `$$` are reserved for Confluent's tools. Only JSON Schema allows such names.
 fn has_reserved_prefix(schema_type: &SchemaType, text: &str) -> bool {
     let document = (*schema_type == SchemaType::Known(Kind::Json)).then(|| Value::parse(text).ok()).flatten();
     let properties = document.as_ref().and_then(|document| document.get("properties"));

@@ -1,4 +1,4 @@
-//! Tags that stand in a schema: as clients add and remove them, and as they look for them.
+//! Adds, removes and searches for tags embedded in schema text.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ use crate::submission::{Submission, body};
 use crate::version::VersionId;
 use crate::{Outcome, Registry};
 
-/// What a request says of the tags in a schema.
+/// The tags that a request adds and removes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TagChanges {
     add: Vec<Tagged>,
@@ -55,7 +55,7 @@ fn json(tagged: &Tagged) -> String {
 }
 
 impl Registry {
-    /// Changes the tags in the text that somebody has sent.
+    /// Applies tag changes to the submitted text.
     pub(crate) fn change_tags(
         &self,
         subject: &str,
@@ -74,7 +74,7 @@ impl Registry {
         Ok(())
     }
 
-    /// Adds the tags that the latest version has.
+    /// Copies the tags of the latest version into the submission.
     pub(crate) fn propagate_tags(
         &self,
         subject: &str,
@@ -87,7 +87,7 @@ impl Registry {
         if changes.is_empty() { Ok(()) } else { self.change_tags(subject, submission, &changes) }
     }
 
-    /// Adds what has one of the tags that a client looks for, or any if it looks for `*`.
+    /// Adds the entities that have a tag listed in `findTags` to the response. `*` matches any tag.
     pub(crate) fn find_tags(&self, mut found: Found, query: &Query) -> Result<Found, Error> {
         if query.get("findTags").is_none() {
             return Ok(found);
@@ -100,7 +100,7 @@ impl Registry {
         Ok(found)
     }
 
-    /// `POST /subjects/{subject}/versions/{version}/tags`: a new version, which is an earlier one with other tags.
+    /// `POST /subjects/{subject}/versions/{version}/tags`: registers a copy of a version with changed tags.
     pub(crate) fn post_tags(&self, subject: &str, version: &str, request: &Request<'_>) -> Result<Outcome, Error> {
         let body = body(request.body)?;
         let fields = Fields::of(&body, "the body")?;
@@ -110,7 +110,7 @@ impl Registry {
         let definition = &earlier.definition;
         let metadata = fields.object("metadata")?.map(Metadata::read).transpose()?;
         let mut metadata = metadata.or_else(|| definition.metadata.as_deref().cloned()).unwrap_or_default();
-        // Whoever registers it writes the real number there.
+        // A placeholder: registration replaces it with the assigned version number.
         metadata.properties.insert(CONFLUENT_VERSION.to_owned(), new_version.unwrap_or(0).to_string());
         let mut submission = Submission {
             version: new_version.unwrap_or(0),
@@ -129,7 +129,8 @@ impl Registry {
         Ok(plan.outcome(&self.store, Response::json(found.registered_json(&found.definition.text, request))))
     }
 
-    /// The rules that a request brings, or those of the version before with what it changes there.
+    /// Returns the request's `ruleSet`, or the previous version's rules with `rulesToMerge` and `rulesToRemove`
+    /// applied.
     fn changed_rules(
         &self,
         subject: &str,

@@ -1,4 +1,4 @@
-//! How a path names a version.
+//! Parses the version in a URL path.
 
 use crate::error::Error;
 
@@ -22,7 +22,7 @@ impl VersionId {
         }
     }
 
-    /// As messages say it.
+    /// The number used in error messages: -1 for the latest.
     pub(crate) fn number(self) -> i32 {
         match self {
             VersionId::Latest => -1,

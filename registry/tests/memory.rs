@@ -1,4 +1,4 @@
-//! The registry's estimates of its memory against an allocator that counts, and its limits.
+//! Checks the registry's memory estimates against a counting allocator, and tests its memory limits.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

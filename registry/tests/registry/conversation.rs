@@ -1,5 +1,5 @@
-//! A long conversation that Confluent's registry has had, word for word: `conversation.txt`; and what it wrote to its topic
-//! meanwhile, as `kafka-console-consumer` shows keys and values, without those records that do nothing: `topic.txt`.
+//! Replays a session recorded from Confluent Schema Registry. `conversation.txt` has the requests and responses.
+//! `topic.txt` has the records that it wrote, as printed by `kafka-console-consumer`, without NOOP records.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use crate::node::Node;
 
 const CONVERSATION: &str = include_str!("conversation.txt");
 const TOPIC: &str = include_str!("topic.txt");
-/// What other libraries say of a text that they cannot read is not worth repeating. Their codes are.
+/// Parse error messages come from third-party libraries, so only their error codes are compared.
 const IN_OTHER_WORDS: [&str; 3] = [
     r#"400 {"error_code":400,"message":""#,
     r#"422 {"error_code":422,"message":""#,
@@ -15,7 +15,7 @@ const IN_OTHER_WORDS: [&str; 3] = [
 ];
 
 fn is_same(theirs: &str, ours: &str) -> bool {
-    // Our advice comes after all that they say.
+    // Ottla appends advice after Confluent's messages.
     let advice = ours.find(", {advice: '").or_else(|| ours.find(",\"{advice: '"));
     let end = advice.and_then(|at| Some((at, at + ours[at..].find("'}")? + 2)));
     let ours = end.map_or(ours.to_owned(), |(start, end)| {
@@ -52,7 +52,7 @@ fn we_answer_as_confluents_registry_does() {
     assert_eq!(ours.join("\n"), theirs_without_needless_deletions().join("\n"));
 }
 
-/// Confluent's registry also deletes what is not there.
+/// Confluent Schema Registry also writes tombstones for keys that do not exist.
 fn theirs_without_needless_deletions() -> Vec<&'static str> {
     let mut present = BTreeSet::new();
     let mut needed = Vec::new();

@@ -1,4 +1,4 @@
-//! What the fuzzer checks, a bounded number of times: records and requests, changed at random.
+//! Runs the fuzz target on a bounded number of randomly mutated records and requests.
 
 #[path = "../../../fuzz/src/registry.rs"]
 mod inputs;

@@ -1,4 +1,5 @@
-//! An id stands for one schema for ever: it is stored when it is acknowledged, never issued twice, and found after an upgrade.
+//! An ID permanently identifies one schema: it is stored before it is acknowledged, is never reused, and survives an
+//! upgrade.
 
 use registry::{Operation, Record, Request, Right};
 use schemas::document::{Quoted, Value};
@@ -26,7 +27,7 @@ fn restarted(node: &Node) -> Node {
     Node { registry: replayed(&topic), topic }
 }
 
-/// A node whose topic has these values of first versions, as an earlier release wrote them.
+/// Builds a node whose topic has these version 1 records, as written by an earlier release.
 fn upgraded(values: &[(&str, String)]) -> Node {
     let record = |(subject, value): &(&str, String)| Record {
         key: format!(r#"{{"keytype":"SCHEMA","subject":"{subject}","version":1,"magic":1}}"#).into_bytes(),
@@ -145,7 +146,7 @@ fn a_protobuf_text_that_an_earlier_release_printed_wrongly_keeps_its_id() {
             assert_eq!(id_of(&mut node, url, &source("bytes", "\"abc\"")), 1);
         }
         assert_eq!(id_of(&mut node, "/subjects/d/versions?normalize=true", &source("double", "0.0001")), 2);
-        // Schemas that are new to this release are told apart exactly.
+        // Schemas first registered by this release are compared exactly.
         assert_eq!(id_of(&mut node, "/subjects/e/versions?normalize=true", &source("float", "0")), 3);
         assert_eq!(id_of(&mut node, "/subjects/e/versions?normalize=true", &source("float", "0.0001")), 4);
         node = restarted(&node);

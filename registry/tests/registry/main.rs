@@ -1,4 +1,4 @@
-//! The registry with its topic, as a broker runs it.
+//! Integration tests of the registry with a simulated `_schemas` topic.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

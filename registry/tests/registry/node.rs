@@ -1,4 +1,4 @@
-//! A registry with its topic: what a broker does around it.
+//! Test harness that drives a registry and its topic as a broker would.
 
 use registry::{Level, Outcome, Record, Registry, Request, Settings};
 
@@ -11,7 +11,7 @@ fn empty() -> Registry {
     Registry::new(Settings { cluster_id: "cluster".to_owned(), compatibility: Level::Backward })
 }
 
-/// The registry that reads this topic from its beginning.
+/// Builds a registry by replaying the topic from the start.
 pub(crate) fn replayed(topic: &[Record]) -> Registry {
     let mut registry = empty();
     for (offset, record) in topic.iter().enumerate() {
@@ -20,7 +20,7 @@ pub(crate) fn replayed(topic: &[Record]) -> Registry {
     registry
 }
 
-/// What is left of a topic: the last record of each key, and no deletions.
+/// Compacts a topic: keeps the last record of each key and drops tombstones.
 pub(crate) fn compacted(topic: &[Record]) -> Vec<Record> {
     let is_last = |at: usize| !topic[at + 1..].iter().any(|later| later.key == topic[at].key);
     (0..topic.len()).filter(|at| is_last(*at) && topic[*at].value.is_some()).map(|at| topic[at].clone()).collect()
@@ -42,7 +42,7 @@ pub(crate) fn ask(registry: &Registry, method: &str, url: &str, body: &str, lead
 }
 
 impl Node {
-    /// Keys and values from an offset on.
+    /// The keys and values from offset `from` on.
     pub(crate) fn written(&self, from: usize) -> Vec<String> {
         let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
         let value = |value: &Option<Vec<u8>>| value.as_deref().map_or("null".to_owned(), text);
@@ -53,7 +53,7 @@ impl Node {
         Node { registry: empty(), topic: Vec::new() }
     }
 
-    /// The answer, when everything that it needed is written.
+    /// Sends a request, applies its records and returns the response.
     pub(crate) fn send(&mut self, method: &str, url: &str, body: &str) -> (u16, String) {
         let answer = match ask(&self.registry, method, url, body, true) {
             Outcome::Answer(answer) => answer,

@@ -1,4 +1,4 @@
-//! Topics that somebody else has written, and what a broker may answer that does not lead.
+//! Tests topics written by other registries, and requests to a broker that is not the leader.
 
 use std::time::{Duration, Instant};
 
@@ -36,10 +36,10 @@ fn a_topic_of_karapace_with_its_old_keys() {
     let mut node = Node { registry: replayed(&topic), topic: topic.to_vec() };
     assert_eq!(get(&node.registry, "/subjects?deleted=true"), r#"["s"]"#);
     assert_eq!(get(&node.registry, "/config"), r#"{"compatibilityLevel":"FULL"}"#);
-    // The same schema as Java prints it is no new version.
+    // The same schema in Java's formatting does not create a new version.
     let (status, body) = node.send("POST", "/subjects/s/versions", r#"{"schema":"\"string\""}"#);
     assert_eq!((status, body.starts_with(r#"{"id":1,"version":1,"#)), (200, true), "{body}");
-    // A deletion takes every form of the key: compaction would bring back what is left.
+    // Deletion must tombstone every form of the key, or the version would reappear after compaction.
     node.send("DELETE", "/subjects/s", "");
     node.send("DELETE", "/subjects/s?permanent=true", "");
     let tombstones: Vec<String> =
@@ -198,7 +198,7 @@ fn paths_that_could_be_read_in_two_ways_are_refused() {
     }
 }
 
-/// Each new version is held against all before it, in whichever order they have their attributes. Nobody reads them again for it.
+/// Each new version is compared with all earlier ones regardless of attribute order, without parsing them again.
 #[test]
 fn a_subject_has_thousands_of_versions() {
     let mut node = Node::new();

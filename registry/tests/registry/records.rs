@@ -1,4 +1,4 @@
-//! What is written to the topic, byte for byte.
+//! Checks the exact bytes written to the topic.
 
 use crate::node::Node;
 

@@ -1,9 +1,9 @@
-//! Random lives of a registry, from seeds, with restarts at any point and a topic that is compacted at any point.
+//! Seeded random simulations of a registry, with restarts and compaction at arbitrary points.
 //!
-//! A registry that reads the topic anew has to give the same answers as the one that wrote it, also when nothing is left of
-//! the topic but the last record of each key. No id may ever mean two schemas.
+//! A registry that replays the topic, even fully compacted, must give the same responses as the one that wrote it. No
+//! ID may ever identify two schemas.
 //!
-//! `REGISTRY_SIM_SEED=n` runs one life, `REGISTRY_SIM_RUNS=n` that many.
+//! `REGISTRY_SIM_SEED=n` runs one seed, and `REGISTRY_SIM_RUNS=n` sets the number of runs.
 
 use std::collections::BTreeMap;
 use std::{env, thread};
@@ -15,7 +15,7 @@ use crate::node::{Node, ask, compacted, replayed};
 
 const SUBJECTS: [&str; 5] = ["a", "b", "a%2Fb", ":.c:a", ":.d:b"];
 const SCOPES: [&str; 8] = ["", "/a", "/b", "/:.c:", "/:.c:a", "/:.d:b", "/:.__GLOBAL:", "/a%2Fb"];
-/// Every one gets along with every other, so that much is registered.
+/// These schemas are mutually compatible, so most registrations succeed.
 const SCHEMAS: [&str; 6] = [
     r#"{"schema":"\"string\""}"#,
     r#"{"schema":"\"bytes\""}"#,
@@ -28,7 +28,7 @@ const LEVELS: [&str; 4] = ["BACKWARD", "NONE", "FULL_TRANSITIVE", "FORWARD"];
 const MODES: [&str; 5] = ["READWRITE", "READWRITE", "READWRITE", "READONLY", "IMPORT"];
 const STEPS: usize = 120;
 
-/// What anybody can read.
+/// Collects the responses of the read endpoints.
 fn everything(registry: &Registry) -> Vec<String> {
     let mut urls: Vec<String> = Vec::new();
     for list in ["/subjects", "/subjects?deleted=true", "/subjects?deletedOnly=true", "/contexts"] {
@@ -57,12 +57,12 @@ fn everything(registry: &Registry) -> Vec<String> {
     urls.into_iter().map(answer).collect()
 }
 
-/// A registry with all that was asked of it.
+/// One simulation run, with its request history.
 struct Life {
     seed: u64,
     rng: Rng,
     node: Node,
-    /// What each id was given for, by context.
+    /// The schema that each ID was assigned to, by context.
     given: BTreeMap<(String, String), String>,
     story: Vec<String>,
 }
@@ -85,7 +85,7 @@ impl Life {
     fn register(&mut self, subject: &str) {
         let at = self.rng.usize(..SCHEMAS.len());
         let schema = SCHEMAS[at];
-        // Another registry's ids lie elsewhere, and each of them is of one schema.
+        // Imported IDs use a separate range, with one ID per schema.
         let import = format!("{{\"id\":{},{}", 100 + at, &schema[1..]);
         let schema = if self.rng.u32(..4) == 0 { &import } else { schema };
         let (status, answer) = self.send("POST", &format!("/subjects/{subject}/versions"), schema);
