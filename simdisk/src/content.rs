@@ -1,14 +1,14 @@
-//! What a file holds, and how much of it is durable.
+//! File contents, and the part of them that survives a power failure.
 
 use std::ops::Range;
 
 use fastrand::Rng;
 
-/// What a disk writes as a whole: old disks, and new ones.
+/// Sector sizes of older and newer disks. A sector is written atomically.
 const SECTORS: [usize; 2] = [512, 4096];
-/// Sectors of removed and truncated files that are remembered, at most this many files' and…
+/// The maximum number of removed or truncated files whose stale data is remembered.
 const LEFTOVER_FILES: usize = 16;
-/// …this many bytes of each.
+/// The maximum bytes of stale data remembered per file.
 const LEFTOVER_BYTES: usize = 16 * 1024;
 
 /// A change that no fsync has covered.
@@ -24,7 +24,7 @@ enum Effect {
 pub(crate) struct Content {
     now: Vec<u8>,
     durable: Vec<u8>,
-    /// Room up to there reads as zeros where it was not written to, and as nothing else.
+    /// Unwritten space below this position was preallocated, so it always reads as zeros.
     reserved: usize,
     unsynced: Vec<Effect>,
 }
@@ -73,7 +73,7 @@ impl Content {
         self.unsynced.push(Effect::Truncate(self.now.len()));
     }
 
-    /// Becomes what the disk has of it: see the crate.
+    /// Replaces the contents with one state that a power failure could leave. See the crate documentation.
     pub(crate) fn lose_power(&mut self, rng: &mut Rng, weather: &Weather, leftovers: &Leftovers) {
         if self.unsynced.is_empty() {
             // The two differ after a failed fsync.
@@ -89,7 +89,7 @@ impl Content {
             1 => (Order::Through(count), self.now.len()),
             2 | 3 => (Order::Through(kept), lengths[kept]),
             4 => (Order::Through(kept), any_length(rng, &lengths)),
-            // Longer, and nothing that was written is there.
+            // The length may have changed, but none of the writes reached the disk.
             5 => (Order::Through(0), any_length(rng, &lengths)),
             _ => (Order::Scattered, any_length(rng, &lengths)),
         };
@@ -114,7 +114,7 @@ impl Content {
 }
 
 impl Effect {
-    /// Where it first changes bytes, if it does.
+    /// Returns the first position that the effect modifies, if any.
     fn begins(&self) -> Option<usize> {
         match self {
             Effect::Write { position, .. } => Some(*position),
@@ -138,7 +138,7 @@ fn apply(bytes: &mut Vec<u8>, effect: &Effect) {
     }
 }
 
-/// How long the file was before the effects, and after each.
+/// Returns the file's length before the effects and after each effect.
 fn lengths(durable: usize, effects: &[Effect]) -> Vec<usize> {
     let mut lengths = vec![durable];
     let mut length = durable;
@@ -153,7 +153,7 @@ fn lengths(durable: usize, effects: &[Effect]) -> Vec<usize> {
     lengths
 }
 
-/// One of these, or something between two that follow one another.
+/// Picks one of `lengths`, or a value between two consecutive lengths.
 fn any_length(rng: &mut Rng, lengths: &[usize]) -> usize {
     let at = rng.usize(..lengths.len());
     let (one, next) = (lengths[at], lengths[(at + 1).min(lengths.len() - 1)]);
@@ -163,11 +163,11 @@ fn any_length(rng: &mut Rng, lengths: &[usize]) -> usize {
     }
 }
 
-/// What the failing disk is like.
+/// The disk's behavior during one power failure.
 #[derive(Debug)]
 pub(crate) struct Weather {
     sector_bytes: usize,
-    /// Whether room that was never written to has what others left there, as where a file system does not care.
+    /// Whether unwritten space exposes stale data of other files, as on file systems that do not zero it.
     shows_leftovers: bool,
 }
 
@@ -178,15 +178,16 @@ impl Weather {
     }
 }
 
-/// Which writes came to the disk.
+/// Which writes reached the disk.
 enum Order {
-    /// The first so many.
+    /// The first `n` effects.
     Through(usize),
-    /// Each sector has had its own.
+    /// Each sector received its own prefix of the effects.
     Scattered,
 }
 
-/// Sectors that unsynced effects touch: how many of the effects each has seen, and whether any of them wrote to it.
+/// The sectors that unsynced effects touch. For each sector: how many effects reached it, and whether any of them was
+/// a write.
 struct Sectors {
     first: usize,
     bytes: usize,
@@ -204,7 +205,7 @@ impl Sectors {
         Sectors { first, bytes, sectors: (0..count).map(|_| (seen(), false)).collect() }
     }
 
-    /// Applies the effect with this number in those sectors that have seen it.
+    /// Applies effect `number` to the sectors that it reached.
     fn keep(&mut self, number: usize, effect: &Effect, bytes: &mut [u8]) {
         let range = match effect {
             Effect::Write { position, bytes } => *position..position + bytes.len(),
@@ -229,7 +230,7 @@ impl Sectors {
         }
     }
 
-    /// Sectors from `fresh` on that nothing was written to have what others left there.
+    /// Fills a random subset of the unwritten sectors from `fresh` on with stale data of other files.
     fn fill_unwritten(&self, fresh: usize, leftovers: &Leftovers, bytes: &mut [u8], rng: &mut Rng) {
         for (i, (_, is_written)) in self.sectors.iter().enumerate() {
             let start = (self.first + i) * self.bytes;
@@ -241,7 +242,7 @@ impl Sectors {
     }
 }
 
-/// What stands on the disk where no file is any more.
+/// Stale data that removed or truncated files left on the disk.
 #[derive(Debug, Default)]
 pub(crate) struct Leftovers(Vec<Vec<u8>>);
 

@@ -1,18 +1,18 @@
-//! A disk in memory that loses power, for tests of whatever keeps data on a [`storage::Disk`].
+//! An in-memory disk that simulates power failures, for testing code that stores data on a [`storage::Disk`].
 //!
-//! What was fsynced is there afterwards. Of everything else any part may be there. Every change is recorded until it is
-//! synced, and a power failure keeps some of them:
+//! Fsynced data survives a power failure. Every other change is recorded until it is synced, and a power failure keeps
+//! a random subset:
 //!
-//! - names (`names.rs`): each directory keeps the first so many of its changes, as journals do it, each directory on
-//!   its own. A rename may be kept while what the renamed file holds is not.
-//! - content (`content.rs`): each sector of a file is what it was after any of the writes to it; each file is as long
-//!   as it was at any of these moments or between two, so it may be cut short, longer than what was written, with zeros
-//!   or what other files left there in between.
+//! - Directory entries (`names.rs`): each directory independently keeps a prefix of its changes, as a journal does. A
+//!   rename may survive while the renamed file's contents do not.
+//! - Contents (`content.rs`): each sector reverts to its state after any one of the writes to it. A file's length
+//!   reverts to any length that it had, or to a value between two of them. A file may therefore be too short, or
+//!   longer than the written data with zeros or stale data of other files in the gaps.
 //!
-//! An fsync can also fail ([`SimDisk::fail_sync_after`]). Its writes then stay readable until the power fails, and never
-//! become durable unless they are written again.
+//! An fsync can also fail ([`SimDisk::fail_sync_after`]). Its writes then stay readable until the power fails, and
+//! never become durable unless they are written again.
 //!
-//! `seeds.rs` runs a test over many of them.
+//! `seeds.rs` runs a test with many random seeds.
 
 mod content;
 mod names;
@@ -31,26 +31,26 @@ use content::{Content, Leftovers, Weather};
 use names::{Inode, Names};
 pub use seeds::{number, over_seeds};
 
-/// The disk. Clones are the same disk.
+/// A simulated disk. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct SimDisk(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
     names: Names,
-    /// By inode; those of directories are empty.
+    /// File contents by inode. Empty for directories.
     contents: Vec<Content>,
-    /// What stands where no file is.
+    /// Stale data in unallocated space.
     leftovers: Leftovers,
-    /// Whether nobody gets to see that.
+    /// Whether stale data is never exposed.
     hides_leftovers: bool,
-    /// Changes until the power fails; `None` is never.
+    /// The number of changes until the power fails; `None` means never.
     left: Option<u64>,
-    /// Successful fsyncs of files until one fails; `None` is never.
+    /// The number of successful file fsyncs before one fails; `None` means never.
     syncs_left: Option<u64>,
-    /// Counts ends of processes: files that were opened before one are gone.
+    /// Incremented when the process ends. Files opened in an earlier generation must not be used.
     generation: u64,
-    /// Counts power failures alone.
+    /// The number of power failures.
     failures: u64,
     locked: BTreeSet<Inode>,
 }
@@ -86,24 +86,24 @@ impl State {
 }
 
 impl SimDisk {
-    /// The state holds no invariant that a panic could break half way: a test that failed is over.
+    /// Ignores lock poisoning, because a panic ends the test anyway.
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A disk whose file system shows zeros where nothing was written, and never what other files left there.
+    /// Creates a disk on which unwritten space always reads as zeros, never as stale data of other files.
     pub fn without_leftovers() -> SimDisk {
         let disk = SimDisk::default();
         disk.state().hides_leftovers = true;
         disk
     }
 
-    /// The power fails after so many more changes, syncs included: everything fails then that changes anything.
+    /// Makes the power fail after `changes` more changes, including syncs. Every later modifying operation fails.
     pub fn fail_after(&self, changes: u64) {
         self.state().left = Some(changes);
     }
 
-    /// One fsync of a file fails, after this many more have succeeded.
+    /// Makes one file fsync fail after `syncs` more have succeeded.
     pub fn fail_sync_after(&self, syncs: u64) {
         self.state().syncs_left = Some(syncs);
     }
@@ -113,7 +113,7 @@ impl SimDisk {
         self.state().syncs_left.is_some()
     }
 
-    /// The power is back, and the machine starts again with one of the states that the failure may have left.
+    /// Reboots the machine into one of the states that the power failure could have left.
     pub fn restart(&self, rng: &mut Rng) {
         let state = &mut *self.state();
         (state.left, state.generation) = (None, state.generation + 1);
@@ -131,7 +131,7 @@ impl SimDisk {
         }
     }
 
-    /// The process ends, and the next one begins on the same machine: nothing is lost, and nothing more is durable.
+    /// Simulates a process restart without a reboot: no data is lost, and unsynced data stays unsynced.
     pub fn end_process(&self) {
         let state = &mut *self.state();
         (state.left, state.generation) = (None, state.generation + 1);

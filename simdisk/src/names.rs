@@ -1,4 +1,4 @@
-//! Directories, and which of their names are durable.
+//! Directories, and the durability of their entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -6,7 +6,7 @@ use std::path::{Component, Path};
 
 use fastrand::Rng;
 
-/// A file or directory, whatever its name.
+/// Identifies a file or directory independently of its name.
 pub(crate) type Inode = usize;
 
 const ROOT: Inode = 0;
@@ -19,7 +19,7 @@ struct Dir {
     durable: Entries,
 }
 
-/// What happens to one name in one directory.
+/// A change to one directory entry.
 #[derive(Debug)]
 struct Edit {
     dir: Inode,
@@ -27,10 +27,10 @@ struct Edit {
     to: Option<Inode>,
 }
 
-/// A creation, rename or removal that no fsync has covered: all of it happens or nothing.
+/// An atomic creation, rename or removal that has not been fsynced.
 type Change = Vec<Edit>;
 
-/// All names.
+/// The directory tree.
 #[derive(Debug)]
 pub(crate) struct Names {
     dirs: BTreeMap<Inode, Dir>,
@@ -54,7 +54,7 @@ impl Names {
         self.dirs.get(&dir)?.now.get(name).copied()
     }
 
-    /// The directory that holds the last name of `path`, and that name.
+    /// Returns the parent directory of `path` and its last component.
     pub(crate) fn place(&self, path: &Path) -> io::Result<(Inode, String)> {
         let mut parts = parts(path)?;
         let name = parts.pop().ok_or(io::ErrorKind::InvalidInput)?;
@@ -70,7 +70,7 @@ impl Names {
         self.walk(&parts(path)?)
     }
 
-    /// The first name of `path` that is not there yet, and the directory where it goes.
+    /// Returns the first component of `path` that does not exist, with its parent directory.
     pub(crate) fn first_missing(&self, path: &Path) -> io::Result<Option<(Inode, String)>> {
         let mut dir = ROOT;
         for name in parts(path)? {
@@ -121,7 +121,7 @@ impl Names {
         }
     }
 
-    /// Name by name, from the bottom up.
+    /// Removes a directory recursively, bottom up, as one change per entry.
     pub(crate) fn remove_dir(&mut self, path: &Path) -> io::Result<()> {
         let inode = self.dir(path)?;
         for (name, is_dir) in self.list(path)? {
@@ -145,8 +145,8 @@ impl Names {
         self.unsynced.push(change);
     }
 
-    /// Makes the names in a directory durable. A journal makes everything before it durable too; nothing is promised
-    /// here but this directory, and others as far as names have come from there or gone there.
+    /// Makes a directory's entries durable. A real journal would also persist all earlier changes; this persists only
+    /// this directory and the directories linked to it by renames.
     pub(crate) fn sync(&mut self, path: &Path) -> io::Result<()> {
         let mut concerned = BTreeSet::from([self.dir(path)?]);
         let mut synced = Vec::new();
@@ -171,10 +171,10 @@ impl Names {
         }
     }
 
-    /// Each directory keeps the first so many of its changes. Answers what no longer has a name.
+    /// Keeps a prefix of each directory's unsynced changes. Returns the inodes that are no longer reachable.
     pub(crate) fn lose_power(&mut self, rng: &mut Rng) -> Vec<Inode> {
         let changes = std::mem::take(&mut self.unsynced);
-        // Sometimes all of one order, as with one journal for everything.
+        // Sometimes keep a prefix of the global order, as a single shared journal would.
         let journal = (rng.u32(..3) == 0).then(|| rng.usize(..=changes.len()));
         let mut left: BTreeMap<Inode, usize> = BTreeMap::new();
         changes.iter().flatten().for_each(|edit| *left.entry(edit.dir).or_default() += 1);
@@ -185,7 +185,7 @@ impl Names {
                 None => change.iter().all(|edit| left[&edit.dir] > 0),
             };
             for edit in change {
-                // What is lost in one directory holds back whatever comes after it there.
+                // A lost change also loses all later changes in the same directory.
                 left.entry(edit.dir).and_modify(|left| *left = if is_kept { left.saturating_sub(1) } else { 0 });
             }
             if is_kept {

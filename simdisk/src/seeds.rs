@@ -2,18 +2,18 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-/// A number from the environment, if there is one of that name.
+/// Parses the environment variable `name` as a number, if it is set.
 pub fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-/// Runs `run` for each of so many seeds, and prints how many crash states they looked at: what `run` returns, in sum.
+/// Calls `run` for each of `seeds` seeds and prints the sum of its results, the number of crash states checked.
 ///
-/// `OTTLA_SEED=<seed>` runs one alone, `OTTLA_SEEDS=<count>` another number of them.
+/// `OTTLA_SEED=<seed>` runs a single seed, and `OTTLA_SEEDS=<count>` overrides the number of seeds.
 ///
 /// # Panics
-/// When a run does, after saying which seed it was; when they looked at fewer than `states_min` states, though neither
-/// variable is set.
+/// If a run panics, after printing its seed. Also if fewer than `states_min` states were checked and neither variable
+/// is set.
 pub fn over_seeds(what: &str, seeds: u64, states_min: u64, run: impl Fn(u64) -> u64) {
     if let Some(seed) = number("OTTLA_SEED") {
         let states = run(seed);

@@ -13,9 +13,9 @@ use protocol::records::{BatchBuilder, Codec};
 use storage::{AppendOrigin, LogConfig, LogDir, OsDisk, PartitionLog, SharedLimits, TopicPartition};
 use tempfile::TempDir;
 
-/// Records in batches, and bytes of each.
+/// Name, records per batch, and bytes per record.
 const BATCHES: [(&str, usize, usize); 2] = [("1 record of 1 KB", 1, 1024), ("64 records of 1 KB", 64, 1000)];
-/// A log is replaced when it has so many bytes, so that the page cache and the disk see no more of them.
+/// A log is replaced at this size, to bound page cache and disk usage.
 const LOG_MAX_BYTES: u64 = 128 << 20;
 
 criterion_group! {
@@ -31,7 +31,7 @@ fn batch(records: usize, value_bytes: usize) -> Bytes {
     builder.build().freeze()
 }
 
-/// Orders as services write them to each other: they compress to a quarter or so, like most of what is sent compressed.
+/// Builds a batch of JSON orders, which compress to about a quarter, like typical compressed traffic.
 fn orders(codec: Codec, records: usize) -> (Bytes, usize) {
     let mut random = fastrand::Rng::with_seed(7);
     let mut builder = BatchBuilder::new(0).codec(codec, None);
@@ -49,7 +49,7 @@ fn orders(codec: Codec, records: usize) -> (Bytes, usize) {
     (builder.build().freeze(), uncompressed_bytes)
 }
 
-/// A log in a directory of its own, with both of which it ends.
+/// A log in its own temporary directory, which is removed on drop.
 struct Rig {
     log: PartitionLog,
     _dir: LogDir,
@@ -81,7 +81,7 @@ fn append(criterion: &mut Criterion) {
     }
 }
 
-/// The records of compressed batches are looked at as well. The throughput is that of the data before compression.
+/// Includes validation of the compressed records. Throughput is measured in uncompressed bytes.
 fn append_compressed(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("append orders");
     for records in [1, 70, 4_000] {
@@ -102,7 +102,7 @@ fn append_over_and_over(bencher: &mut Bencher<'_>, batch: &Bytes) {
             if rig.log.size_bytes() > LOG_MAX_BYTES {
                 rig = Rig::new(SharedLimits::default().tail_cache_bytes);
             }
-            // A frame of its own, as it comes from a socket: what is large is kept without a copy.
+            // Use a fresh buffer, as a socket read would: large batches are cached without a copy.
             let frame = Bytes::copy_from_slice(batch);
             let begun = Instant::now();
             rig.append(frame);
@@ -112,7 +112,7 @@ fn append_over_and_over(bencher: &mut Bencher<'_>, batch: &Bytes) {
     });
 }
 
-/// The last batch, from memory and from the file.
+/// Reads the last batch, from the tail cache and from the file.
 fn read(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("read the last batch");
     for (name, records, value_bytes) in BATCHES {
@@ -121,7 +121,7 @@ fn read(criterion: &mut Criterion) {
         {
             let rig = Rig::new(tail_cache_bytes);
             for _ in 0..100 {
-                // Memory keeps nothing of a log that nobody reads.
+                // The tail cache only retains batches of logs that are being read.
                 rig.log.read(rig.log.log_end_offset(), 1, i64::MAX, true).unwrap();
                 rig.append(Bytes::copy_from_slice(&batch));
             }

@@ -1,4 +1,4 @@
-//! Appending: a batch is checked, gets its offsets, and is written.
+//! The leader's append path: validates a batch, assigns its offsets and writes it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,12 +14,12 @@ use crate::segment::{Extent, Segment};
 use crate::validate::{self, AppendOrigin};
 
 impl PartitionLog {
-    /// Appends one batch: checks it, gives it offsets, writes it. It is readable when this returns, and durable after
-    /// the next [`PartitionLog::flush`].
+    /// Validates one batch, assigns its offsets and writes it. The batch is readable on return, and durable after the
+    /// next [`PartitionLog::flush`].
     ///
     /// # Errors
-    /// [`AppendError`]; nothing was written then. A batch that would begin a transaction is refused: see
-    /// [`PartitionLog::append_in_transaction`].
+    /// Nothing is written on error. A batch that would start a transaction is rejected; use
+    /// [`PartitionLog::append_in_transaction`] for that.
     pub fn append_as_leader(
         &self,
         bytes: Bytes,
@@ -30,8 +30,8 @@ impl PartitionLog {
         self.append_in_transaction(bytes, leader_epoch, origin, TransactionCheck::Ongoing, now_ms)
     }
 
-    /// Whether an append of `size_bytes` finds its file open and makes none, so that as a rule it waits
-    /// for no flush. A hint: what others do meanwhile, or a segment whose time has come, may make it wait after all.
+    /// Whether an append of `size_bytes` fits into the open active segment, and so normally does not wait for a flush.
+    /// This is only a hint: concurrent operations or a time-based roll can still block the append.
     pub fn appends_at_once(&self, size_bytes: usize) -> bool {
         let config = self.config();
         let is_roomy = |active: &Arc<Segment>| {
@@ -43,10 +43,11 @@ impl PartitionLog {
         self.segments().last().is_some_and(is_roomy)
     }
 
-    /// The same for a batch that may begin its producer's transaction here, if `check` lets it (KIP-890).
+    /// Like [`PartitionLog::append_as_leader`], but the batch may start its producer's transaction on this partition
+    /// if `check` allows it (KIP-890).
     ///
     /// # Errors
-    /// [`AppendError::InvalidTxnState`] when it does not; the other [`AppendError`]s. Nothing was written then.
+    /// [`AppendError::InvalidTxnState`] if `check` does not allow it. Nothing is written on error.
     pub fn append_in_transaction(
         &self,
         bytes: Bytes,
@@ -71,10 +72,11 @@ impl PartitionLog {
         self.write(&mut writer, batch, leader_epoch, now_ms)
     }
 
-    /// Appends what a coordinator has decided by all that the log has before `offset`, if nobody has written more since.
+    /// Appends a coordinator's batch only if the log still ends at `offset`, that is, if the coordinator based the
+    /// batch on the whole log.
     ///
     /// # Errors
-    /// [`AppendError::WrittenSince`] when somebody has; the other [`AppendError`]s. Nothing was written then.
+    /// [`AppendError::WrittenSince`] if the log end offset differs. Nothing is written on error.
     pub fn append_at(
         &self,
         offset: i64,
@@ -90,7 +92,7 @@ impl PartitionLog {
         self.write(&mut writer, batch, leader_epoch, now_ms)
     }
 
-    /// Who appends next.
+    /// Takes the writer lock, failing if the log is not open.
     pub(crate) fn writer(&self) -> Result<std::sync::MutexGuard<'_, Writer>, AppendError> {
         let writer = lock(&self.writer);
         self.check_open().map_err(|error| match error {
@@ -100,14 +102,14 @@ impl PartitionLog {
         Ok(writer)
     }
 
-    /// Who appends next, if that is the leader of an epoch.
+    /// Takes the writer lock on behalf of the leader of `leader_epoch`.
     pub(crate) fn writer_of(&self, leader_epoch: i32) -> Result<std::sync::MutexGuard<'_, Writer>, AppendError> {
         let writer = self.writer()?;
         writer.office.check(leader_epoch)?;
         Ok(writer)
     }
 
-    /// Writes a batch that was found right.
+    /// Writes a validated batch.
     pub(crate) fn write(
         &self,
         writer: &mut Writer,
@@ -122,7 +124,8 @@ impl PartitionLog {
         let parsed = Batch::parse(&batch)?;
         let extent = Extent::of(&parsed);
         let segment = self.segment_for(writer, extent, &config, now_ms)?;
-        // On the disk with the flush that makes the batch durable; before that, recovery asks the batches.
+        // The epoch is persisted by the flush that makes the batch durable. Until then, recovery derives it from the
+        // batches.
         lock(&self.epochs).assign(leader_epoch, base_offset);
         let disk = &*self.shared.disk;
         let whole = config.preallocate.then_some(segment_bytes(&config));
@@ -135,7 +138,8 @@ impl PartitionLog {
         Ok(Appended { base_offset, last_offset: extent.last_offset, log_append_time_ms, duplicate: false })
     }
 
-    /// Before the offsets are published: whoever sees the batch sees that its transaction is not decided yet.
+    /// Updates producer and transaction state. Must run before the offsets are published, so that a reader of the
+    /// batch also sees its transaction as undecided.
     pub(crate) fn note_producer(&self, writer: &mut Writer, segment: &Segment, batch: &Batch<'_>, now_ms: i64) {
         let completed = writer.producers.note(batch, now_ms);
         if let Some(completed) = completed.filter(|completed| !completed.committed) {
@@ -168,8 +172,8 @@ impl PartitionLog {
         self.roll_with(writer, now_ms)
     }
 
-    /// Whether the active segment has no room for a batch, or its time has come, when so many bytes and index entries are
-    /// about to be added before it.
+    /// Whether the active segment must roll, by size or age, before it takes this batch. `ahead_bytes` and
+    /// `ahead_index_bytes` are pending writes that precede the batch.
     pub(crate) fn is_full(
         &self,
         active: &Segment,
@@ -185,27 +189,27 @@ impl PartitionLog {
             || active.age_ms(disk, extent.max_timestamp, now_ms)? > self.segment_ms(config, active.base_offset()))
     }
 
-    /// How old the active segment may become.
+    /// Returns the maximum age of the active segment.
     fn segment_ms(&self, config: &LogConfig, base_offset: i64) -> u64 {
         // Only closed segments are compacted.
         let lag = config.max_compaction_lag_ms.filter(|_| config.compact).unwrap_or(u64::MAX);
         let limit = config.segment_ms.min(lag);
-        // Spread by partition and segment, so that many do not all close at once, and each the same way every time.
+        // Derive the jitter from the partition and segment, so that rolls are staggered but deterministic.
         let topic = crc32c::crc32c(self.partition.topic.as_bytes());
         let name = crc32c::crc32c_append(topic, &self.partition.index.to_be_bytes());
         let spread = crc32c::crc32c_append(name, &base_offset.to_be_bytes());
-        // More than the whole time cannot be taken off it.
+        // The jitter must not exceed the limit.
         let jitter = (u128::from(config.segment_jitter_ms.min(limit)) * u128::from(spread)) >> 32;
         limit - jitter as u64
     }
 }
 
-/// `segment.bytes`; positions in an index have 31 bits.
+/// Returns `segment.bytes`, capped because index positions have 31 bits.
 pub(crate) fn segment_bytes(config: &LogConfig) -> u64 {
     config.segment_bytes.min(i32::MAX as u64)
 }
 
-/// A batch as it is going to be written, apart from its offsets.
+/// Validates a batch and returns the bytes to write, without offsets assigned.
 fn prepared(bytes: Bytes, config: &LogConfig, origin: AppendOrigin, now_ms: i64) -> Result<BytesMut, AppendError> {
     let batch = validate::prepare(bytes, config, origin, now_ms)?;
     if batch.len() as u64 > segment_bytes(config) {

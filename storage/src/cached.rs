@@ -1,9 +1,9 @@
-//! What the page cache has of a file, for which rustix has no call.
+//! Page cache residency checks with `cachestat`, which rustix does not wrap.
 
 use std::ops::Range;
 use std::os::fd::{AsRawFd, BorrowedFd};
 
-/// Since Linux 6.5, and the same for every processor.
+/// Available since Linux 6.5. The number is the same on every architecture.
 const SYS_CACHESTAT: libc::c_long = 451;
 
 #[repr(C)]
@@ -12,7 +12,7 @@ struct Part {
     length: u64,
 }
 
-/// All of them in pages.
+/// The kernel's `struct cachestat`. All fields count pages.
 #[repr(C)]
 #[derive(Default)]
 struct Found {
@@ -23,18 +23,18 @@ struct Found {
     recently_evicted: u64,
 }
 
-/// Whether the page cache has every page of a part of a file, those included that the disk is still bringing. Also false
-/// when the kernel does not say, as for a file of overlayfs.
+/// Whether every page of a file range is in the page cache, including pages whose read is still in progress. Returns
+/// false if the kernel cannot tell, as on overlayfs.
 pub(crate) fn is_cached(file: BorrowedFd<'_>, part: &Range<u64>) -> bool {
     let page_bytes = rustix::param::page_size() as u64;
     let pages = part.end.div_ceil(page_bytes).saturating_sub(part.start / page_bytes);
     let part = Part { position: part.start, length: part.end.saturating_sub(part.start) };
-    // A length of 0 would be all of the file.
+    // The kernel would take a length of 0 to mean the rest of the file.
     if part.length == 0 {
         return true;
     }
     let mut found = Found::default();
-    // SAFETY: the descriptor is open, and both structures are as the kernel has them and live during the call.
+    // SAFETY: the descriptor is open, and both structures match the kernel's layout and outlive the call.
     #[allow(unsafe_code)]
     let answer = unsafe { libc::syscall(SYS_CACHESTAT, file.as_raw_fd(), &raw const part, &raw mut found, 0) };
     answer == 0 && found.cached == pages
@@ -62,7 +62,7 @@ mod tests {
         assert!(!is_cached(file.as_fd(), &(0..(1 << 20) + 1)), "nothing is there");
         file.sync_all().unwrap();
         fadvise(file, 0, None, Advice::DontNeed).unwrap();
-        // A memory file system has no other place for it.
+        // An in-memory file system cannot evict the pages.
         if !is_cached(file.as_fd(), &(0..1 << 20)) {
             assert!(!is_cached(file.as_fd(), &(5..6)));
         }

@@ -1,7 +1,7 @@
-//! Kafka's small text files: a version, a count, and a line each.
+//! Kafka's checkpoint files: a version line, a count, and one line per entry.
 //!
-//! The files of offsets end with a checksum, in a line that Kafka takes for a partition that it does not have. Without it, one
-//! flipped bit in a log start offset would delete records on every replica.
+//! Offset checkpoints end with a checksum line, which Kafka parses as an entry for an unknown partition. Without the
+//! checksum, one flipped bit in a log start offset would delete records on every replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
@@ -23,10 +23,10 @@ const LOG_STARTS_FILE: &str = "log-start-offset-checkpoint";
 const CLEANED_FILE: &str = "cleaner-offset-checkpoint";
 const HIGH_WATERMARKS_FILE: &str = "replication-offset-checkpoint";
 
-/// Offsets by partition, as each of these files has them.
+/// The contents of an offset checkpoint file.
 type Offsets = BTreeMap<TopicPartition, i64>;
 
-/// What is remembered of the logs of a directory from one run to the next.
+/// The offset checkpoints of one log directory.
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
     known: Mutex<Known>,
@@ -36,20 +36,20 @@ pub(crate) struct Checkpoints {
 struct Known {
     recovery_points: Table,
     log_starts: Table,
-    /// Below which logs are compacted.
+    /// The offset below which each log is compacted.
     cleaned: Table,
-    /// Of logs that are replicated.
+    /// Only replicated logs have an entry.
     high_watermarks: Table,
-    /// Partitions that are no longer known here, and still stand in the files.
+    /// Partitions that were removed from memory but are still listed in the files.
     stale: BTreeSet<TopicPartition>,
 }
 
-/// A file of offsets.
+/// One offset checkpoint file.
 #[derive(Debug)]
 struct Table {
     path: PathBuf,
     offsets: Offsets,
-    /// Whether the file says something else.
+    /// Whether `offsets` has changes that are not in the file yet.
     unsaved: bool,
 }
 
@@ -59,7 +59,7 @@ impl Table {
         Ok(Table { path, offsets, unsaved: false })
     }
 
-    /// 0 when nothing is known.
+    /// Returns 0 if the partition has no entry.
     fn get(&self, partition: &TopicPartition) -> i64 {
         self.offsets.get(partition).copied().unwrap_or(0)
     }
@@ -68,7 +68,7 @@ impl Table {
         self.unsaved |= note(&mut self.offsets, partition, offset);
     }
 
-    /// No more than `offset`.
+    /// Caps the partition's entry at `offset`.
     fn lower(&mut self, partition: &TopicPartition, offset: i64) {
         if self.get(partition) > offset {
             self.set(partition, offset);
@@ -91,7 +91,7 @@ impl Table {
 }
 
 impl Checkpoints {
-    /// Reads the files of a directory.
+    /// Reads the checkpoint files of a log directory.
     pub(crate) fn open(disk: &dyn Disk, dir: &Path) -> Result<Checkpoints, StorageError> {
         let table = |name| Table::open(disk, dir.join(name));
         let known = Known {
@@ -104,7 +104,7 @@ impl Checkpoints {
         Ok(Checkpoints { known: Mutex::new(known) })
     }
 
-    /// A partition's recovery point and log start.
+    /// Returns a partition's recovery point and log start offset.
     pub(crate) fn of(&self, partition: &TopicPartition) -> (i64, i64) {
         let known = self.lock();
         (known.recovery_points.get(partition), known.log_starts.get(partition))
@@ -115,12 +115,12 @@ impl Checkpoints {
         self.lock().cleaned.get(partition)
     }
 
-    /// Up to where a partition's records were committed when that was written last; 0 when it never was.
+    /// Returns a partition's checkpointed high watermark, or 0 if there is none.
     pub(crate) fn high_watermark(&self, partition: &TopicPartition) -> i64 {
         self.lock().high_watermarks.get(partition)
     }
 
-    /// Notes below which offset a partition is compacted.
+    /// Persists the offset below which a partition is compacted.
     pub(crate) fn set_cleaned(
         &self,
         disk: &dyn Disk,
@@ -132,8 +132,8 @@ impl Checkpoints {
         known.cleaned.write(disk)
     }
 
-    /// Writes where these logs are now. What is known of logs that are not among them, because they could not be
-    /// opened, stays: without it, damage would pass for the trace of a crash next time.
+    /// Persists the current offsets of `logs`. Entries of logs that failed to open are kept; without them, the next
+    /// recovery would mistake corruption for a torn write.
     pub(crate) fn update<'a>(
         &self,
         disk: &dyn Disk,
@@ -150,7 +150,7 @@ impl Checkpoints {
         known.write(disk)
     }
 
-    /// Says, durably, that a log ends at `end` from now on: no more than that may be claimed of it.
+    /// Durably caps a log's recovery point, cleaner offset and high watermark at `end`, for a truncation.
     pub(crate) fn cut(&self, disk: &dyn Disk, partition: &TopicPartition, end: i64) -> Result<(), StorageError> {
         let mut known = self.lock();
         known.recovery_points.lower(partition, end);
@@ -159,7 +159,7 @@ impl Checkpoints {
         known.write(disk)
     }
 
-    /// Says, durably, that a log begins at `start` from now on, and has nothing.
+    /// Durably records that a log is empty and starts at `start`.
     pub(crate) fn begin(&self, disk: &dyn Disk, partition: &TopicPartition, start: i64) -> Result<(), StorageError> {
         let mut known = self.lock();
         known.recovery_points.forget(partition);
@@ -169,7 +169,7 @@ impl Checkpoints {
         known.write(disk)
     }
 
-    /// Forgets a partition that is no more; the files follow when they are written next.
+    /// Removes a deleted partition's entries. The files are updated on the next write.
     pub(crate) fn forget(&self, partition: &TopicPartition) {
         let mut known = self.lock();
         let was_known = known.tables().map(|table| table.forget(partition));
@@ -178,7 +178,7 @@ impl Checkpoints {
         }
     }
 
-    /// Forgets a partition, in the files too.
+    /// Removes a partition's entries from memory and from the files.
     pub(crate) fn forget_durably(&self, disk: &dyn Disk, partition: &TopicPartition) -> Result<(), StorageError> {
         self.forget(partition);
         let mut known = self.lock();
@@ -211,7 +211,7 @@ impl Checkpoints {
         self.lock().write(disk)
     }
 
-    /// The maps hold no invariant that a panic could break half way.
+    /// Ignores lock poisoning: the maps have no invariant that a panic could break.
     fn lock(&self) -> MutexGuard<'_, Known> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -229,7 +229,7 @@ impl Known {
     }
 }
 
-/// Answers whether that is news. Nothing is noted of offset 0.
+/// Sets a partition's offset and returns whether it changed. Offset 0 is stored as no entry.
 fn note(offsets: &mut Offsets, partition: &TopicPartition, offset: i64) -> bool {
     match offsets.get_mut(partition) {
         Some(known) if offset > 0 => std::mem::replace(known, offset) != offset,
@@ -239,7 +239,8 @@ fn note(offsets: &mut Offsets, partition: &TopicPartition, offset: i64) -> bool 
     }
 }
 
-/// Reads offsets by partition; nothing if there is no file, or it is damaged: the logs know better then.
+/// Reads an offset checkpoint. A missing or corrupt file yields no entries, and the offsets are then recovered from
+/// the logs.
 fn read_offsets(disk: &dyn Disk, path: &Path) -> Result<Offsets, StorageError> {
     let rows = read_rows(disk, path)?.unwrap_or_default();
     // Kafka and older releases write no checksum.
@@ -267,7 +268,7 @@ fn parse_offset(row: &str) -> Option<(TopicPartition, i64)> {
     Some((TopicPartition { topic: Arc::from(topic), index }, offset))
 }
 
-/// Writes offsets by partition.
+/// Writes an offset checkpoint, including the checksum line.
 fn write_offsets(disk: &dyn Disk, path: &Path, offsets: &Offsets) -> Result<(), StorageError> {
     let rows = offsets.iter().map(|(partition, offset)| format!("{} {} {offset}", partition.topic, partition.index));
     let mut rows: Vec<String> = rows.collect();
@@ -277,7 +278,7 @@ fn write_offsets(disk: &dyn Disk, path: &Path, offsets: &Offsets) -> Result<(), 
     write_rows(disk, path, rows.into_iter())
 }
 
-/// The lines of a file, or `None` when it is missing or not whole.
+/// Returns a checkpoint file's entries, or `None` if the file is missing or incomplete.
 pub(crate) fn read_rows(disk: &dyn Disk, path: &Path) -> Result<Option<Vec<String>>, StorageError> {
     let Some(content) = read_file(disk, path).map_err(StorageError::io("read", path))? else { return Ok(None) };
     let Ok(text) = String::from_utf8(content) else { return Ok(None) };
@@ -290,7 +291,7 @@ pub(crate) fn read_rows(disk: &dyn Disk, path: &Path) -> Result<Option<Vec<Strin
     Ok((rows.len() == count).then_some(rows))
 }
 
-/// Replaces a file.
+/// Replaces a checkpoint file atomically and durably.
 pub(crate) fn write_rows(
     disk: &dyn Disk,
     path: &Path,
@@ -299,7 +300,7 @@ pub(crate) fn write_rows(
     write_file(disk, path, text_of(rows).as_bytes()).map_err(StorageError::io("write", path))
 }
 
-/// The same; the caller makes the directory's change durable.
+/// Like `write_rows`, but the caller must fsync the directory.
 pub(crate) fn place_rows(
     disk: &dyn Disk,
     path: &Path,

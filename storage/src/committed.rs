@@ -1,8 +1,8 @@
-//! Reading for those who want committed records only: batches, and which of them are void.
+//! `read_committed` fetches: batches together with the aborted transactions that overlap them.
 //!
-//! The two are looked up one after the other, and compaction may replace segments in between. In the end those that come
-//! have neither an aborted transaction's records nor its entry in the index, while a slow reader has the records from those
-//! that went. So what was found counts only if no segment was replaced meanwhile.
+//! The batches and the aborted transactions are looked up separately, and compaction may replace segments in between.
+//! A reader could then get aborted records from the old segments, but no matching index entry from the new segments. A
+//! result is therefore valid only if no segment was replaced during the read.
 
 use std::sync::atomic::{self, AtomicU64, Ordering};
 use std::thread;
@@ -11,19 +11,20 @@ use crate::error::ReadError;
 use crate::log::{PartitionLog, ReadBatches};
 use crate::transactions::AbortedTransaction;
 
-/// How often segments were replaced or cut off, twice over; odd while memory is between the old ones and the new.
+/// A seqlock counter, incremented before and after each segment replacement or truncation. It is odd while a
+/// replacement is in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Replacements(AtomicU64);
 
 impl Replacements {
-    /// Another number than before says that segments were replaced or cut, or that they are being.
+    /// Returns the counter. A changed value means that a replacement or truncation has happened or is in progress.
     pub(crate) fn count(&self) -> u64 {
         self.0.load(Ordering::Acquire)
     }
 
-    /// Replaces segments in memory.
+    /// Runs `replace`, which replaces segments in memory, with the counter odd.
     pub(crate) fn replacing(&self, replace: impl FnOnce()) {
-        /// Readers wait for the second count, so it comes even when replacing panics.
+        /// Readers wait for the second increment, so it must happen even if `replace` panics.
         struct Replaced<'a>(&'a AtomicU64);
 
         impl Drop for Replaced<'_> {
@@ -37,13 +38,14 @@ impl Replacements {
         replace();
     }
 
-    /// Looks until nothing was replaced under the look. Each further look costs somebody a compacted segment.
+    /// Retries `look` until no replacement overlaps it. Retries are rare, because each takes another segment
+    /// replacement.
     fn undisturbed<T>(&self, look: impl Fn() -> T) -> T {
         loop {
             let before = self.0.load(Ordering::Acquire);
             if before.is_multiple_of(2) {
                 let found = look();
-                // No read of the look may come after this one.
+                // The reads in `look` must not be reordered after the counter check.
                 atomic::fence(Ordering::Acquire);
                 if self.0.load(Ordering::Acquire) == before {
                     return found;
@@ -55,11 +57,11 @@ impl Replacements {
 }
 
 impl PartitionLog {
-    /// What `read` gives, which reads from `offset` on and not above the last stable offset, and the aborted transactions that have
-    /// records in it.
+    /// Returns the result of `read` and the aborted transactions that overlap it. `read` must start at `offset` and
+    /// must not go beyond the last stable offset.
     ///
     /// # Errors
-    /// As [`PartitionLog::read`].
+    /// See [`PartitionLog::read`].
     pub fn read_committed(
         &self,
         offset: i64,
@@ -76,8 +78,9 @@ impl PartitionLog {
         })
     }
 
-    /// As [`PartitionLog::read_at_hand`], not above the last stable offset, if it is known without waiting that nothing of it was
-    /// aborted: most logs have no such transactions.
+    /// The `read_committed` variant of [`PartitionLog::read_at_hand`]. `upper_bound` must not exceed the last stable
+    /// offset. Returns `None` unless it is known without blocking that no aborted transaction is involved, as in most
+    /// logs.
     pub fn read_committed_at_hand(
         &self,
         offset: i64,
@@ -88,7 +91,7 @@ impl PartitionLog {
         let replaced = self.replacements.count();
         let segments = self.segments();
         let first = segments.partition_point(|segment| segment.base_offset() <= offset).saturating_sub(1);
-        // What is aborted later begins behind the last stable offset.
+        // A transaction that aborts later starts at or after the last stable offset.
         if !replaced.is_multiple_of(2) || !segments[first..].iter().all(|segment| segment.has_none_aborted(offset)) {
             return None;
         }
@@ -140,7 +143,8 @@ mod tests {
         log.append_in_transaction(bytes, 0, AppendOrigin::Coordinator, TransactionCheck::Off, NOW_MS).unwrap();
     }
 
-    /// A record at 0 that the marker at 1 makes void, in a closed segment; and some of nobody's behind them.
+    /// Writes a closed segment with a record at offset 0 and its abort marker at 1, followed by non-transactional
+    /// records.
     fn with_aborted(log: &PartitionLog) {
         append(log, true);
         let marker = TxnMarker {
@@ -156,7 +160,7 @@ mod tests {
         }
     }
 
-    /// Reads while something else happens to the log.
+    /// Reads the log while `happens` modifies it.
     fn read_under(
         tail_cache_bytes: usize,
         happens: impl Fn(&PartitionLog),
@@ -188,7 +192,7 @@ mod tests {
                 (has_void, aborted.len())
             };
             assert_eq!(found(&|_| ()), (true, 1));
-            // The first pass drops the records, and the next one the entry.
+            // The first pass drops the records, and the second drops the index entry.
             let compact = |log: &PartitionLog| {
                 log.compact(NOW_MS, 1 << 20, &NoLimit).unwrap().unwrap();
                 (0..4).for_each(|_| append(log, false));

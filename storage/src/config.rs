@@ -1,39 +1,41 @@
-//! What an operator may set for a log.
+//! Log configuration.
 
 use protocol::records::{Codec, TimestampType};
 
-/// Settings of one partition log; the fields carry Kafka's topic-level keys. Changes take effect at once.
+/// The configuration of one partition log. Fields correspond to Kafka's topic configs. Changes take effect
+/// immediately.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogConfig {
-    /// `segment.bytes`: a segment that would grow beyond it is closed.
+    /// `segment.bytes`: the segment rolls before it would exceed this size.
     pub segment_bytes: u64,
-    /// `segment.ms`: a segment older than this is closed at the next append.
+    /// `segment.ms`: a segment older than this rolls at the next append.
     pub segment_ms: u64,
-    /// `segment.jitter.ms`: up to this much is taken off `segment_ms`, so that segments do not all close at once.
+    /// `segment.jitter.ms`: the maximum jitter subtracted from `segment_ms`, so that segments do not all roll at once.
     pub segment_jitter_ms: u64,
-    /// `segment.index.bytes`: a segment one of whose indexes is this large is closed.
+    /// `segment.index.bytes`: the segment rolls when one of its indexes reaches this size.
     pub segment_index_bytes: u64,
     /// `index.interval.bytes`: bytes of data between two index entries.
     pub index_interval_bytes: u64,
-    /// `retention.ms`; `None` keeps for ever.
+    /// `retention.ms`; `None` means no limit.
     pub retention_ms: Option<u64>,
     /// `retention.bytes`; `None` is no limit.
     pub retention_bytes: Option<u64>,
-    /// `max.message.bytes`: the largest batch, as it is stored.
+    /// `max.message.bytes`: the maximum stored size of a batch.
     pub max_message_bytes: usize,
     /// `cleanup.policy` has `compact`: every record needs a key.
     pub compact: bool,
     /// `cleanup.policy` has `delete`: retention applies.
     pub delete: bool,
-    /// `min.cleanable.dirty.ratio` in millionths: compaction begins when more than this of the log is not compacted.
+    /// `min.cleanable.dirty.ratio` in parts per million: compaction starts when the dirty ratio exceeds this.
     pub min_cleanable_dirty_ppm: u32,
     /// `min.compaction.lag.ms`: records younger than this are not compacted.
     pub min_compaction_lag_ms: u64,
-    /// `max.compaction.lag.ms`: records older than this are compacted whatever the ratio; `None` never.
+    /// `max.compaction.lag.ms`: records older than this are compacted regardless of the dirty ratio; `None` means no
+    /// limit.
     pub max_compaction_lag_ms: Option<u64>,
-    /// `delete.retention.ms`: how long a tombstone stays after compaction first met it.
+    /// `delete.retention.ms`: how long a tombstone is kept after compaction first sees it.
     pub delete_retention_ms: u64,
-    /// `file.delete.delay.ms`: how long files stay on the disk that are deleted already.
+    /// `file.delete.delay.ms`: how long the files of deleted segments and logs stay on disk.
     pub file_delete_delay_ms: u64,
     /// `message.timestamp.type`.
     pub timestamp_type: TimestampType,
@@ -41,11 +43,11 @@ pub struct LogConfig {
     pub timestamp_before_max_ms: Option<u64>,
     /// `message.timestamp.after.max.ms`: how far in the future; `None` is no limit.
     pub timestamp_after_max_ms: Option<u64>,
-    /// `compression.type` and its level; `None` keeps what the producer sent.
+    /// `compression.type` and its level; `None` keeps the producer's codec.
     pub compression: Option<(Codec, Option<i32>)>,
     /// `preallocate`: reserve whole segments at once instead of in growing steps.
     pub preallocate: bool,
-    /// `producer.id.expiration.ms`: a producer unheard of for this long is forgotten.
+    /// `producer.id.expiration.ms`: the state of a producer that is idle for this long is removed.
     pub producer_id_expiration_ms: u64,
 }
 
@@ -66,7 +68,7 @@ impl Default for LogConfig {
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: None,
             delete_retention_ms: 24 * 60 * 60 * 1000,
-            // Whoever opens a log by itself seldom comes back for them.
+            // Callers that open a log directly rarely run the delayed deletion.
             file_delete_delay_ms: 0,
             timestamp_type: TimestampType::CreateTime,
             timestamp_before_max_ms: None,
@@ -78,19 +80,19 @@ impl Default for LogConfig {
     }
 }
 
-/// What all logs of a directory share.
+/// Limits shared by all logs of a log directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SharedLimits {
-    /// Recent batches kept in memory for readers at the tail, bytes.
+    /// The size in bytes of the cache of recent batches, which serves readers at the log end.
     pub tail_cache_bytes: usize,
-    /// Windows into files that readers hold at a time, bytes. Beyond it data is copied into memory instead.
+    /// The maximum bytes that readers keep memory-mapped at a time. Beyond this, reads copy the data instead.
     pub mapped_bytes: usize,
     /// Compaction decompresses a batch in memory up to this size, and into a spill file beyond it.
     pub decompress_bytes: usize,
-    /// Idempotent producers remembered by one log.
+    /// The maximum number of idempotent producers that one log tracks.
     pub producers_per_log: usize,
-    /// A log with so much behind its newest restart point gets another at the next checkpoint, bytes. A start after a
-    /// crash reads that much of a log, and what came since the last checkpoint.
+    /// A log with this many bytes after its newest restart point gets a new one at the next checkpoint. Crash recovery
+    /// reads up to this much of a log, plus the data appended since the last checkpoint.
     pub restart_interval_bytes: u64,
 }
 

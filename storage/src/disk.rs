@@ -1,7 +1,7 @@
-//! The one door to the file system.
+//! The file system abstraction.
 //!
-//! Everything the log does to a disk goes through [`Disk`], so that a simulated one can lose what was not fsynced,
-//! tear writes and refuse service, and the log above it cannot tell.
+//! All log I/O goes through [`Disk`], so that tests can transparently substitute a simulated disk that loses unsynced
+//! data, tears writes and fails operations.
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions, Permissions};
@@ -25,11 +25,11 @@ use crate::write_out::write_out;
 
 /// A file system.
 pub trait Disk: Send + Sync + fmt::Debug {
-    /// Makes a directory and its parents.
+    /// Creates a directory and its parents.
     fn create_dir(&self, path: &Path) -> io::Result<()>;
-    /// Names in a directory, and whether each is a directory itself.
+    /// Returns the names in a directory, and whether each is a directory.
     fn list(&self, path: &Path) -> io::Result<Vec<(String, bool)>>;
-    /// Opens a file for reading and writing; `create` makes it if it is missing.
+    /// Opens a file for reading and writing. With `create`, a missing file is created.
     fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>>;
     /// Reads like [`DiskFile::read_at`], but from the device where that is possible, and without filling the page cache.
     fn read_uncached(&self, path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usize> {
@@ -43,54 +43,55 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn remove_dir(&self, path: &Path) -> io::Result<()>;
     /// Makes creations, renames and removals in a directory durable.
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
-    /// Takes a lock that ends with the returned value; `WouldBlock` when another process has it.
+    /// Takes an exclusive lock that is released when the returned value is dropped. Fails with `WouldBlock` if another
+    /// process holds it.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>>;
-    /// Keeps out users of the machine who neither own a file or directory nor belong to its group.
+    /// Removes all permissions for users other than the owner and the group.
     fn close_to_others(&self, _path: &Path) {}
-    /// Something that is another one after each start of the machine; `None` when it cannot be told.
+    /// Returns an ID that changes with each boot of the machine, or `None` if it is unavailable.
     fn machine_start(&self) -> Option<String> {
         fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()
     }
 }
 
-/// An open file. Positions are absolute, so that readers and the writer do not disturb each other.
+/// An open file. I/O is positional, so readers and the writer do not share a cursor.
 pub trait DiskFile: Send + Sync + fmt::Debug {
-    /// Its length in bytes.
+    /// Returns the length in bytes.
     fn len(&self) -> io::Result<u64>;
-    /// Whether it has no bytes.
+    /// Whether the file is empty.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }
-    /// When it was last written, in ms since 1970.
+    /// Returns the modification time, in ms since the Unix epoch.
     fn modified_ms(&self) -> io::Result<i64>;
     /// A value that survives renames and restarts, and differs for a copy of the file. `None` if the file system has none.
     fn identity(&self) -> Option<String> {
         None
     }
-    /// Writes all of `bytes`. After an error any part of them may stand there.
+    /// Writes all of `bytes`. After an error, any part of them may have been written.
     fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()>;
-    /// Fills `buffer` as far as the file goes; answers how far.
+    /// Fills `buffer`, stopping at the end of the file. Returns the number of bytes read.
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
-    /// Maps a range that lies within the file, for reading. The range must not be cut off while the map lives.
+    /// Maps a range within the file for reading. The range must not be truncated while it is mapped.
     fn map(&self, position: u64, length: usize) -> io::Result<Bytes>;
-    /// The file itself, for whoever lets the kernel send parts of it. Some files cannot be sent.
+    /// Returns the OS file for zero-copy sends, or `None` if this file does not support them.
     fn to_send(&self) -> Option<Arc<File>> {
         None
     }
-    /// Has the disk take a part of what was written, and waits for that. Nothing is durable with it, but little is left then
-    /// for whoever makes it so.
+    /// Writes a range of dirty pages back to the disk and waits for completion. This does not make the data durable,
+    /// but shortens the next fsync.
     fn write_out(&self, _part: Range<u64>) -> io::Result<()> {
         Ok(())
     }
-    /// Makes its content durable.
+    /// Makes the file's contents durable.
     fn sync(&self) -> io::Result<()>;
-    /// Reserves room behind the end without changing the length, so that appending needs no allocation.
+    /// Preallocates space without changing the file's length, so that appends need no allocation.
     fn reserve(&self, position: u64, length: u64) -> io::Result<()>;
-    /// Cuts it off; room reserved behind the end goes too.
+    /// Truncates the file and releases preallocated space beyond the new end.
     fn truncate(&self, length: u64) -> io::Result<()>;
 }
 
-/// The operating system's.
+/// The operating system's file system.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OsDisk;
 
@@ -98,7 +99,7 @@ pub struct OsDisk;
 struct OsFile {
     file: Arc<File>,
     path: Arc<Path>,
-    /// Bytes written through this handle that the next flush has to take to the disk.
+    /// Bytes written through this handle since the last flush.
     unflushed_bytes: AtomicU64,
 }
 
@@ -112,7 +113,7 @@ impl Disk for OsDisk {
         let mut names = Vec::new();
         for entry in fs::read_dir(path)? {
             let entry = entry?;
-            // A name that is no text is nobody's of ours.
+            // The broker never creates names that are not UTF-8.
             if let Ok(name) = entry.file_name().into_string() {
                 names.push((name, entry.file_type()?.is_dir()));
             }
@@ -125,8 +126,8 @@ impl Disk for OsDisk {
         let path: Arc<Path> = path.into();
         let _tracked = IN_FLIGHT.begin("opening", Arc::clone(&path), 0);
         let file = OpenOptions::new().read(true).write(true).create(create).truncate(false).open(&path)?;
-        // Else who reads from memory may write when that was, and wait for the file system's journal. Only the owner of a
-        // file may say so.
+        // Otherwise a cached read could update the access time and block on the file system's journal. Only the file's
+        // owner may set this flag, so failure is ignored.
         let _ = fcntl_setfl(&file, OFlags::NOATIME);
         Ok(Arc::new(OsFile { file: Arc::new(file), path, unflushed_bytes: AtomicU64::new(0) }))
     }
@@ -159,16 +160,16 @@ impl Disk for OsDisk {
 
     fn close_to_others(&self, path: &Path) {
         let closed = |found: fs::Metadata| Permissions::from_mode(found.permissions().mode() & !0o007);
-        // What another user owns, as a volume may be, is his to close.
+        // Ignore failure: the path may belong to another user, as a mounted volume often does.
         let _ = fs::metadata(path).and_then(|found| fs::set_permissions(path, closed(found)));
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
         flock(file.as_fd(), FlockOperation::NonBlockingLockExclusive)?;
-        // The first lock keeps out every other opener, in this process too. Java takes the other kind, so the second
-        // keeps out an Apache Kafka that was given the same directory. It ends when this process closes the file for the
-        // first time, so nobody here opens it twice in earnest.
+        // `flock` excludes every other opener, including this process. Java uses `fcntl` locks, so the second lock
+        // excludes an Apache Kafka broker that is configured with the same directory. Closing any descriptor of the
+        // file releases the `fcntl` lock, so production code must not open the file twice.
         match fcntl_lock(file.as_fd(), FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => Ok(Box::new(file)),
             Err(Errno::AGAIN | Errno::ACCESS) => Err(io::ErrorKind::WouldBlock.into()),
@@ -243,7 +244,7 @@ impl DiskFile for OsFile {
     fn reserve(&self, position: u64, length: u64) -> io::Result<()> {
         let _tracked = IN_FLIGHT.begin("reserving space in", Arc::clone(&self.path), 0);
         match fallocate(self.file.as_fd(), FallocateFlags::KEEP_SIZE, position, length) {
-            // A file system that cannot reserve still can append.
+            // Appends still work on a file system without preallocation.
             Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
             other => Ok(other?),
         }

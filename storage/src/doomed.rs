@@ -1,12 +1,14 @@
-//! What was deleted and still is on the disk: files and directories that wait for `file.delete.delay.ms` to pass, under
-//! names that no start takes for a log. A start removes them whether or not they have waited.
+//! Files and directories that are pending deletion until `file.delete.delay.ms` has passed.
+//!
+//! They have been renamed so that startup does not mistake them for logs. Startup removes them regardless of the
+//! delay.
 
 use std::collections::HashSet;
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// All that waits.
+/// The pending deletions.
 #[derive(Debug, Default)]
 pub(crate) struct Doomed(Mutex<Vec<Waiting>>);
 
@@ -14,7 +16,7 @@ pub(crate) struct Doomed(Mutex<Vec<Waiting>>);
 struct Waiting {
     path: PathBuf,
     is_dir: bool,
-    /// `None` is after the end of all clocks.
+    /// `None` if the deadline overflows `Instant`, which means never.
     until: Option<Instant>,
 }
 
@@ -28,7 +30,8 @@ impl Doomed {
         self.all().push(Waiting { path, is_dir: true, until: Instant::now().checked_add(delay) });
     }
 
-    /// Files that have waited long enough, or all of them. Directories that have are no longer among [`Doomed::dirs`].
+    /// Removes and returns the files that are due, or all files if `is_hurried`. Due directories are not returned, but
+    /// disappear from [`Doomed::dirs`].
     pub(crate) fn take_due(&self, is_hurried: bool) -> Vec<PathBuf> {
         let now = Instant::now();
         let is_due = |waiting: &mut Waiting| is_hurried || waiting.until.is_some_and(|until| until <= now);
@@ -37,12 +40,12 @@ impl Doomed {
         due.map(|waiting| waiting.path).collect()
     }
 
-    /// Directories that still wait.
+    /// Returns the directories that are still pending.
     pub(crate) fn dirs(&self) -> HashSet<PathBuf> {
         self.all().iter().filter(|waiting| waiting.is_dir).map(|waiting| waiting.path.clone()).collect()
     }
 
-    /// When the next one has waited long enough.
+    /// Returns the earliest deadline.
     pub(crate) fn next_due(&self) -> Option<Instant> {
         self.all().iter().filter_map(|waiting| waiting.until).min()
     }

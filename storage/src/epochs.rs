@@ -6,21 +6,21 @@ use crate::StorageError;
 use crate::checkpoint::{place_rows, read_rows, write_rows};
 use crate::disk::Disk;
 
-/// The file's name.
 pub(crate) const FILE: &str = "leader-epoch-checkpoint";
 
-/// Leader epochs and where each began, both ascending.
+/// Leader epochs and their start offsets, both ascending.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LeaderEpochs {
     entries: Vec<(i32, i64)>,
-    /// Whether the file says something else: writing it may have failed.
+    /// Whether the entries differ from the file, for example after a failed write.
     unsaved: bool,
-    /// Whether the last one has begun and written nothing. A start forgets it, so the file need not have it.
+    /// Whether the last epoch has no records yet. Recovery discards such an epoch, so it need not be persisted.
     is_idle: bool,
 }
 
 impl LeaderEpochs {
-    /// Reads the file of a partition directory; `None` when it is missing or damaged, and the batches must tell.
+    /// Reads the file in a partition directory. Returns `None` if it is missing or corrupt; the epochs must then be
+    /// rebuilt from the batches.
     pub(crate) fn open(disk: &dyn Disk, dir: &Path) -> Result<Option<LeaderEpochs>, StorageError> {
         let Some(rows) = read_rows(disk, &path(dir))? else { return Ok(None) };
         let mut epochs = LeaderEpochs::default();
@@ -34,7 +34,7 @@ impl LeaderEpochs {
         Ok(Some(epochs))
     }
 
-    /// Writes the file, if it does not say the same already.
+    /// Writes the file if the entries have changed.
     pub(crate) fn save(&mut self, disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
         if self.unsaved {
             write_rows(disk, &path(dir), self.rows())?;
@@ -43,7 +43,7 @@ impl LeaderEpochs {
         Ok(())
     }
 
-    /// What the file does not say yet, for [`LeaderEpochs::place`]; it counts as saved from now on.
+    /// Returns a copy for [`LeaderEpochs::place`] if there are unsaved changes, and marks them as saved.
     pub(crate) fn take_unsaved(&mut self) -> Option<LeaderEpochs> {
         if !std::mem::take(&mut self.unsaved) {
             return None;
@@ -52,12 +52,12 @@ impl LeaderEpochs {
         Some(self.clone())
     }
 
-    /// It was not saved after all.
+    /// Marks the entries as unsaved again after a failed write.
     pub(crate) fn keep_unsaved(&mut self) {
         self.unsaved = true;
     }
 
-    /// Writes the file; the caller makes the directory's change durable.
+    /// Writes the file. The caller must fsync the directory.
     pub(crate) fn place(&self, disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
         place_rows(disk, &path(dir), self.rows())
     }
@@ -74,18 +74,18 @@ impl LeaderEpochs {
         self.entries.iter().map(|(epoch, start)| format!("{epoch} {start}"))
     }
 
-    /// Notes that `epoch` wrote at `offset`, the log's end; true if that is news.
+    /// Records that `epoch` wrote at `offset`, the log end offset. Returns true if an entry was added.
     ///
-    /// Whoever led later and began there wrote nothing, and is forgotten: with its entry the log would say that `epoch`
-    /// ended before this, and others would cut their records off.
+    /// A later epoch that starts at `offset` wrote nothing and is removed. Its entry would report that `epoch` ended
+    /// before this write, and followers would truncate their records.
     pub(crate) fn assign(&mut self, epoch: i32, offset: i64) -> bool {
         self.assign_behind(offset, epoch, offset)
     }
 
-    /// The same where compaction has left a gap between the log's end and `offset`.
+    /// Like `assign`, but allows a compaction gap between `log_end` and `offset`.
     pub(crate) fn assign_behind(&mut self, log_end: i64, epoch: i32, offset: i64) -> bool {
         if self.of_offset(offset) == Some(epoch) {
-            // Before its first batch is flushed, the file is to have it.
+            // The epoch must be persisted before its first batch is flushed.
             self.unsaved |= std::mem::take(&mut self.is_idle);
             return false;
         }
@@ -93,7 +93,7 @@ impl LeaderEpochs {
         self.learn(epoch, offset)
     }
 
-    /// Notes that `epoch` begins at the log's end, before it writes anything.
+    /// Records that `epoch` starts at the log end offset, before it has written anything.
     pub(crate) fn begin(&mut self, epoch: i32, log_end: i64) {
         if self.entries.last().is_none_or(|(last, _)| *last < epoch) {
             self.forget_from(log_end);
@@ -102,8 +102,8 @@ impl LeaderEpochs {
         }
     }
 
-    /// Notes that `epoch` wrote at `offset`, unless a later one is known: what comes behind is not looked at. True if that
-    /// is news.
+    /// Records that `epoch` wrote at `offset`, unless the same or a later epoch is already known. Returns true if an
+    /// entry was added.
     pub(crate) fn learn(&mut self, epoch: i32, offset: i64) -> bool {
         if epoch < 0 || self.entries.last().is_some_and(|(last, _)| *last >= epoch) {
             return false;
@@ -119,8 +119,8 @@ impl LeaderEpochs {
         self.entries.iter().rev().find(|(_, start)| *start <= offset).map(|(epoch, _)| *epoch)
     }
 
-    /// The largest epoch not above `epoch`, and the offset where its records end. One older than all that are known
-    /// ends where they begin (KIP-279).
+    /// Returns the largest epoch not above `epoch` and its end offset. An epoch older than all known epochs ends at
+    /// the start of the first known epoch (KIP-279).
     pub(crate) fn end_of(&self, epoch: i32, log_end: i64) -> Option<(i32, i64)> {
         let Some(place) = self.entries.partition_point(|(other, _)| *other <= epoch).checked_sub(1) else {
             return self.entries.first().map(|(_, start)| (epoch, *start));
@@ -129,19 +129,20 @@ impl LeaderEpochs {
         Some((self.entries[place].0, end))
     }
 
-    /// Forgets what begins at `offset` or after; true if there was any.
+    /// Removes the epochs that start at or after `offset`. Returns true if any was removed.
     pub(crate) fn forget_from(&mut self, offset: i64) -> bool {
         let before = self.entries.len();
         self.entries.retain(|(_, start)| *start < offset);
         let forgotten = before - self.entries.len();
         if forgotten > 0 {
-            // The idle one is the last, and in no file.
+            // An idle epoch is always the last entry and is not in the file.
             self.unsaved |= forgotten > usize::from(std::mem::take(&mut self.is_idle));
         }
         forgotten > 0
     }
 
-    /// Forgets epochs that ended before `offset`; true if there was any.
+    /// Removes the epochs that ended before `offset`, and raises the first epoch's start to `offset`. Returns true if
+    /// anything changed.
     pub(crate) fn truncate_until(&mut self, offset: i64) -> bool {
         let first = self.entries.partition_point(|(_, start)| *start <= offset).saturating_sub(1);
         self.entries.drain(..first);
@@ -183,7 +184,7 @@ mod tests {
         assert_eq!((epochs.end_of(3, 10), epochs.end_of(7, 10)), (Some((3, 10)), Some((7, 10))));
         epochs.assign(3, 10);
         assert_eq!((epochs.end_of(3, 15), epochs.end_of(7, 15)), (Some((3, 15)), Some((3, 15))));
-        // And when one between is the next to write.
+        // The same holds when an intermediate epoch writes next.
         epochs.begin(7, 15);
         epochs.assign(5, 15);
         assert_eq!((epochs.end_of(3, 20), epochs.end_of(7, 20)), (Some((3, 15)), Some((5, 20))));

@@ -1,4 +1,4 @@
-//! What can go wrong with a log.
+//! Errors of log operations.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,39 +6,39 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use protocol::records::BatchError;
 
-/// An operation on the disk failed, or what stands there is damaged.
+/// A disk operation failed, or stored data is corrupt.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
-    /// The operating system said no.
+    /// An I/O error.
     #[error("cannot {operation} {}: {source}", path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         operation: &'static str,
-        /// On what.
+        /// The file or directory.
         path: PathBuf,
-        /// Why not.
+        /// The underlying error.
         source: io::Error,
     },
-    /// Data that was once durable cannot be read any more. It is never cut away silently.
+    /// Data that was durable is now unreadable. Such data is never silently truncated.
     #[error("{} is damaged at byte {position}: {reason}", path.display())]
     Corrupt {
         /// The file.
         path: PathBuf,
-        /// Where in it.
+        /// The byte position in the file.
         position: u64,
-        /// What is wrong.
+        /// A description of the damage.
         reason: String,
     },
-    /// An earlier fsync failed somewhere in the log directory, so what is on the disk is unknown: a restart recovers it.
+    /// An earlier fsync in the log directory failed, so the on-disk state is unknown until a restart recovers it.
     #[error("the log directory rejects writes because flushing {} failed ({error}); check the disk and restart the \
          broker", path.display())]
     Offline {
-        /// What could not be flushed.
+        /// The path whose fsync failed.
         path: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error message.
         error: String,
     },
-    /// The files of one log are not what they should be: a restart puts them in order.
+    /// The log's files are inconsistent with its in-memory state. A restart repairs them.
     #[error(
         "the log rejects writes because replacing its segments failed partway; check the disk and restart the broker"
     )]
@@ -52,13 +52,13 @@ pub enum StorageError {
     /// The log was closed or deleted.
     #[error("the log is closed")]
     Closed,
-    /// Somebody who follows another log wants to change one that is led here.
+    /// A follower operation was attempted on a log that this broker leads.
     #[error("this broker is the partition leader, not a follower")]
     Leads,
 }
 
 impl StorageError {
-    /// Wraps an error of the operating system.
+    /// Returns a closure that adds the operation and path to an I/O error.
     pub(crate) fn io(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StorageError {
         let path = path.to_owned();
         move |source| StorageError::Io { operation, path, source }
@@ -68,114 +68,116 @@ impl StorageError {
 /// Why a batch was not appended. Nothing was written.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {
-    /// The bytes are no batch, or its checksum is wrong.
+    /// The bytes are not a valid batch, or the checksum does not match.
     #[error("the batch is corrupt: {0}")]
     Corrupt(String),
-    /// The batch breaks a rule. Some records may be named as the cause.
+    /// The batch failed validation.
     #[error("{reason}")]
     InvalidRecord {
-        /// Which rule.
+        /// The rule that was violated.
         reason: String,
-        /// The records that break it.
+        /// The offending records, if known.
         records: Vec<RecordError>,
     },
     /// Larger than `max.message.bytes`.
     #[error("the batch is {size} bytes, which exceeds the topic's max.message.bytes of {limit}")]
     TooLarge {
-        /// Bytes of the batch.
+        /// The batch size in bytes.
         size: usize,
         /// The limit.
         limit: usize,
     },
-    /// Larger than `max.message.bytes` once its records are written as the topic stores them.
+    /// Larger than `max.message.bytes` after recompression to the topic's codec.
     #[error("after recompression to the topic's compression.type, the batch exceeds the max.message.bytes of {limit}")]
     GrowsTooLarge {
         /// The limit.
         limit: usize,
     },
-    /// The records take more than is looked at without compression.
+    /// The uncompressed records exceed the validation limit.
     #[error("the batch exceeds {limit} bytes uncompressed; send smaller batches")]
     UnpacksTooLarge {
         /// The limit.
         limit: usize,
     },
-    /// Nothing is wrong so far: the batch, to be appended by a thread that has time.
+    /// Validation is too expensive for this thread. The caller must retry with the returned batch on a blocking
+    /// thread.
     #[error("validating the batch requires a blocking thread")]
     TakesLong(Bytes),
-    /// Larger than a segment may be.
+    /// Larger than `segment.bytes`.
     #[error("the batch is {size} bytes, which exceeds the topic's segment.bytes of {limit}")]
     LargerThanSegment {
-        /// Bytes of the batch.
+        /// The batch size in bytes.
         size: usize,
         /// The limit.
         limit: usize,
     },
-    /// Outside `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms`, or of the wrong kind.
+    /// A timestamp is outside `message.timestamp.before.max.ms` or `message.timestamp.after.max.ms`, or has the wrong
+    /// type.
     #[error("{reason}")]
     InvalidTimestamp {
-        /// What is wrong.
+        /// A description of the violation.
         reason: String,
-        /// The records that are, with those that are wrong otherwise.
+        /// The offending records, including those that are invalid for other reasons.
         records: Vec<RecordError>,
     },
-    /// A codec that this topic or release does not take.
+    /// The topic or this release does not support the codec.
     #[error("unsupported compression: {0}")]
     UnsupportedCompression(String),
-    /// The producer's epoch is older than one that was seen.
+    /// The producer is fenced: a newer epoch has been seen.
     #[error("producer {producer_id} is fenced: its epoch is {epoch}, but the current epoch is {current}")]
     InvalidProducerEpoch {
-        /// Whose.
+        /// The producer ID.
         producer_id: i64,
-        /// What it sent.
+        /// The epoch in the batch.
         epoch: i16,
-        /// What is known.
+        /// The producer's current epoch.
         current: i16,
     },
     /// The producer's sequence has a gap.
     #[error("producer {producer_id} sent out-of-order sequence {sequence}, expected {expected}")]
     OutOfOrderSequence {
-        /// Whose.
+        /// The producer ID.
         producer_id: i64,
-        /// What it sent.
+        /// The first sequence number in the batch.
         sequence: i32,
-        /// What would follow.
+        /// The expected sequence number.
         expected: i32,
     },
-    /// A batch and the transactions of its producer do not agree: a transaction begins that nobody verified, or a batch
-    /// comes from outside while one is open (KIP-890).
+    /// The batch conflicts with its producer's transaction state: it starts an unverified transaction, or is
+    /// non-transactional while a transaction is open (KIP-890).
     #[error("producer {producer_id}: {reason}")]
     InvalidTxnState {
-        /// Whose.
+        /// The producer ID.
         producer_id: i64,
-        /// What does not agree.
+        /// A description of the conflict.
         reason: &'static str,
     },
-    /// A marker of a coordinator that another has followed.
+    /// The marker comes from a fenced transaction coordinator.
     #[error(
         "the transaction marker for producer {producer_id} has coordinator epoch {coordinator_epoch}, but the \
          current coordinator epoch is {current}"
     )]
     TransactionCoordinatorFenced {
-        /// Whose transaction.
+        /// The producer ID.
         producer_id: i64,
-        /// The coordinator's.
+        /// The coordinator epoch in the marker.
         coordinator_epoch: i32,
-        /// What is known.
+        /// The latest known coordinator epoch.
         current: i32,
     },
-    /// As many transactions are open in the log as it remembers producers.
+    /// The number of open transactions has reached the log's limit of tracked producers.
     #[error("the partition has reached its limit of {limit} open transactions")]
     TooManyTransactions {
         /// The limit.
         limit: usize,
     },
-    /// Another leader epoch has begun, or this broker does not lead any more.
+    /// The leader epoch has changed, or this broker is no longer the leader.
     #[error("this broker is not the partition leader in that epoch")]
     NotLeader,
-    /// The log has grown since the records were decided on.
+    /// The log end offset is no longer the offset that the caller expected.
     #[error("the partition was written to concurrently")]
     WrittenSince,
-    /// The disk.
+    /// A storage failure.
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// The log was closed or deleted.
@@ -183,12 +185,12 @@ pub enum AppendError {
     Closed,
 }
 
-/// Why one record of a batch was refused, and so all of them.
+/// The reason why one record, and therefore its whole batch, was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordError {
-    /// Its place in the batch, from 0.
+    /// The record's zero-based index in the batch.
     pub index: u32,
-    /// What is wrong with it.
+    /// Why the record is invalid.
     pub reason: String,
 }
 
@@ -202,20 +204,20 @@ impl From<BatchError> for AppendError {
     }
 }
 
-/// Why a read gave nothing.
+/// Why a read failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// Below the log start or beyond the log end.
     #[error("offset {offset} is out of range: the log has offsets {start} to {end}")]
     OutOfRange {
-        /// What was asked.
+        /// The requested offset.
         offset: i64,
         /// The log start offset.
         start: i64,
         /// The log end offset.
         end: i64,
     },
-    /// The disk.
+    /// A storage failure.
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// The log was closed or deleted.

@@ -1,7 +1,7 @@
-//! What is done with files as a whole, by everybody who keeps something on a [`Disk`].
+//! Whole-file helpers for any code that stores data on a [`Disk`].
 //!
-//! A file that must not be half written is written beside its place, flushed, and renamed into it; a name is durable
-//! once its directory is flushed.
+//! A file is replaced atomically by writing a temporary file, fsyncing it and renaming it. A directory entry is
+//! durable only after its directory is fsynced.
 
 use std::io::{self, BufWriter, Read, Write};
 use std::ops::Range;
@@ -10,17 +10,17 @@ use std::sync::Arc;
 
 use crate::disk::{Disk, DiskFile};
 
-/// The ending of a file that is not finished. Left over after a crash, it is worth nothing.
+/// The suffix of a temporary file. Such a file can be discarded after a crash.
 pub const UNFINISHED_SUFFIX: &str = ".tmp";
 
-/// What is gathered before it is written to a file, bytes.
+/// The size of the I/O buffer.
 const BUFFER_BYTES: usize = 64 * 1024;
 
-/// Makes a directory and those above it, durably.
+/// Creates a directory and its parents durably.
 ///
 /// # Errors
-/// The disk's. Of directories that were there already, only what the disk says when it fails: if somebody else made them,
-/// they need not let us in.
+/// An I/O error. For directories that already existed, only real disk failures are reported: they may belong to
+/// another user and be inaccessible.
 pub fn create_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     let is_missing = |dir: &Path| matches!(disk.list(dir), Err(error) if error.kind() == io::ErrorKind::NotFound);
     let named: Vec<&Path> = dir.ancestors().filter(|dir| dir.file_name().is_some()).collect();
@@ -29,8 +29,8 @@ pub fn create_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
         disk.create_dir(dir)?;
     }
     for (i, dir) in named.into_iter().enumerate().rev() {
-        // A run that was killed may have made those that are there, and not have come to this. A disk that fails says so
-        // once: the next flush of the same directory may go well, and its names be lost all the same.
+        // Fsync existing directories too, because a killed process may have created them without an fsync. A disk
+        // failure is reported only once: the next fsync of the directory can succeed although its entries are lost.
         match disk.sync_dir(parent(dir)) {
             Err(error) if i < missing || !is_not_ours_to_flush(&error) => return Err(error),
             _ => {}
@@ -39,17 +39,17 @@ pub fn create_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Whether a directory was not flushed because of what it is, and not because the disk failed: it is closed to us, is
-/// never written to, or stands on a file system that flushes no directories.
+/// Whether a directory fsync failed for a reason other than a disk failure: no permission, a read-only file system, or
+/// no support for directory fsync.
 fn is_not_ours_to_flush(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
     matches!(error.kind(), InvalidInput | PermissionDenied | ReadOnlyFilesystem | Unsupported)
 }
 
-/// Creates an empty file where none is, and makes its name durable.
+/// Creates an empty file and makes its directory entry durable.
 ///
 /// # Errors
-/// `AlreadyExists` when it has bytes already; the disk's.
+/// `AlreadyExists` if the file exists and is not empty, or another I/O error.
 pub fn create_file(disk: &dyn Disk, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
     let file = disk.open(path, true)?;
     if !file.is_empty()? {
@@ -59,10 +59,7 @@ pub fn create_file(disk: &dyn Disk, path: &Path) -> io::Result<Arc<dyn DiskFile>
     Ok(file)
 }
 
-/// Reads a whole file, or `None` if there is none.
-///
-/// # Errors
-/// The disk's.
+/// Reads a whole file. Returns `None` if it does not exist.
 pub fn read_file(disk: &dyn Disk, path: &Path) -> io::Result<Option<Vec<u8>>> {
     let file = match disk.open(path, false) {
         Ok(file) => file,
@@ -75,22 +72,19 @@ pub fn read_file(disk: &dyn Disk, path: &Path) -> io::Result<Option<Vec<u8>>> {
     Ok(Some(content))
 }
 
-/// Fills `buffer`, or fails: the caller knows that the file goes that far.
+/// Fills `buffer` from `position`.
 ///
 /// # Errors
-/// `UnexpectedEof` when it does not; the disk's.
+/// `UnexpectedEof` if the file is too short, or another I/O error.
 pub fn read_exact(file: &dyn DiskFile, buffer: &mut [u8], position: u64) -> io::Result<()> {
     if file.read_at(buffer, position)? == buffer.len() { Ok(()) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
 }
 
-/// Makes `range` of a file durable as it reads now, even if an earlier process failed to flush it. Call it before the
-/// range is read and trusted.
+/// Makes the currently readable contents of `range` durable, even if an earlier process failed to flush them. Call
+/// this before reading and trusting the range.
 ///
-/// After a failed fsync Linux marks the pages clean although the disk does not have them. They can still be read, and
+/// After a failed fsync, Linux marks the pages clean although they are not on disk. They can still be read, and
 /// another fsync succeeds without writing them. Writing the same bytes again marks them dirty.
-///
-/// # Errors
-/// The disk's.
 #[doc(alias = "reload_from_disk")]
 pub fn rewrite_and_sync(file: &dyn DiskFile, range: Range<u64>) -> io::Result<()> {
     rewrite(file, range)?;
@@ -109,18 +103,18 @@ pub(crate) fn rewrite(file: &dyn DiskFile, range: Range<u64>) -> io::Result<()> 
     Ok(())
 }
 
-/// Replaces a file as a whole: after a crash it is the old one or the new one, never a part of either.
+/// Replaces a file atomically: a crash leaves either the old or the new contents.
 ///
 /// # Errors
-/// The disk's. The file is then the old one, or the new one but not durably.
+/// After an I/O error, the file has the old contents, or the new contents without a durability guarantee.
 pub fn write_file(disk: &dyn Disk, path: &Path, content: &[u8]) -> io::Result<()> {
     replace_file(disk, path, |out| out.write_all(content))
 }
 
-/// The same, for what should not be in memory as a whole.
+/// Like [`write_file`], but streams contents that are too large to hold in memory.
 ///
 /// # Errors
-/// The disk's and those of `write`.
+/// An I/O error, or the error that `write` returns.
 pub fn replace_file(
     disk: &dyn Disk,
     path: &Path,
@@ -130,7 +124,7 @@ pub fn replace_file(
     disk.sync_dir(parent(path))
 }
 
-/// The same, but that the new file has the name is not durable yet: the caller flushes the directory.
+/// Like `replace_file`, but the rename is not durable until the caller fsyncs the directory.
 pub(crate) fn place_file(
     disk: &dyn Disk,
     path: &Path,
@@ -148,8 +142,8 @@ pub(crate) fn place_file(
     disk.rename(&unfinished, path)
 }
 
-/// The same without waiting for the disk: after a crash of the machine it may hold anything, so it must have a checksum,
-/// and an older file must do as well.
+/// Replaces a file without an fsync. After a power failure the file may contain anything, so it must have a checksum,
+/// and an older version must be acceptable too.
 pub(crate) fn write_unflushed(disk: &dyn Disk, path: &Path, content: &[u8]) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".unflushed.tmp");
@@ -160,10 +154,7 @@ pub(crate) fn write_unflushed(disk: &dyn Disk, path: &Path, content: &[u8]) -> i
     disk.rename(temporary, path)
 }
 
-/// Removes a file that may be missing already.
-///
-/// # Errors
-/// The disk's.
+/// Removes a file if it exists.
 pub fn remove_if_there(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     match disk.remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -171,12 +162,12 @@ pub fn remove_if_there(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     }
 }
 
-/// Where the name of a file stands.
+/// Returns the parent directory, or `.` for a bare file name.
 fn parent(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Writes a file from its start to its end.
+/// A sequential file writer.
 #[derive(Debug)]
 pub struct FileWriter {
     file: Arc<dyn DiskFile>,
@@ -207,7 +198,7 @@ impl Write for FileWriter {
     }
 }
 
-/// Reads a file from its start to its end.
+/// A sequential file reader.
 #[derive(Debug)]
 pub struct FileReader {
     file: Arc<dyn DiskFile>,
@@ -215,12 +206,12 @@ pub struct FileReader {
 }
 
 impl FileReader {
-    /// Begins at the start.
+    /// Creates a reader at the start of the file.
     pub fn new(file: Arc<dyn DiskFile>) -> FileReader {
         FileReader::at(file, 0)
     }
 
-    /// Begins at `position`.
+    /// Creates a reader at `position`.
     pub(crate) fn at(file: Arc<dyn DiskFile>, position: u64) -> FileReader {
         FileReader { file, position }
     }

@@ -1,4 +1,4 @@
-//! A follower's appends: its leader's batches, byte for byte, many at once.
+//! The follower's append path: writes the leader's batches unchanged, many per call.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,29 +13,31 @@ use crate::index::TIME_ENTRY_BYTES;
 use crate::log::{PartitionLog, Writer, lock};
 use crate::segment::{Extent, Segment};
 
-/// Who gets more than this at once is behind, and nobody reads at its log's end. The cache is for others then. Bytes.
+/// A follower that receives more than this at once is lagging and has no readers at its log end, so its batches bypass
+/// the tail cache.
 const CACHED_MAX_BYTES: usize = 256 << 10;
 
-/// What a follower has appended.
+/// The result of a follower append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Followed {
-    /// Bytes of the batches.
+    /// The total size of the appended batches.
     pub bytes: usize,
-    /// Their records.
+    /// The number of appended records.
     pub records: u64,
-    /// The log's end behind them.
+    /// The log end offset after the append.
     pub log_end_offset: i64,
 }
 
 impl PartitionLog {
-    /// Appends a leader's batches as they are, byte for byte, up to the first one of an epoch above `epoch_max`, or the
-    /// first one that is damaged or not whole. Offsets may go forward by more than one: compaction leaves gaps. They are
-    /// readable when this returns, and durable after the next [`PartitionLog::flush`].
+    /// Appends the leader's batches unchanged, stopping at the first batch that is corrupt, incomplete or of an epoch
+    /// above `epoch_max`. Offsets may have gaps left by compaction. The batches are readable on return, and durable
+    /// after the next [`PartitionLog::flush`].
     ///
     /// # Errors
-    /// [`AppendError::Corrupt`] when the very first batch is damaged, or does not follow the log's end; only that of an
-    /// empty log may begin before it. Nothing was written then. [`StorageError::Leads`] when the log is led here. The
-    /// disk's: what was written before stays.
+    /// - [`AppendError::Corrupt`] if the first batch is corrupt or starts below the log end offset, which is allowed
+    ///   only for an empty log. Nothing is written.
+    /// - [`StorageError::Leads`] if this broker is the leader.
+    /// - An I/O error. Batches written before it remain in the log.
     pub fn append_as_follower(&self, batches: Bytes, epoch_max: i32, now_ms: i64) -> Result<Followed, AppendError> {
         let mut writer = self.writer()?;
         writer.office.check_follows()?;
@@ -54,11 +56,12 @@ impl PartitionLog {
         Ok(Followed { bytes: position, records, log_end_offset: self.log_end_offset() })
     }
 
-    /// The batches that are right and follow the log's end.
+    /// Returns the leading batches that are valid and continue the log.
     fn wanted<'a>(&self, bytes: &'a [u8], epoch_max: i32) -> Result<Vec<Batch<'a>>, AppendError> {
         let mut wanted: Vec<Batch<'a>> = Vec::new();
         for batch in batches(bytes) {
-            // The CRC does not cover the base offset. A batch behind a gap that overlaps the next one has a wrong one.
+            // The CRC does not cover the base offset. If a batch follows a gap and overlaps the next batch, its base
+            // offset is corrupt.
             if let (Ok(next), [earlier @ .., last]) = (&batch, &wanted[..])
                 && next.base_offset() < last.next_offset()
                 && last.base_offset() > earlier.last().map_or(self.log_end_offset(), Batch::next_offset)
@@ -75,7 +78,7 @@ impl PartitionLog {
                 Ok(batch) if batch.partition_leader_epoch() > epoch_max => break,
                 Ok(batch) => wanted.push(batch),
                 Err(error) if wanted.is_empty() => return Err(error),
-                // It comes again, as the first then.
+                // The next fetch returns this batch first, and the error is reported then.
                 Err(_) => break,
             }
         }
@@ -88,7 +91,7 @@ impl PartitionLog {
         }
         let (base, last) = (batch.base_offset(), batch.last_offset());
         let end = before.map_or(self.log_end_offset(), Batch::next_offset);
-        // The leader's log may begin inside a batch, which comes whole.
+        // The leader's log start offset may be inside a batch, and the leader sends that batch whole.
         let is_begun_before = before.is_none() && end == self.log_start_offset() && last >= end;
         if base < 0 || last < base || last == i64::MAX || (base < end && !is_begun_before) {
             return Err(AppendError::Corrupt(format!(
@@ -98,7 +101,7 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// The segment for the next batch, which begins a new one by the same rules as a leader's.
+    /// Returns the segment for the next batch, rolling by the same rules as the leader.
     fn segment_to_follow(
         &self,
         writer: &mut Writer,
@@ -108,14 +111,15 @@ impl PartitionLog {
     ) -> Result<Arc<Segment>, StorageError> {
         let (base, extent) = (next.base_offset(), Extent::of(next));
         if base < self.log_end_offset() {
-            // No segment has an offset before its name.
+            // A segment cannot contain offsets below its base offset.
             self.drop_all(writer, self.log_start_offset())?;
             return self.roll_at(writer, base, now_ms);
         }
         let active = self.segments().last().cloned();
         match active {
             Some(active) if !active.can_hold(extent.last_offset) => {
-                // Behind a gap that no index spans, nobody has records before the batch.
+                // The gap is too large for a relative offset in the index. No replica has records in the gap, so skip
+                // to the batch.
                 self.log_end_offset.store(base, Ordering::Release);
                 self.roll_at(writer, base, now_ms)
             }
@@ -123,7 +127,7 @@ impl PartitionLog {
         }
     }
 
-    /// How many of the next batches go into a segment that takes the first of them.
+    /// Returns how many of `next` fit into `segment`. The first batch is known to fit.
     fn fitting(
         &self,
         segment: &Segment,
@@ -131,7 +135,7 @@ impl PartitionLog {
         config: &LogConfig,
         now_ms: i64,
     ) -> Result<usize, StorageError> {
-        // The first of a segment decides how old it is.
+        // The first batch determines the segment's age, so it is written alone.
         if segment.size() == 0 {
             return Ok(1);
         }
@@ -146,7 +150,7 @@ impl PartitionLog {
         Ok(count)
     }
 
-    /// Writes batches of one segment, and takes note of each.
+    /// Writes batches to one segment and updates epochs, indexes and producer state.
     fn write_run(
         &self,
         writer: &mut Writer,
@@ -173,7 +177,8 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Keeps batches for readers at the log's end, in memory of their own: they came with those of other logs.
+    /// Adds batches to the tail cache. They are copied, because their buffer is shared with other partitions of the
+    /// fetch response.
     fn cache(&self, run: &Run<'_>) {
         if run.bytes.len() > CACHED_MAX_BYTES.min(self.shared.limits.tail_cache_bytes) || !self.tail.is_wanted() {
             return self.tail.clear();
@@ -187,7 +192,7 @@ impl PartitionLog {
     }
 }
 
-/// Batches, and the bytes in which they stand one after the other.
+/// Consecutive batches and the buffer that contains them.
 struct Run<'a> {
     batches: &'a [Batch<'a>],
     bytes: Bytes,

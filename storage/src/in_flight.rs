@@ -14,22 +14,22 @@ const SLOW_DISK_BYTES_PER_SECOND: f64 = 16.0 * 1024.0 * 1024.0;
 /// The limit of that allowance.
 const ALLOWANCE_MAX: Duration = Duration::from_secs(60);
 
-/// The operations of this process.
+/// The in-flight disk operations of this process.
 pub(crate) static IN_FLIGHT: InFlight = InFlight(Mutex::new(Vec::new()));
 
 /// A disk operation that has not returned.
 #[derive(Clone, Debug)]
 pub struct PendingOperation {
-    /// What is being done, such as "flushing".
+    /// The operation's name, such as "flushing".
     pub action: &'static str,
     /// The file or directory.
     pub path: Arc<Path>,
-    /// When it should have returned on a slow disk, given its size.
+    /// When the operation should have returned on a slow disk, given its size.
     due: Instant,
 }
 
 impl PendingOperation {
-    /// How long it has been running, not counting the time that its size accounts for.
+    /// Returns how long the operation has been running, less the allowance for its size.
     pub fn delay(&self) -> Duration {
         self.due.elapsed()
     }

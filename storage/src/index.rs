@@ -1,9 +1,9 @@
-//! Sparse indexes beside a segment: offset to position, and time to offset, in Kafka's formats. The index of aborted
-//! transactions (`txn_index.rs`) is a file of the same kind.
+//! A segment's sparse indexes in Kafka's formats: offset to position, and timestamp to offset. The aborted transaction
+//! index (`txn_index.rs`) uses the same file type.
 //!
-//! New entries gather in memory and are written in blocks; after a crash those of the last segment are built again from
-//! the newest restart point on, so they are fsynced only when the segment is complete. Lookups search the file in place:
-//! the page cache is the cache.
+//! New entries are buffered in memory and written in blocks. An index is fsynced only when its segment is complete,
+//! because crash recovery rebuilds the active segment's entries from the newest restart point. Lookups search the file
+//! directly and rely on the page cache.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -16,15 +16,15 @@ use crate::disk::{Disk, DiskFile};
 use crate::files::read_exact;
 use crate::restart::IndexMark;
 
-/// Entries gathered before they are written, bytes.
+/// The size of the buffer for new entries.
 const PENDING_BYTES: usize = 4096;
-/// How much of an index is read at a time to be checked, bytes.
+/// The read size for validating or scanning an index.
 const CHECKED_BYTES: usize = 48 << 10;
 
-/// So much of an index is read at a time when a place in it is looked for, bytes.
+/// The read size for a binary search step.
 const SEARCHED_BYTES: usize = 1024;
 
-/// Of a file that is being built; recovery removes it.
+/// The suffix of an index that is being rebuilt. Recovery removes such files.
 const ASIDE_SUFFIX: &str = ".tmp";
 
 /// Bytes of an entry of the offset index: relative offset and position, 4 bytes each.
@@ -36,24 +36,24 @@ pub(crate) const TIME_ENTRY_BYTES: usize = 12;
 #[derive(Debug)]
 pub(crate) struct IndexFile<const N: usize> {
     path: PathBuf,
-    /// Entries in the file.
+    /// The number of entries in the file.
     written: usize,
-    /// Entries behind them, in memory.
+    /// Later entries that are only in memory.
     pending: Vec<[u8; N]>,
     last: Option<[u8; N]>,
-    /// Whether the file may go on behind `written` with what an earlier run wrote there.
+    /// Whether the file may contain stale entries after `written`, such as those of an earlier process.
     leftover: bool,
-    /// Held open because another file is about to take its name.
+    /// The file, held open because another file is about to take its name.
     pinned: Option<Arc<dyn DiskFile>>,
 }
 
 impl<const N: usize> IndexFile<N> {
-    /// A new, empty index; the file appears when entries are written.
+    /// Creates an empty index. The file is created by the first write.
     pub(crate) fn create(path: PathBuf) -> IndexFile<N> {
         IndexFile { path, written: 0, pending: Vec::new(), last: None, leftover: false, pinned: None }
     }
 
-    /// The index as it stands on disk, or `None` if it is missing or not made of whole entries.
+    /// Opens an existing index. Returns `None` if the file is missing or ends with a partial entry.
     pub(crate) fn open(disk: &dyn Disk, path: PathBuf) -> Result<Option<IndexFile<N>>, StorageError> {
         let file = match disk.open(&path, false) {
             Ok(file) => file,
@@ -72,8 +72,8 @@ impl<const N: usize> IndexFile<N> {
         Ok(Some(index))
     }
 
-    /// The index up to a mark, if the file has its entries and each follows the one before; what comes behind is
-    /// compared with what is pushed. Without entries, any file will do.
+    /// Opens the index up to `mark`. Returns `None` unless the file has all those entries in order. Entries after the
+    /// mark are compared with the entries pushed later. An empty mark accepts any file.
     pub(crate) fn open_to(
         disk: &dyn Disk,
         path: PathBuf,
@@ -110,12 +110,12 @@ impl<const N: usize> IndexFile<N> {
         Ok((before == Some(mark.last)).then_some(index))
     }
 
-    /// How far it goes.
+    /// Returns the index's current end as a mark.
     pub(crate) fn mark(&self) -> IndexMark<N> {
         IndexMark { count: u32::try_from(self.len()).unwrap_or(0), last: self.last.unwrap_or([0; N]) }
     }
 
-    /// How many entries there are.
+    /// Returns the number of entries.
     pub(crate) fn len(&self) -> usize {
         self.written + self.pending.len()
     }
@@ -135,8 +135,8 @@ impl<const N: usize> IndexFile<N> {
         self.last.as_ref()
     }
 
-    /// Adds an entry, which the caller knows to follow the last. An index is only a short cut, so a disk that does not
-    /// take it now gets it later; completing the segment insists.
+    /// Appends an entry, which must sort after the last entry. The index is only an optimization, so a failed write is
+    /// retried later; it is an error only when the segment is completed.
     pub(crate) fn push(&mut self, disk: &dyn Disk, entry: [u8; N]) {
         self.pending.push(entry);
         self.last = Some(entry);
@@ -147,7 +147,7 @@ impl<const N: usize> IndexFile<N> {
         }
     }
 
-    /// Writes what is gathered; creates the file if there is none.
+    /// Writes the buffered entries, creating the file if necessary.
     pub(crate) fn write(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         let file = self.open_file(disk, true)?;
         if self.leftover {
@@ -160,12 +160,12 @@ impl<const N: usize> IndexFile<N> {
         Ok(())
     }
 
-    /// The same, but leaves a file unmade that would be empty.
+    /// Like `write`, but does not create an empty file.
     pub(crate) fn write_pending(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         if self.has_pending() { self.write(disk) } else { Ok(()) }
     }
 
-    /// Ends the file where the index ends, when all that recovery found was pushed.
+    /// Truncates stale entries from the file. Called after recovery has pushed all its entries.
     pub(crate) fn settle(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         if !self.leftover {
             return Ok(());
@@ -181,7 +181,7 @@ impl<const N: usize> IndexFile<N> {
         Ok(())
     }
 
-    /// What stands where the gathered entries go is the same, or goes.
+    /// Truncates the stale entries unless they match the buffered entries that will overwrite them.
     fn compare_leftover(&mut self, file: &dyn DiskFile) -> Result<(), StorageError> {
         let pending = self.pending.as_flattened();
         let mut found = vec![0; pending.len()];
@@ -192,7 +192,7 @@ impl<const N: usize> IndexFile<N> {
         Ok(())
     }
 
-    /// For good: entries of batches that are no more must not come back when the power fails, and pass for ours.
+    /// Truncates durably: entries for removed batches must not reappear after a power failure and be taken as valid.
     fn drop_leftover(&mut self, file: &dyn DiskFile) -> Result<(), StorageError> {
         file.truncate(self.end_bytes()).map_err(StorageError::io("truncate", &self.path))?;
         file.sync().map_err(StorageError::io("flush", &self.path))?;
@@ -204,13 +204,13 @@ impl<const N: usize> IndexFile<N> {
         (self.written * N) as u64
     }
 
-    /// Writes what is gathered, and makes all of it durable.
+    /// Writes the buffered entries and fsyncs the file.
     pub(crate) fn complete(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         self.write(disk)?;
         self.open_file(disk, false)?.sync().map_err(StorageError::io("flush", &self.path))
     }
 
-    /// Empties it, whatever stands there: it is new, or will be rebuilt.
+    /// Empties the index and its file, for a new segment or a rebuild.
     pub(crate) fn reset(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         let file = self.open_file(disk, true)?;
         file.truncate(0).map_err(StorageError::io("truncate", &self.path))?;
@@ -219,26 +219,26 @@ impl<const N: usize> IndexFile<N> {
         Ok(())
     }
 
-    /// Begins to build a new one in its place: what stands in the file is compared with what is pushed.
+    /// Starts an in-place rebuild: the file's entries are compared with the entries pushed from now on.
     pub(crate) fn begin_again(&mut self) {
         self.leftover = true;
     }
 
-    /// Begins to build it anew in another file: until that is whole, a crash must find the old one or none, and not a
-    /// part that looks like all of it.
+    /// Starts a rebuild in a temporary file. A crash must leave the old index or none, never a partial index that
+    /// looks complete.
     pub(crate) fn begin_aside(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         self.path = IndexFile::<N>::aside(&self.path);
         self.reset(disk)
     }
 
-    /// Where that file is.
+    /// Returns the path of the temporary file for a rebuild.
     pub(crate) fn aside(place: &Path) -> PathBuf {
         let mut aside = place.as_os_str().to_owned();
         aside.push(ASIDE_SUFFIX);
         aside.into()
     }
 
-    /// Puts what was built aside in its place; the caller makes the directory's change durable.
+    /// Renames the rebuilt index into place. The caller must fsync the directory.
     pub(crate) fn move_in_place(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         self.complete(disk)?;
         let place = self.path.with_extension("");
@@ -247,7 +247,7 @@ impl<const N: usize> IndexFile<N> {
         Ok(())
     }
 
-    /// The last entry for which `is_before` holds; entries for which it holds come first.
+    /// Returns the last entry that satisfies `is_before`. All such entries must precede the others.
     pub(crate) fn last_where(
         &self,
         disk: &dyn Disk,
@@ -262,8 +262,8 @@ impl<const N: usize> IndexFile<N> {
         Ok(self.place_of(&*self.open_file(disk, false)?, is_before)?.1)
     }
 
-    /// The same by whoever has the file open and does not wait for it. The entry is thought to stand about `part` of the way
-    /// through. `None` when the file cannot be read.
+    /// Like `last_where`, for a caller that supplies its own non-blocking `read`. `part` estimates the entry's
+    /// position as a fraction of the index. Returns `None` if the read fails.
     pub(crate) fn last_where_near(
         &self,
         part: f64,
@@ -277,12 +277,12 @@ impl<const N: usize> IndexFile<N> {
         search(self.written, near, read, is_before).ok().map(|(_, found)| found)
     }
 
-    /// Its file, if that has entries and can be read without waiting.
+    /// Returns the index file, if it has entries and supports non-blocking reads.
     pub(crate) fn file_to_read(&self, disk: &dyn Disk) -> Option<Arc<std::fs::File>> {
         self.is_on_disk().then(|| self.open_file(disk, false).ok()?.to_send())?
     }
 
-    /// Shows the entries behind those for which `is_before` holds, until told to stop.
+    /// Calls `visit` with each entry after those that satisfy `is_before`, until `visit` breaks.
     pub(crate) fn each_from(
         &self,
         disk: &dyn Disk,
@@ -306,7 +306,7 @@ impl<const N: usize> IndexFile<N> {
         Ok(pending.iter().try_for_each(visit))
     }
 
-    /// How many entries `is_before` holds for, which come first, and the last of them.
+    /// Returns the number of leading entries that satisfy `is_before`, and the last of them.
     pub(crate) fn count_where(
         &self,
         disk: &dyn Disk,
@@ -322,8 +322,8 @@ impl<const N: usize> IndexFile<N> {
         self.place_of(&*self.open_file(disk, false)?, is_before)
     }
 
-    /// Forgets all entries but the first so many, the last of which is known. The file follows with
-    /// [`IndexFile::end_file`], before anything is written to it.
+    /// Truncates the in-memory state to `count` entries, ending with `last`. Call [`IndexFile::end_file`] before the
+    /// next write to the file.
     pub(crate) fn keep_first(&mut self, count: usize, last: Option<[u8; N]>) {
         self.leftover |= count < self.written;
         self.pending.truncate(count.saturating_sub(self.written));
@@ -331,20 +331,20 @@ impl<const N: usize> IndexFile<N> {
         self.last = last;
     }
 
-    /// Ends the file where the index ends, if it goes on, durably.
+    /// Durably truncates the file to the index's length.
     pub(crate) fn end_file(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         if !self.leftover {
             return Ok(());
         }
         match disk.open(&self.path, false) {
             Ok(file) => self.drop_leftover(&*file),
-            // It never had entries.
+            // The index never had entries.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
             Err(error) => Err(StorageError::io("open", &self.path)(error)),
         }
     }
 
-    /// How many of the entries in the file `is_before` holds for, and the last of them.
+    /// Like `count_where`, but only for the entries in the file.
     fn place_of(
         &self,
         file: &dyn DiskFile,
@@ -354,23 +354,23 @@ impl<const N: usize> IndexFile<N> {
         search(self.written, self.written / 2, read, is_before).map_err(StorageError::io("read", &self.path))
     }
 
-    /// Keeps the file open: lookups go on in it when another has its name.
+    /// Keeps the file open, so that lookups still work after another file takes its name.
     pub(crate) fn pin(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         self.pinned = Some(self.open_file(disk, false)?);
         Ok(())
     }
 
-    /// Opens the file for each lookup again.
+    /// Reverts to opening the file for each lookup.
     pub(crate) fn unpin(&mut self) {
         self.pinned = None;
     }
 
-    /// The name of a file that is not there yet.
+    /// Sets the path of an index whose file does not exist yet.
     pub(crate) fn set_path(&mut self, path: PathBuf) {
         self.path = path;
     }
 
-    /// Gives the file another name.
+    /// Renames the file.
     pub(crate) fn rename(&mut self, disk: &dyn Disk, to: PathBuf) -> Result<(), StorageError> {
         disk.rename(&self.path, &to).map_err(StorageError::io("rename", &self.path))?;
         self.path = to;
@@ -390,14 +390,13 @@ impl<const N: usize> IndexFile<N> {
         Ok(entry)
     }
 
-    /// Its file.
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 }
 
-/// How many of so many entries in a file `is_before` holds for, and the last of them. Looks at those around `near` first, then
-/// halves what is left.
+/// Searches a file of `count` entries. Returns how many satisfy `is_before`, and the last of them. Reads the block
+/// around `near` first, then bisects.
 fn search<const N: usize>(
     count: usize,
     mut near: usize,
@@ -424,7 +423,7 @@ fn search<const N: usize>(
     Ok((low, found))
 }
 
-/// An entry of the offset index.
+/// Encodes an offset index entry.
 pub(crate) fn offset_entry(relative_offset: u32, position: u32) -> [u8; OFFSET_ENTRY_BYTES] {
     let mut entry = [0; OFFSET_ENTRY_BYTES];
     entry[..4].copy_from_slice(&relative_offset.to_be_bytes());
@@ -432,13 +431,13 @@ pub(crate) fn offset_entry(relative_offset: u32, position: u32) -> [u8; OFFSET_E
     entry
 }
 
-/// Relative offset and position.
+/// Decodes an offset index entry into relative offset and position.
 pub(crate) fn parse_offset_entry(entry: &[u8; OFFSET_ENTRY_BYTES]) -> (u32, u32) {
     let [a, b, c, d, e, f, g, h] = *entry;
     (u32::from_be_bytes([a, b, c, d]), u32::from_be_bytes([e, f, g, h]))
 }
 
-/// An entry of the time index.
+/// Encodes a time index entry.
 pub(crate) fn time_entry(timestamp: i64, relative_offset: u32) -> [u8; TIME_ENTRY_BYTES] {
     let mut entry = [0; TIME_ENTRY_BYTES];
     entry[..8].copy_from_slice(&timestamp.to_be_bytes());
@@ -446,7 +445,7 @@ pub(crate) fn time_entry(timestamp: i64, relative_offset: u32) -> [u8; TIME_ENTR
     entry
 }
 
-/// Timestamp and relative offset.
+/// Decodes a time index entry into timestamp and relative offset.
 pub(crate) fn parse_time_entry(entry: &[u8; TIME_ENTRY_BYTES]) -> (i64, u32) {
     let [a, b, c, d, e, f, g, h, i, j, k, l] = *entry;
     (i64::from_be_bytes([a, b, c, d, e, f, g, h]), u32::from_be_bytes([i, j, k, l]))

@@ -1,11 +1,11 @@
-//! The inventory: which partitions have a directory, and of which topic.
+//! The partition inventory: records which partitions have a directory, and their topic IDs.
 //!
-//! A partition has no directory before its first append, so only a record outside that directory can tell a removed log
-//! from an empty one. The inventory also holds what verifies the directory's two files that have no checksum of their own:
-//! the topic id of `partition.metadata` and a checksum of `leader-epoch-checkpoint`.
+//! A partition has no directory before its first append, so only a record outside that directory can distinguish a
+//! removed log from an empty log. The inventory also verifies the directory's two files that have no checksum: it
+//! stores the topic ID of `partition.metadata` and a checksum of `leader-epoch-checkpoint`.
 //!
-//! A change is appended as a line without an fsync, which survives a crash of the process and costs no latency. The next
-//! checkpoint rewrites the file durably. Each line has a checksum, and the last valid line of a partition counts.
+//! A change is appended as a line without an fsync, which survives a process crash and adds no latency. The next
+//! checkpoint rewrites the file durably. Each line has a checksum, and the last valid line for a partition wins.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ use crate::log_dir::TopicPartition;
 
 const FILE: &str = "ottla-partition-inventory";
 
-/// What is recorded about one partition directory.
+/// The inventory entry of one partition directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub(crate) topic_id: Uuid,

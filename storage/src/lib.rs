@@ -1,12 +1,11 @@
-//! THE DISK: partition logs in Kafka's layout and formats.
+//! Partition logs on disk, in Kafka's layout and formats.
 //!
-//! Segments with their indexes, compaction, leader epochs, producers and their
-//! transactions, checkpoints, recovery after a crash. Synchronous:
-//! callers decide on which thread a disk may block. It knows batches of records and files, and neither sockets nor who
-//! leads what.
+//! This crate implements segments and their indexes, compaction, leader epochs, producer and transaction state,
+//! checkpoints and crash recovery. It knows nothing about networking or leader election. The API is synchronous, so
+//! callers choose which thread may block on the disk.
 //!
-//! Start at `log.rs`; `recovery.rs` says what a crash costs, `disk.rs` is the only door to the file system,
-//! `files.rs` what everybody does with whole files.
+//! Start with `log.rs`. `recovery.rs` describes crash recovery, `disk.rs` is the only interface to the file system,
+//! and `files.rs` has whole-file helpers.
 
 mod append;
 mod cached;

@@ -1,7 +1,7 @@
 //! The log of one partition.
 //!
-//! One thread appends at a time; reads never wait for an append's write or for an fsync. Offsets are published after
-//! the bytes they stand for, and bytes below the published end never change.
+//! Appends are serialized. Reads never wait for an append's write or for an fsync. Offsets are published only after
+//! their bytes are written, and bytes below the published end never change.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -35,7 +35,7 @@ use crate::transactions::Unstable;
 use crate::window::WindowBudget;
 use crate::{partition_metadata, recovery};
 
-/// What the logs of one directory share.
+/// State shared by all logs of a log directory.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) disk: Arc<dyn Disk>,
@@ -51,7 +51,7 @@ pub(crate) struct Shared {
     pub(crate) uncheckpointed_bytes: AtomicU64,
 }
 
-/// Where an append went.
+/// The result of a leader append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
     /// Offset of the first record.
@@ -60,24 +60,24 @@ pub struct Appended {
     pub last_offset: i64,
     /// The broker's time in ms, on topics with LogAppendTime.
     pub log_append_time_ms: Option<i64>,
-    /// Whether the batch was there already, and nothing was written (KIP-98).
+    /// Whether the batch was a duplicate, in which case nothing was written (KIP-98).
     pub duplicate: bool,
 }
 
-/// Whole batches, in order.
+/// The result of a read: whole batches in offset order.
 #[derive(Clone, Debug, Default)]
 pub struct ReadBatches {
-    /// In pieces of one or more.
+    /// The batches, in chunks of one or more batches.
     pub records: Records,
-    /// Memory that they keep, bytes. What is mapped, or sent from its file, keeps none.
+    /// The bytes of memory that the batches hold. Memory-mapped and zero-copy data do not count.
     pub held_bytes: usize,
-    /// Whether there is more below the upper bound, which had no room.
+    /// Whether the size limit left out data below the upper bound.
     pub is_cut: bool,
-    /// The offset behind them, if there are any.
+    /// The offset after the last batch, or `None` if there are no batches.
     pub(crate) next_offset: Option<i64>,
 }
 
-/// A partition's log. Without records it has no files.
+/// A partition's log. It has no files until the first append.
 #[derive(Debug)]
 pub struct PartitionLog {
     pub(crate) shared: Arc<Shared>,
@@ -90,44 +90,44 @@ pub struct PartitionLog {
     pub(crate) flushed_offset: AtomicI64,
     /// Bytes that were appended since the log was opened, and those that recovery had to read.
     pub(crate) appended_bytes: AtomicU64,
-    /// How many of them are flushed.
+    /// The flushed part of `appended_bytes`.
     pub(crate) flushed_bytes: AtomicU64,
     segments: RwLock<Arc<Vec<Arc<Segment>>>>,
-    /// Locked for a moment only. The file follows with the next flush.
+    /// Held only briefly. The next flush persists changes.
     pub(crate) epochs: Mutex<LeaderEpochs>,
     pub(crate) new_names: NewNames,
     pub(crate) writer: Mutex<Writer>,
-    /// Which transactions hold readers of committed records back.
+    /// The transactions that hold back the last stable offset.
     pub(crate) unstable: Mutex<Unstable>,
-    /// Locked after the writer.
+    /// Lock order: after `writer`.
     pub(crate) restarts: Mutex<Restarts>,
     pub(crate) cleaner: CleanerState,
     pub(crate) replacements: Replacements,
-    /// One flush at a time, so that the flushed offset never claims what another flush is still writing.
+    /// Serializes flushes, so that the flushed offset never covers data that another flush is still writing.
     pub(crate) flushing: Mutex<()>,
     pub(crate) tail: Arc<Tail>,
     poisoned: AtomicBool,
     pub(crate) closed: AtomicBool,
-    /// Closed, and every file of it is whole.
+    /// Whether the log was closed cleanly, with all files complete.
     complete: AtomicBool,
     deleted: AtomicBool,
-    /// Up to where records are committed, as the last one said who knows; [`ALL_COMMITTED`] before.
+    /// The high watermark as last set by the replication layer, or [`ALL_COMMITTED`] before that.
     pub(crate) high_watermark: AtomicI64,
 }
 
-/// Of a log that is not replicated.
+/// The high watermark of a log that is not replicated.
 pub(crate) const ALL_COMMITTED: i64 = i64::MAX;
 
-/// What only the appending thread touches.
+/// State guarded by the writer lock.
 #[derive(Debug)]
 pub(crate) struct Writer {
     pub(crate) producers: Producers,
     pub(crate) office: Office,
-    /// Whether the directory is there.
+    /// Whether the partition directory exists.
     pub(crate) has_dir: bool,
 }
 
-/// What opening a log found.
+/// The state recovered when a log is opened.
 pub(crate) struct Recovered {
     pub(crate) segments: Vec<Arc<Segment>>,
     pub(crate) log_start_offset: i64,
@@ -135,7 +135,7 @@ pub(crate) struct Recovered {
     pub(crate) epochs: LeaderEpochs,
     pub(crate) producers: Producers,
     pub(crate) has_dir: bool,
-    /// Bytes that were read again because no restart point came after them.
+    /// Bytes that recovery had to read because they follow the last restart point.
     pub(crate) reread_bytes: u64,
 }
 
@@ -182,7 +182,7 @@ impl PartitionLog {
         }
     }
 
-    /// Whose log it is.
+    /// Returns the partition that this log stores.
     pub fn partition(&self) -> &TopicPartition {
         &self.partition
     }
@@ -202,18 +202,18 @@ impl PartitionLog {
         self.log_end_offset.load(Ordering::Acquire)
     }
 
-    /// Everything below is on the disk for good.
+    /// Returns the offset below which all records are durable.
     pub fn flushed_offset(&self) -> i64 {
         self.flushed_offset.load(Ordering::Acquire)
     }
 
-    /// Whether a flush failed in its directory, or its segments were replaced only half way, so that it takes no more
-    /// writes until it is opened again.
+    /// Whether the log rejects writes until it is reopened, because a flush failed in its log directory or a segment
+    /// replacement failed partway.
     pub fn is_poisoned(&self) -> bool {
         self.check_writable().is_err()
     }
 
-    /// Whether its directory takes writes.
+    /// Returns the log directory's state, which tells whether it accepts writes.
     pub fn dir_state(&self) -> &LogDirState {
         &self.shared.state
     }
@@ -232,27 +232,27 @@ impl PartitionLog {
         self.appended_bytes.load(Ordering::Acquire)
     }
 
-    /// Bytes of all segments.
+    /// Returns the total size of all segments.
     pub fn size_bytes(&self) -> u64 {
         self.segments().iter().map(|segment| segment.size()).sum()
     }
 
-    /// How many segments there are.
+    /// Returns the number of segments.
     pub fn segment_count(&self) -> usize {
         self.segments().len()
     }
 
-    /// Idempotent producers it remembers.
+    /// Returns the number of idempotent producers that the log tracks.
     pub fn producer_count(&self) -> usize {
         lock(&self.writer).producers.len()
     }
 
-    /// Takes new settings, at once.
+    /// Replaces the configuration, effective immediately.
     pub fn set_config(&self, config: LogConfig) {
         *self.config.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(config);
     }
 
-    /// The settings in force.
+    /// Returns the current configuration.
     pub fn config(&self) -> Arc<LogConfig> {
         Arc::clone(&self.config.read().unwrap_or_else(PoisonError::into_inner))
     }
@@ -277,12 +277,12 @@ impl PartitionLog {
         if self.poisoned.load(Ordering::Acquire) { Err(StorageError::Poisoned) } else { Ok(()) }
     }
 
-    /// Closes the active segment, which is durable then, and opens the next: only the last segment of a log can be torn.
+    /// Rolls the log. The active segment is made durable first, so that only the last segment of a log can be torn.
     pub(crate) fn roll_with(&self, writer: &mut Writer, now_ms: i64) -> Result<Arc<Segment>, StorageError> {
         self.roll_at(writer, self.log_end_offset(), now_ms)
     }
 
-    /// The same with the next one's first offset, where that is not the log's end.
+    /// Like `roll_with`, but with a base offset that may differ from the log end offset.
     pub(crate) fn roll_at(&self, writer: &mut Writer, base: i64, now_ms: i64) -> Result<Arc<Segment>, StorageError> {
         let disk = &*self.shared.disk;
         if !writer.has_dir {
@@ -294,7 +294,7 @@ impl PartitionLog {
         if let Some(active) = segments.last() {
             active.seal(disk)?;
             {
-                // Another flush of it may be under way, and must have ended well.
+                // A concurrent flush of this segment must have succeeded before the roll continues.
                 let _one_at_a_time = lock(&self.flushing);
                 self.check_open()?;
                 self.settle_names()?;
@@ -302,7 +302,8 @@ impl PartitionLog {
             }
             let mut restarts = lock(&self.restarts);
             restarts.drop_waiting();
-            // Of nobody too: without it, a start after a crash would look for producers in all that came before.
+            // Write a snapshot even without producers. Otherwise crash recovery would scan all earlier segments for
+            // producer state.
             writer.producers.save(disk, &snapshot_path(&self.dir, end), None)?;
         }
         let next = Arc::new(Segment::create(disk, &self.dir, base, now_ms)?);
@@ -323,7 +324,7 @@ impl PartitionLog {
 
     fn create_dir(&self) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
-        // What was checkpointed of an earlier topic of this name must not be taken for ours after a crash.
+        // After a crash, the checkpoints of an earlier topic with this name must not be applied to this log.
         self.shared.checkpoints.forget_durably(disk, &self.partition)?;
         disk.create_dir(&self.dir).map_err(StorageError::io("create", &self.dir))?;
         self.shared.new_dirs.note();
@@ -332,12 +333,12 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// How long what is deleted stays on the disk.
+    /// Returns `file.delete.delay.ms`.
     pub(crate) fn file_delete_delay(&self) -> Duration {
         Duration::from_millis(self.config().file_delete_delay_ms)
     }
 
-    /// Removes the files of a segment that was put aside, or lets them wait.
+    /// Removes the files of a segment that was renamed for deletion, now or after `file.delete.delay.ms`.
     pub(crate) fn remove_aside(&self, segment: &Segment) -> Result<(), StorageError> {
         let delay = self.file_delete_delay();
         if delay.is_zero() {
@@ -347,12 +348,12 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// No more writes: what the disk has is not what memory says, and a restart finds out.
+    /// Rejects further writes, because the files no longer match the in-memory state. A restart recovers the log.
     pub(crate) fn poison(&self) {
         self.poisoned.store(true, Ordering::Release);
     }
 
-    /// Reads go to the files for what ends before `offset`.
+    /// Evicts cached batches that end before `offset`, so that reads of them go to the files.
     pub(crate) fn trim_tail(&self, offset: i64) {
         self.tail.trim_below(offset);
     }
@@ -372,16 +373,16 @@ impl PartitionLog {
         lock(&self.epochs).end_of(epoch, self.log_end_offset())
     }
 
-    /// First offsets of the segments, the newest first, and the log end before them: what ListOffsets v0 answers.
+    /// Returns each segment's base offset and last append time in ms, newest first, for ListOffsets v0.
     pub fn segment_base_offsets(&self) -> Vec<(i64, i64)> {
         self.segments().iter().rev().map(|segment| (segment.base_offset(), segment.last_append_ms())).collect()
     }
 
-    /// Has the disk take what a flush would have to, a piece at a time, with a pause after each: the flush is soon done then,
-    /// and who flushes something else meanwhile is not held up by all of it.
+    /// Writes unflushed data back to the disk in chunks, calling `pause` after each. This shortens the next flush, and
+    /// keeps one large writeback from delaying flushes of other files.
     ///
     /// # Errors
-    /// The disk's, as with a flush.
+    /// As for [`PartitionLog::flush`].
     pub fn write_out(&self, mut pause: impl FnMut()) -> Result<(), StorageError> {
         let segments = self.segments();
         let Some(active) = segments.last() else { return Ok(()) };
@@ -389,14 +390,14 @@ impl PartitionLog {
         let mut position = end.saturating_sub(self.unflushed_bytes());
         while position < end {
             {
-                // The system tells of a write that failed once. A flush at the same time would not hear of it, and succeed.
+                // The kernel reports a writeback error only once. A concurrent flush would miss the error and succeed.
                 let _one_at_a_time = lock(&self.flushing);
                 if self.deleted.load(Ordering::Acquire) {
                     return Ok(());
                 }
                 let next = active.write_out(&*self.shared.disk, position)?;
                 if next <= position {
-                    // What was behind it has been cut off.
+                    // The rest of the segment was truncated.
                     return Ok(());
                 }
                 position = next;
@@ -406,11 +407,11 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Makes everything appended so far durable; answers the offset below which it is. Blocks on the disk.
+    /// Makes all appended data durable and returns the flushed offset. Blocks on disk I/O.
     ///
     /// # Errors
-    /// The disk's. After a failed fsync the kernel may have dropped the data and report success next time, so the log
-    /// directory takes no more writes: a restart finds out what is on the disk.
+    /// After a failed fsync, the kernel may drop the data and report success next time. The log directory therefore
+    /// rejects writes until a restart recovers it.
     pub fn flush(&self) -> Result<i64, StorageError> {
         let _one_at_a_time = lock(&self.flushing);
         if self.deleted.load(Ordering::Acquire) {
@@ -438,12 +439,12 @@ impl PartitionLog {
         self.flushed_offset() < self.log_end_offset()
     }
 
-    /// Makes everything durable and completes the files for a clean restart; no more reads or appends.
+    /// Flushes the log and completes its files for a clean restart. Later reads and appends fail.
     ///
     /// # Errors
-    /// The disk's; the next start must recover then.
+    /// After an I/O error, the next start must recover the log.
     pub fn close(&self) -> Result<(), StorageError> {
-        // A compaction that is under way sees it and ends.
+        // A running compaction sees this flag and aborts.
         self.closed.store(true, Ordering::Release);
         let _compacting = self.cleaner.wait();
         let writer = lock(&self.writer);
@@ -456,7 +457,7 @@ impl PartitionLog {
             active.seal(disk)?;
             active.close();
             manifest::write(disk, &self.dir, &self.segments(), LastSegment::Sealed);
-            // The indexes may have got their files just now.
+            // The index files may have been created just now.
             disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))?;
         }
         if writer.has_dir {
@@ -468,7 +469,7 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Whether everything is on the disk and nothing follows.
+    /// Whether the log was closed cleanly.
     pub(crate) fn is_complete(&self) -> bool {
         self.complete.load(Ordering::Acquire)
     }
@@ -481,14 +482,14 @@ impl PartitionLog {
         self.deleted.load(Ordering::Acquire)
     }
 
-    /// No more reads or appends: the directory is about to go.
+    /// Closes the log for deletion, without flushing. Returns whether it has a directory.
     pub(crate) fn abandon(&self) -> bool {
-        // A compaction that is under way sees it and ends; one that came later would write into the directory of the
-        // next topic of this name.
+        // A running compaction sees this flag and aborts. A later compaction would write into the directory of the
+        // next topic with this name.
         self.closed.store(true, Ordering::Release);
         let _compacting = self.cleaner.wait();
         let writer = lock(&self.writer);
-        // A flush that is under way still needs its files.
+        // Wait for a running flush, which still needs the files.
         let _flushing = lock(&self.flushing);
         lock(&self.restarts).drop_waiting();
         self.deleted.store(true, Ordering::Release);
@@ -502,12 +503,12 @@ impl PartitionLog {
     }
 }
 
-/// Removes a file if it is there.
+/// Removes a file if it exists.
 pub(crate) fn remove_file(disk: &dyn Disk, path: &Path) -> Result<(), StorageError> {
     remove_if_there(disk, path).map_err(StorageError::io("remove", path))
 }
 
-/// A writer that panicked left nothing half published: publishing is the last step.
+/// Locks a mutex, ignoring poisoning. A writer publishes as its last step, so a panic leaves nothing half published.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

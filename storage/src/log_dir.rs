@@ -1,4 +1,4 @@
-//! A data directory: the partitions in it, and what is remembered of them between two runs.
+//! A log directory: its partitions, and the state that persists across restarts.
 
 mod kept_copies;
 mod loss;
@@ -34,13 +34,13 @@ const LOCK_FILE: &str = ".lock";
 pub(crate) const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
 const DELETE_SUFFIX: &str = "-delete";
 const STRAY_SUFFIX: &str = "-stray";
-/// What is said at each start while there are such directories.
+/// Logged at each start while stray directories exist.
 const STRAYS_KEPT: &str = "found stray partition directories that belong to no topic; move or remove each -stray directory if you do not \
      need its records";
-/// The longest file name that common file systems take, bytes.
+/// The maximum file name length on common file systems.
 const NAME_MAX_BYTES: usize = 255;
 
-/// A partition by name.
+/// A topic name and partition index.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicPartition {
     /// The topic's name.
@@ -58,20 +58,20 @@ impl fmt::Display for TopicPartition {
 /// A partition directory that was found on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundPartition {
-    /// Whose it is by its name.
+    /// The partition, according to the directory's name.
     pub partition: TopicPartition,
-    /// Whose it is by its `partition.metadata`.
+    /// The topic ID, according to `partition.metadata`.
     pub topic_id: Option<Uuid>,
 }
 
-/// An open data directory. No other process has it.
+/// An open log directory, locked against other processes.
 #[derive(Debug)]
 pub struct LogDir {
     path: PathBuf,
     shared: Arc<Shared>,
     clean: bool,
     lost_memory: AtomicBool,
-    /// Logs that were not opened, and so not checked, since a run that did not end cleanly, or could not be opened.
+    /// Logs that still need recovery: they were not opened since an unclean shutdown, or failed to open.
     unchecked: Mutex<BTreeSet<TopicPartition>>,
     /// Held while deleted directories are removed.
     removing: Mutex<()>,
@@ -88,12 +88,12 @@ impl fmt::Debug for LockGuard {
 }
 
 impl LogDir {
-    /// Takes a data directory, making it if it is missing.
+    /// Opens and locks a log directory, creating it if necessary.
     ///
     /// # Errors
-    /// [`StorageError::Locked`] when another process has it; the disk's.
+    /// [`StorageError::Locked`] if another process holds the lock, or an I/O error.
     pub fn open(disk: Arc<dyn Disk>, path: &Path, limits: SharedLimits) -> Result<LogDir, StorageError> {
-        // Directories above it may be nobody's of ours to flush.
+        // Use the unwatched disk, because the broker may not be permitted to fsync the parent directories.
         files::create_dir(&*disk, path).map_err(StorageError::io("create", path))?;
         let state = Arc::<LogDirState>::default();
         let disk: Arc<dyn Disk> = Arc::new(WatchedDisk::new(disk, Arc::clone(&state)));
@@ -107,10 +107,11 @@ impl LogDir {
         let checkpoints = Checkpoints::open(&*disk, path)?;
         let inventory = Inventory::open(&*disk, path)?;
         if clean {
-            // Gone for good before anything is written: it must not survive a crash of this run.
+            // Remove the marker durably before any write, so that it cannot survive a crash of this process.
             remove_file(&*disk, &marker)?;
         }
-        // After a kill too: what it had renamed and not flushed is seen now, and must not be unseen later.
+        // Also needed after a kill: the previous process's unsynced renames are visible now and must not be reverted
+        // later.
         disk.sync_dir(path).map_err(StorageError::io("flush", path))?;
         let (cache, windows) = (TailCache::new(limits.tail_cache_bytes), WindowBudget::new(limits.mapped_bytes));
         let uncheckpointed_bytes = AtomicU64::new(0);
@@ -148,10 +149,8 @@ impl LogDir {
         Ok(dir)
     }
 
-    /// A partition in a directory that is not open, and may not exist, if there is one.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Returns any one partition in a log directory without opening it. Returns `None` if the directory has no
+    /// partitions or does not exist.
     pub fn any_partition(disk: &dyn Disk, path: &Path) -> Result<Option<TopicPartition>, StorageError> {
         match disk.list(path) {
             Ok(names) => {
@@ -162,51 +161,43 @@ impl LogDir {
         }
     }
 
-    /// Where it is.
+    /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Whether the last run ended cleanly, so that logs need no recovery.
+    /// Whether the last shutdown was clean, so that logs need no recovery.
     pub fn was_clean(&self) -> bool {
         self.clean
     }
 
-    /// Whether records may be gone that others know of: the machine was started anew after a run that did not end cleanly,
-    /// and took along what was not flushed. So until [`LogDir::remember_machine_start`], over further starts too.
+    /// Whether acknowledged records may be lost, because the machine rebooted after an unclean shutdown and unflushed
+    /// data went with it. Stays true, across restarts too, until [`LogDir::remember_machine_start`] is called.
     pub fn lost_memory(&self) -> bool {
         self.lost_memory.load(Ordering::Acquire)
     }
 
-    /// To be called when those who count on the records know of [`LogDir::lost_memory`], and before any are written that
-    /// others count on. A broker that is alone need not call it.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Records the current boot ID. Call this after the cluster has been informed of [`LogDir::lost_memory`], and
+    /// before writing records that other nodes rely on. A single-node broker need not call it.
     pub fn remember_machine_start(&self) -> Result<(), StorageError> {
         machine_start::remember(&*self.shared.disk, &self.path)?;
         self.lost_memory.store(false, Ordering::Release);
         Ok(())
     }
 
-    /// The runs of this broker that may have been the last to use the directory, as [`LogDir::remember_runs`] was told; none
-    /// if nobody told it. If the cluster knows a later one, this is an older copy, and lacks what was written since.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Returns the broker incarnations that may have used this directory last, as stored by [`LogDir::remember_runs`];
+    /// empty if none were stored. If the cluster knows a later incarnation, the directory is a stale copy that lacks
+    /// newer writes.
     pub fn runs(&self) -> Result<Vec<Uuid>, StorageError> {
         runs::read(&*self.shared.disk, &self.path)
     }
 
-    /// Remembers them, durably.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Durably stores the incarnation IDs for [`LogDir::runs`].
     pub fn remember_runs(&self, runs: &[Uuid]) -> Result<(), StorageError> {
         runs::write(&*self.shared.disk, &self.path, runs)
     }
 
-    /// Whether it takes writes.
+    /// Returns the directory's state, which tells whether it accepts writes.
     pub fn state(&self) -> &LogDirState {
         &self.shared.state
     }
@@ -216,10 +207,7 @@ impl LogDir {
         self.shared.uncheckpointed_bytes.load(Ordering::Acquire) > 0
     }
 
-    /// The partitions that have a directory.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Lists the partitions that have a directory.
     pub fn partitions(&self) -> Result<Vec<FoundPartition>, StorageError> {
         let disk = &*self.shared.disk;
         let mut found = Vec::new();
@@ -232,11 +220,11 @@ impl LogDir {
         Ok(found)
     }
 
-    /// Opens a partition's log, recovering it if the last run did not end cleanly. A log without records has no files,
-    /// and opening it makes none. A directory of another topic with the same name is moved away first.
+    /// Opens a partition's log, recovering it after an unclean shutdown. Opening an empty log creates no files. A
+    /// directory that belongs to another topic with the same name is moved aside first.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] when data that was durable is damaged; the disk's.
+    /// [`StorageError::Corrupt`] if durable data is damaged, or an I/O error.
     pub fn open_log(
         &self,
         partition: &TopicPartition,
@@ -263,7 +251,7 @@ impl LogDir {
         let found = self.topic_id_of(partition)?;
         let clean = self.clean && !self.unchecked().contains(partition);
         if found != Some(topic_id) {
-            // No records of this topic are here yet: what was checkpointed belongs to an earlier one of its name.
+            // This topic has no records here yet, so any checkpoints belong to an earlier topic with the same name.
             self.clear_away(partition, &dir, found.is_some())?;
         } else if !self.clean && self.shared.checkpoints.of(partition).0 == 0 {
             // Without a recovery point, the last run may have been killed before it flushed the file, or failed to.
@@ -275,7 +263,7 @@ impl LogDir {
         let known = Checkpointed { clean, recovery_point, log_start_offset, epochs_checksum };
         let recovered = recovery::open(disk, &dir, &config, &self.shared.limits, known, wall_ms())?;
         if self.shared.checkpoints.cleaned(partition) > recovered.log_end_offset {
-            // Said of records that are lost, and not to be believed of those that take their offsets.
+            // The cleaner offset refers to lost records, and must not apply to new records that reuse their offsets.
             self.shared.checkpoints.set_cleaned(disk, partition, 0)?;
         }
         if recovered.has_dir {
@@ -286,8 +274,9 @@ impl LogDir {
         Ok(PartitionLog::new(shared, partition.clone(), topic_id, dir, config, recovered))
     }
 
-    /// Makes room for a partition whose directory, if there is one, is not its own. What is known to be another
-    /// topic's is deleted, because only a deleted topic's name is free. Records of nobody knows whom are kept.
+    /// Moves aside an existing directory that does not belong to this topic. If it has another topic ID, it is
+    /// deleted, because a name can be reused only after its topic was deleted. Records of an unknown topic are kept in
+    /// a stray directory.
     fn clear_away(&self, partition: &TopicPartition, dir: &Path, is_known: bool) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         match disk.list(dir) {
@@ -312,10 +301,7 @@ impl LogDir {
         self.unchecked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Deletes a log: its directory is renamed, durably, and removed by [`LogDir::remove_deleted`].
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Deletes a log by durably renaming its directory. [`LogDir::remove_deleted`] removes the files later.
     pub fn delete_log(&self, log: &PartitionLog) -> Result<(), StorageError> {
         if log.abandon() && log.path().starts_with(&self.path) {
             self.shared.inventory.forget(&*self.shared.disk, log.partition());
@@ -324,15 +310,12 @@ impl LogDir {
         Ok(())
     }
 
-    /// Puts a directory out of the way that belongs to no topic, without removing any records, and answers where it is
-    /// now. One without records, as a power cut leaves it before a log's first flush, is deleted: then the answer is
-    /// `None`.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Renames a directory that belongs to no topic, keeping its records, and returns the new path. A directory
+    /// without records, as left by a power failure before a log's first flush, is deleted instead and `None` is
+    /// returned.
     pub fn set_aside(&self, partition: &TopicPartition) -> Result<Option<PathBuf>, StorageError> {
         let is_kept = may_have_records(&*self.shared.disk, &self.path.join(partition.to_string()));
-        // If the inventory expects another topic's directory here, that one is missing.
+        // If the inventory expects another topic's directory here, keep its entry: that directory is missing.
         let recorded = self.shared.inventory.get(partition).map(|entry| entry.topic_id);
         if recorded.is_some() && recorded == self.topic_id_of(partition)? {
             self.shared.inventory.forget(&*self.shared.disk, partition);
@@ -341,7 +324,7 @@ impl LogDir {
         Ok(Some(self.rename_away(partition, suffix, Duration::ZERO)?).filter(|_| is_kept))
     }
 
-    /// Of the directories that an earlier run has set aside, deletes those without records and names the others.
+    /// Deletes stray directories without records, and logs a warning about the others.
     fn look_through_strays(&self) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         let mut kept = Vec::new();
@@ -368,7 +351,7 @@ impl LogDir {
         let dir = self.path.join(partition.to_string());
         let renamed = self.path.join(aside_name(partition, suffix));
         if !delay.is_zero() {
-            // Before it has the name, by which whoever removes deleted directories knows them.
+            // Register the delay before the rename, because `remove_doomed` finds directories by their new name.
             self.shared.doomed.add_dir(renamed.clone(), delay);
         }
         disk.rename(&dir, &renamed).map_err(StorageError::io("rename", &dir))?;
@@ -378,23 +361,18 @@ impl LogDir {
         Ok(renamed)
     }
 
-    /// Removes what was deleted, now or before a crash, and has waited as long as its log wants.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Removes deleted segments and logs whose `file.delete.delay.ms` has passed, including directories deleted before
+    /// a crash.
     pub fn remove_deleted(&self) -> Result<(), StorageError> {
         self.remove_doomed(false)
     }
 
-    /// The same of what should still wait: its space is needed.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Like [`LogDir::remove_deleted`], but ignores the delay in order to free disk space.
     pub fn remove_all_deleted(&self) -> Result<(), StorageError> {
         self.remove_doomed(true)
     }
 
-    /// When there is something to remove again, if anything waits.
+    /// Returns when the next pending deletion is due, if there is one.
     pub fn next_removal(&self) -> Option<Instant> {
         self.shared.doomed.next_due()
     }
@@ -402,11 +380,11 @@ impl LogDir {
     fn remove_doomed(&self, is_hurried: bool) -> Result<(), StorageError> {
         let _one_at_a_time = self.removing.lock().unwrap_or_else(PoisonError::into_inner);
         let disk = &*self.shared.disk;
-        // One that cannot be removed stays until the next start, and keeps no other from going.
+        // A file that cannot be removed stays until the next start, and does not prevent the other removals.
         let files = self.shared.doomed.take_due(is_hurried);
         let removed: Vec<_> = files.iter().map(|file| remove_file(disk, file)).collect();
         let names = disk.list(&self.path).map_err(StorageError::io("list", &self.path))?;
-        // Asked after the names: a directory waits before it has its own.
+        // Read the pending set after the listing, because a directory is registered before it is renamed.
         let waiting = self.shared.doomed.dirs();
         for (name, is_dir) in names {
             if is_dir && is_aside_name(&name, DELETE_SUFFIX) {
@@ -419,11 +397,11 @@ impl LogDir {
         removed.into_iter().collect()
     }
 
-    /// Writes recovery points, log starts and restart points, so that the next start need not read what is durable.
-    /// Flushes no log.
+    /// Writes recovery points, log start offsets and restart points, so that recovery can skip durable data. Does not
+    /// flush any log.
     ///
     /// # Errors
-    /// The disk's; [`StorageError::Offline`] when the directory takes no more writes.
+    /// [`StorageError::Offline`] if the directory rejects writes, or an I/O error.
     pub fn checkpoint<'a>(&self, logs: impl Iterator<Item = &'a PartitionLog>) -> Result<(), StorageError> {
         self.shared.state.check()?;
         self.shared.uncheckpointed_bytes.store(0, Ordering::Release);
@@ -439,11 +417,8 @@ impl LogDir {
         self.shared.inventory.save(&*self.shared.disk, &self.shared.checkpoints)
     }
 
-    /// Says that everything is durable and complete, if it is: a log that is not closed, or could not be opened, is
-    /// checked at the next start, so nothing is said then.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Writes the checkpoints and the clean shutdown marker. The marker is omitted if any log is not closed or failed
+    /// to open, so that the next start recovers it.
     pub fn close_clean<'a>(&self, logs: impl Iterator<Item = &'a PartitionLog>) -> Result<(), StorageError> {
         let logs: Vec<&PartitionLog> = logs.filter(|log| !log.is_deleted()).collect();
         self.shared.state.check()?;
@@ -464,8 +439,8 @@ impl LogDir {
     }
 }
 
-/// A name for a directory that is put aside: unique, because a topic of this name may be deleted again before the first
-/// is removed, and cut to what a file system takes.
+/// Returns a name for a directory that is set aside. The name is unique, because a recreated topic can be deleted
+/// again before the first directory is removed. The topic is shortened to fit the file name limit.
 pub(crate) fn aside_name(partition: &TopicPartition, suffix: &str) -> String {
     let unique = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_nanos());
     let tail = format!("-{}.{unique:032x}{suffix}", partition.index);
@@ -474,17 +449,18 @@ pub(crate) fn aside_name(partition: &TopicPartition, suffix: &str) -> String {
     format!("{topic}{tail}")
 }
 
-/// `topic-3.<32 hex digits>-delete`, or `-stray`; a directory that only happens to end like that is not ours to remove.
+/// Matches `topic-3.<32 hex digits>` followed by `suffix`. Other directories that merely end in the suffix must not be
+/// removed.
 fn is_aside_name(name: &str, suffix: &str) -> bool {
     let unique = name.strip_suffix(suffix).and_then(|name| name.rsplit_once('.'));
     unique.is_some_and(|(_, unique)| unique.len() == 32 && unique.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
-/// Whether there may be records in a partition's directory: so it is also if it cannot be read. A crash while one is made
-/// leaves none, or files without any.
+/// Whether a partition directory may contain records; true if it cannot be read. A crash during creation leaves no
+/// segments or only empty segments.
 fn may_have_records(disk: &dyn Disk, dir: &Path) -> bool {
     let is_filled = |name: &str| disk.open(&dir.join(name), false).and_then(|file| file.is_empty()).map(|empty| !empty);
-    // A compacted segment that a crash kept from its name has the records of all that it takes the place of.
+    // After an interrupted compaction, a `.swap` file holds the records of all the segments that it replaces.
     let of_records = |name: &str| name.ends_with(".log") || name.ends_with(".log.swap");
     match disk.list(dir) {
         Ok(names) => names.iter().any(|(name, _)| of_records(name) && is_filled(name).unwrap_or(true)),
@@ -492,12 +468,12 @@ fn may_have_records(disk: &dyn Disk, dir: &Path) -> bool {
     }
 }
 
-/// `topic-3` is partition 3 of `topic`, whatever hyphens the topic has.
+/// Parses `topic-3` as partition 3 of `topic`. The topic may contain hyphens.
 pub(crate) fn parse_dir_name(name: &str) -> Option<TopicPartition> {
     let (topic, index) = name.rsplit_once('-')?;
     let index: i32 = index.parse().ok()?;
     let partition = TopicPartition { topic: Arc::from(topic), index };
-    // "orders-01" is not a name that we give.
+    // Reject non-canonical names such as "orders-01".
     (!topic.is_empty() && partition.to_string() == name).then_some(partition)
 }
 

@@ -1,8 +1,8 @@
-//! Whether a log directory can be trusted with writes.
+//! Takes a log directory offline for writes after a failed fsync.
 //!
-//! After a failed fsync the kernel may have dropped what it could not write, and report success the next time. So the
-//! first failure, of whichever file or directory, stops the whole directory for good: nothing is flushed again, nothing
-//! is acknowledged, and a restart finds out what is on the disk. What was durable before can be read on.
+//! After a failed fsync, the kernel may drop the unwritten data and report success next time. The first failure on any
+//! file or directory therefore stops the whole log directory until a restart recovers it: nothing more is flushed or
+//! acknowledged. Data that was already durable remains readable.
 
 use std::fs::File;
 use std::io;
@@ -17,29 +17,28 @@ use tracing::error;
 use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
 
-/// Whether a log directory takes writes. It only ever changes from yes to no.
+/// Whether a log directory accepts writes. Once offline, it stays offline.
 #[derive(Debug, Default)]
 pub struct LogDirState {
     offline: OnceLock<OfflineReason>,
 }
 
-/// Why a log directory takes no more writes.
+/// Why a log directory rejects writes.
 #[derive(Clone, Debug)]
 pub struct OfflineReason {
     /// The file or directory that could not be flushed.
     pub path: PathBuf,
-    /// What the operating system said.
+    /// The operating system's error message.
     pub error: String,
 }
 
 impl LogDirState {
-    /// Why the directory takes no more writes; `None` while it does.
+    /// Returns why the directory rejects writes, or `None` while it is online.
     pub fn offline(&self) -> Option<&OfflineReason> {
         self.offline.get()
     }
 
-    /// # Errors
-    /// [`StorageError::Offline`] when the directory takes no more writes.
+    /// Fails with [`StorageError::Offline`] if the directory rejects writes.
     pub(crate) fn check(&self) -> Result<(), StorageError> {
         match self.offline() {
             None => Ok(()),
@@ -49,7 +48,7 @@ impl LogDirState {
         }
     }
 
-    /// Flushes, unless a flush has failed before.
+    /// Runs `flush` unless an earlier flush failed. A failure takes the directory offline.
     fn flush(&self, path: &Path, flush: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         if let Some(reason) = self.offline() {
             let text = format!("not attempted, because flushing {} failed: {}", reason.path.display(), reason.error);
@@ -60,7 +59,7 @@ impl LogDirState {
             && !was_not_tried(error)
         {
             let reason = OfflineReason { path: path.to_owned(), error: error.to_string() };
-            // Of several that fail at once, one tells.
+            // Only the first of several concurrent failures is logged.
             if self.offline.set(reason).is_ok() {
                 error!(
                     path = %path.display(), %error,
@@ -73,13 +72,14 @@ impl LogDirState {
     }
 }
 
-/// A directory is opened to be flushed; when there is none, or no file descriptor for it, nothing was lost.
+/// Whether a directory flush failed before the fsync, because the directory is missing or no file descriptor was
+/// available. No data is lost in that case.
 fn was_not_tried(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::NotFound
         || Errno::from_io_error(error).is_some_and(|errno| [Errno::MFILE, Errno::NFILE].contains(&errno))
 }
 
-/// The disk of one log directory, on which the first failed fsync is the last fsync.
+/// Wraps the disk of one log directory, and rejects every fsync after the first failure.
 #[derive(Debug)]
 pub(crate) struct WatchedDisk {
     disk: Arc<dyn Disk>,
@@ -152,7 +152,7 @@ impl DiskFile for WatchedFile {
     fn to_send(&self) -> Option<Arc<File>> {
         self.file.to_send()
     }
-    /// Its error is told once, and a flush after that would find none.
+    /// Counts as a flush: a writeback error is reported only once, so a later fsync would not see it.
     fn write_out(&self, part: Range<u64>) -> io::Result<()> {
         self.state.flush(&self.path, || self.file.write_out(part))
     }

@@ -1,4 +1,4 @@
-//! Offsets by time.
+//! Offset lookup by timestamp, for ListOffsets.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -11,39 +11,35 @@ use crate::log::PartitionLog;
 use crate::segment::Segment;
 use crate::spill::UNCOMPRESSED_MAX_BYTES;
 
-/// How much is read at a time while looking for a batch.
+/// The read size when scanning for a batch.
 const BLOCK_BYTES: usize = 1 << 20;
 
 /// An offset and a timestamp.
 type Found = (i64, i64);
 
 impl PartitionLog {
-    /// The first record whose timestamp is at least `timestamp`: its offset and timestamp.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Returns the offset and timestamp of the first record whose timestamp is at least `timestamp`.
     pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<(i64, i64)>, ReadError> {
         self.while_records_are_deleted(|start| {
             let segments = self.segments_from(start);
             let Some(segment) = segments.iter().find(|segment| segment.max_timestamp() >= timestamp) else {
                 return Ok(None);
             };
-            // Nothing before this segment is late enough. What is in it may be deleted, so the search goes on behind it.
+            // No earlier segment has a late enough timestamp. The match in this segment may be below the log start
+            // offset, so the search continues into later segments.
             let from = segment.offset_before_time(&*self.shared.disk, timestamp)?.max(start);
             self.first_at_or_after(from, timestamp)
         })
     }
 
-    /// The record with the largest timestamp, the first of several: its offset and timestamp. Where no record has a time,
-    /// that is the first record.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Returns the offset and timestamp of the first record with the largest timestamp. If no record has a timestamp,
+    /// returns the first record.
     pub fn offset_of_max_timestamp(&self) -> Result<Option<(i64, i64)>, ReadError> {
         self.while_records_are_deleted(|start| self.newest_from(start))
     }
 
-    /// Looks in the log as it is now, and again if its front or its end, and perhaps files with it, went meanwhile.
+    /// Calls `look` with the log start offset. Retries a failure if a concurrent deletion, truncation or compaction
+    /// may have removed files.
     fn while_records_are_deleted<T>(&self, look: impl Fn(i64) -> Result<T, ReadError>) -> Result<T, ReadError> {
         loop {
             let (start, replaced) = (self.log_start_offset(), self.replacements.count());
@@ -57,7 +53,8 @@ impl PartitionLog {
         }
     }
 
-    /// The segments that have records at or after an offset; their files stay as long as the log start does.
+    /// Returns the segments with records at or after `offset`. Retention does not delete their files until the log
+    /// start offset moves.
     fn segments_from(&self, offset: i64) -> Vec<Arc<Segment>> {
         let segments = self.segments();
         let first = segments.partition_point(|segment| segment.base_offset() <= offset).saturating_sub(1);
@@ -83,7 +80,7 @@ impl PartitionLog {
                 return Ok(batch_has);
             }
         }
-        // It is deleted already: one of those that are left has the largest now.
+        // The record with the largest timestamp is deleted, so scan the remaining records.
         let mut newest: Option<Found> = None;
         self.visit(start, |batch| {
             let known = newest.map_or(-1, |(_, timestamp)| timestamp);
@@ -106,8 +103,8 @@ impl PartitionLog {
         Ok(found)
     }
 
-    /// Shows each batch from the one that holds `from` on, until told to stop. The ends of transactions have times as
-    /// records have, and in Kafka a time may lead to one.
+    /// Calls `visit` with each batch, starting with the batch that contains `from`, until `visit` breaks. Transaction
+    /// markers are included, because Kafka's timestamp lookup can return them too.
     fn visit(&self, from: i64, mut visit: impl FnMut(&Batch<'_>) -> ControlFlow<()>) -> Result<(), ReadError> {
         let end = self.log_end_offset();
         let mut offset = from;
@@ -128,14 +125,14 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// The error for records from `offset` on that were read, and of which a reader can make no sense.
+    /// Builds the error for records at `offset` that were read but cannot be parsed.
     pub fn damaged(&self, offset: i64, reason: String) -> StorageError {
         let reason = format!("offset {offset}: {reason}");
         StorageError::Corrupt { path: self.path().to_owned(), position: 0, reason }
     }
 }
 
-/// The first record of a batch from an offset on whose timestamp is at least `timestamp`.
+/// Returns the batch's first record at or after offset `from` whose timestamp is at least `timestamp`.
 fn first_in(batch: &Batch<'_>, from: i64, timestamp: i64) -> Option<Found> {
     let mut found = None;
     each_record(batch, from, |record| {
@@ -147,7 +144,7 @@ fn first_in(batch: &Batch<'_>, from: i64, timestamp: i64) -> Option<Found> {
     found
 }
 
-/// The record of a batch from an offset on with the largest timestamp, the first of several.
+/// Returns the first record with the largest timestamp among the batch's records at or after offset `from`.
 fn newest_in(batch: &Batch<'_>, from: i64) -> Option<Found> {
     let mut newest: Option<Found> = None;
     each_record(batch, from, |record| {
@@ -159,8 +156,9 @@ fn newest_in(batch: &Batch<'_>, from: i64) -> Option<Found> {
     newest
 }
 
-/// Shows offset and timestamp of each record from an offset on. Logs of earlier releases and of other brokers may have
-/// batches that do not unpack, which nobody looked into: such a one stands for its records itself.
+/// Calls `visit` with the offset and timestamp of each record at or after `from`. Logs from earlier releases or other
+/// brokers may contain unvalidated batches that fail to decompress. Such a batch is reported as one record with the
+/// batch's maximum timestamp.
 fn each_record(batch: &Batch<'_>, from: i64, mut visit: impl FnMut(Found) -> ControlFlow<()>) {
     let append_time = (batch.timestamp_type() == TimestampType::LogAppendTime).then(|| batch.max_timestamp());
     let mut is_done = false;

@@ -1,8 +1,7 @@
-//! Whether the machine was started anew since a data directory was in use.
+//! Detects whether the machine has rebooted since a log directory was last used.
 //!
-//! A process that is killed leaves what it wrote with the kernel. A machine that stops takes it along, as far as it was not
-//! flushed; the log that is found then may be shorter than what others were told. So the directory remembers which start
-//! of the machine it was used in.
+//! A killed process leaves its writes in the page cache, but a machine crash loses unflushed data. The log may then be
+//! shorter than what the broker acknowledged. The directory therefore records the boot ID under which it was used.
 
 use std::path::Path;
 
@@ -12,15 +11,15 @@ use crate::files::{read_file, write_file};
 
 const FILE: &str = ".machine-start";
 
-/// Whether what was not flushed may be gone, after a run that did not end cleanly. Of a directory that nobody has said
-/// anything of, if it has partitions.
+/// Whether unflushed data may have been lost, given an unclean shutdown. Without a recorded boot ID, this is assumed
+/// if the directory has partitions.
 pub(crate) fn is_another(disk: &dyn Disk, dir: &Path, has_partitions: bool) -> Result<bool, StorageError> {
     let path = dir.join(FILE);
     let known = read_file(disk, &path).map_err(StorageError::io("read", &path))?;
     Ok(known.map_or(has_partitions, |known| disk.machine_start().is_none_or(|now| now.as_bytes() != known)))
 }
 
-/// Remembers, durably, that the directory is used in this start of the machine.
+/// Durably records the current boot ID.
 pub(crate) fn remember(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     let path = dir.join(FILE);
     let (known, now) = (read_file(disk, &path).map_err(StorageError::io("read", &path))?, disk.machine_start());

@@ -72,23 +72,22 @@ impl Manifest {
         self.0.iter().map(|entry| entry.base_offset).find(|base| bases.binary_search(base).is_err())
     }
 
-    /// # Errors
-    /// [`StorageError::Corrupt`] if a listed segment is not among the sorted `bases`.
+    /// Fails with [`StorageError::Corrupt`] if a listed segment is not among the sorted `bases`.
     pub(crate) fn check_present(&self, dir: &Path, bases: &[i64]) -> Result<(), StorageError> {
         let Some(base) = self.first_missing(bases) else { return Ok(()) };
         let (path, reason) = (dir.join(file_name(base, ".log")), "the segment is missing".to_owned());
         Err(StorageError::Corrupt { path, position: 0, reason })
     }
 
-    /// # Errors
-    /// [`StorageError::Corrupt`] if the segment is shorter than listed.
+    /// Fails with [`StorageError::Corrupt`] if the segment is shorter than listed.
     pub(crate) fn check_size(&self, dir: &Path, base: i64, size_bytes: u64) -> Result<(), StorageError> {
         let Some(entry) = self.entry(base).filter(|entry| size_bytes < entry.size_bytes) else { return Ok(()) };
         let reason = format!("the segment is truncated: it had {} bytes", entry.size_bytes);
         Err(StorageError::Corrupt { path: dir.join(file_name(base, ".log")), position: size_bytes, reason })
     }
 
-    /// Whether the indexes that a segment has loaded are the listed ones, as far as the manifest knows them.
+    /// Whether a segment's loaded indexes match the listed checksum. True if the manifest has no checksum for the
+    /// segment at this size.
     pub(crate) fn matches_indexes(&self, disk: &dyn Disk, segment: &Segment) -> Result<bool, StorageError> {
         match self.entry(segment.base_offset()) {
             Some(entry) if entry.size_bytes > 0 && entry.size_bytes == segment.size() => {
@@ -118,7 +117,7 @@ fn index_checksum(disk: &dyn Disk, segment: &Segment) -> Result<u32, StorageErro
     Ok(checksum)
 }
 
-/// Lists the segments. A failure only leaves fewer checks for the next start.
+/// Writes the manifest. A failure is ignored, because it only means fewer checks at the next start.
 pub(crate) fn write(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>], last: LastSegment) {
     let row = |(index, segment): (usize, &Arc<Segment>)| {
         let base = segment.base_offset();
@@ -148,7 +147,8 @@ pub(crate) fn remove(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
 }
 
 impl PartitionLog {
-    /// Lists the current segments, whose names must be durable. The caller holds the writer's lock.
+    /// Writes the manifest for the current segments, whose names must be durable. The caller must hold the writer
+    /// lock.
     pub(crate) fn update_manifest(&self) {
         let segments = self.segments();
         if segments.len() > 1 {

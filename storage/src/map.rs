@@ -1,4 +1,4 @@
-//! Read-only windows into files: the one place with `unsafe`.
+//! Read-only memory maps of files.
 
 use std::fs::File;
 use std::io;
@@ -7,15 +7,15 @@ use std::ops::Range;
 use bytes::Bytes;
 use memmap2::{Advice, Mmap, MmapOptions, MmapRaw};
 
-/// A part of a file, mapped, with its bytes already in memory: a disk that cannot read answers here with an error
-/// rather than with a signal later, and whoever sends the bytes on never waits for the disk.
+/// Maps a file range and populates its pages. A read error is therefore returned here instead of raising a signal
+/// later, and sending the bytes never blocks on the disk.
 pub(crate) fn map_range(file: &File, position: u64, length: usize) -> io::Result<Bytes> {
     if length == 0 {
         return Ok(Bytes::new());
     }
     let map = map(file, position, length)?;
     match map.advise(Advice::PopulateRead) {
-        // Kernels before 5.14 do not know this advice: the pages are read when they are touched.
+        // Kernels before 5.14 lack this advice. There, pages are read on first access.
         Err(error) if error.kind() != io::ErrorKind::InvalidInput => return Err(error),
         _ => {}
     }
@@ -23,46 +23,44 @@ pub(crate) fn map_range(file: &File, position: u64, length: usize) -> io::Result
 }
 
 fn map(file: &File, position: u64, length: usize) -> io::Result<Mmap> {
-    // Touching a page behind the end of the file would kill the process.
+    // Accessing a page beyond the end of the file would kill the process with SIGBUS.
     if file.metadata()?.len() < position.saturating_add(length as u64) {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
-    // SAFETY: the map is read-only and private to this process's view of a file that only the log writes. The log
-    // appends behind what it has published and maps only what it has published, so no mapped byte changes; it cuts a
-    // file only behind its published end, or before anything of it is served, so no mapped page disappears. A spill file
-    // has no name and is not written after it is mapped.
+    // SAFETY: the map is read-only, and only the log writes to the file. The log maps only published bytes and appends
+    // only after them, so no mapped byte changes. It truncates a file only beyond its published end or before serving
+    // any of it, so no mapped page disappears. A spill file has no name and is not written after it is mapped.
     #[allow(unsafe_code)]
     unsafe {
         MmapOptions::new().offset(position).len(length).map(file)
     }
 }
 
-/// The addresses of a file, from its first byte to somewhere behind its end. Nothing is read, and no page enters this
-/// process's tables before somebody looks at it.
+/// A lazy mapping of a file, from its first byte to beyond its end. No page is read or entered into the page tables
+/// until it is accessed.
 #[derive(Debug)]
 pub(crate) struct FileMap(MmapRaw);
 
 impl FileMap {
-    /// # Errors
-    /// The system's, when there are no such addresses.
+    /// Maps `length` bytes. Fails if the address space is unavailable.
     pub(crate) fn new(file: &File, length: usize) -> io::Result<FileMap> {
         Ok(FileMap(MmapOptions::new().len(length).map_raw_read_only(file)?))
     }
 
-    /// Of its first byte.
+    /// Returns the address of the first byte.
     pub(crate) fn address(&self) -> usize {
         self.0.as_ptr() as usize
     }
 
-    /// In bytes.
+    /// Returns the length in bytes.
     pub(crate) fn length(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether the page cache has every page of a range, ready to be read. False when the kernel does not say.
+    /// Whether every page of a range is in the page cache and fully read. Returns false if the kernel cannot tell.
     ///
-    /// Nothing else tells that no page is still on its way from the disk. `sendfile` would wait for such a page, on a
-    /// thread that others need.
+    /// `mincore` is the only way to rule out pages whose read is still in progress. `sendfile` would block a shared
+    /// thread on such a page.
     pub(crate) fn is_resident(&self, range: &Range<usize>) -> bool {
         let page_bytes = rustix::param::page_size();
         let first = range.start - range.start % page_bytes;
@@ -70,7 +68,8 @@ impl FileMap {
             return false;
         }
         let mut pages = vec![0_u8; (range.end - first).div_ceil(page_bytes)];
-        // SAFETY: the range is whole pages of a live map, and the kernel writes a byte for each of them.
+        // SAFETY: the range starts on a page boundary within a live map, and `pages` has the one byte per page that
+        // the kernel writes.
         #[allow(unsafe_code)]
         let answer = unsafe {
             libc::mincore((self.address() + first) as *mut libc::c_void, range.end - first, pages.as_mut_ptr().cast())
@@ -78,11 +77,11 @@ impl FileMap {
         answer == 0 && pages.iter().all(|page| page & 1 == 1)
     }
 
-    /// The bytes of a range that the file has, all of them published: see [`map`].
+    /// Returns the bytes of a range, which must exist in the file and be published. See [`map`].
     pub(crate) fn slice(&self, range: &Range<usize>) -> &[u8] {
         assert!(range.start <= range.end && range.end <= self.length(), "a part of the map");
-        // SAFETY: the range is in the map, which lives as long as the slice. What is published is neither changed nor cut
-        // off while it is served; whoever makes a window has seen that the file is that long.
+        // SAFETY: the range is within the map, which outlives the slice. Published bytes are neither modified nor
+        // truncated while they are served, and the creator of a window has checked the file's length.
         #[allow(unsafe_code)]
         unsafe {
             std::slice::from_raw_parts(self.0.as_ptr().add(range.start), range.len())

@@ -1,14 +1,14 @@
-//! Names that were made and need not be durable yet.
+//! Defers the fsync of newly created files and directories to the next flush.
 //!
-//! The first record of a partition makes a directory and files in it. Nobody may count on them before they are told that
-//! the record is durable, so the flush that makes the record durable does it for their names too, and the append waits
-//! for no disk. Until then a power cut leaves nothing of the log, or a part without a name that can be believed, which
-//! `log_dir.rs` puts aside.
+//! A partition's first append creates a directory and files. Nothing depends on them until the record is reported as
+//! durable, so the flush that persists the record also persists the names, and the append does not wait for an fsync.
+//! A power failure before that flush leaves no log, or a partial directory without a trustworthy topic ID, which
+//! `log_dir.rs` sets aside.
 //!
-//! Few files are made, because each is dear: on ext4 without a journal 0.4 ms where other calls take 0.05, since the search
-//! for a free inode passes over each that was deleted lately. A first record needs three: the directory, its
-//! `partition.metadata`, without which a kill would leave records of nobody knows whom, and the segment. Indexes get
-//! their files when there is something to write, or when the log is closed.
+//! File creation is expensive: 0.4 ms on ext4 without a journal, against 0.05 ms for other calls, because the search
+//! for a free inode skips every recently deleted inode. The first append therefore creates only the directory, the
+//! segment, and `partition.metadata`, without which a kill would leave records of an unknown topic. Index files are
+//! created when they have entries to write or when the log is closed.
 
 use std::path::Path;
 use std::sync::Mutex;
@@ -19,27 +19,28 @@ use crate::inventory::Entry;
 use crate::log::{PartitionLog, lock};
 use crate::partition_metadata;
 
-/// Names in the log's directory.
+/// The entries in the partition directory need an fsync.
 pub(crate) const FILES: u8 = 1;
-/// These, the directory's own, and what its `partition.metadata` says.
+/// In addition to `FILES`, the directory's own entry and the contents of `partition.metadata` need an fsync.
 pub(crate) const DIRECTORY: u8 = 2;
 
-/// What the next flush of a log owes its names.
+/// The fsyncs that a log's next flush must perform for new names.
 #[derive(Debug, Default)]
 pub(crate) struct NewNames(AtomicU8);
 
 impl NewNames {
-    /// Called after the names were made, and before anything is published that needs them.
+    /// Must be called after the names are created, and before publishing anything that depends on them.
     pub(crate) fn note(&self, what: u8) {
         self.0.fetch_max(what, Ordering::AcqRel);
     }
 }
 
-/// Directories of logs that were made in a log directory. One flush of that makes all of them durable.
+/// Counts the partition directories created in a log directory. One fsync of the log directory makes all of them
+/// durable.
 #[derive(Debug, Default)]
 pub(crate) struct NewDirs {
     made: AtomicU64,
-    /// How many of them are durable.
+    /// How many of the created directories are durable.
     durable: Mutex<u64>,
 }
 
@@ -48,7 +49,7 @@ impl NewDirs {
         self.made.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Flushes, unless somebody else did since the caller's was made.
+    /// Runs `flush`, unless another thread has already flushed the caller's directory.
     fn settle(&self, flush: impl FnOnce() -> Result<(), StorageError>) -> Result<(), StorageError> {
         let wanted = self.made.load(Ordering::Acquire);
         let mut durable = lock(&self.durable);
@@ -62,8 +63,8 @@ impl NewDirs {
 }
 
 impl PartitionLog {
-    /// Makes durable what the log's files are called and which leader epochs it knows. The caller holds `flushing`, and
-    /// has read before which end it flushes.
+    /// Makes the log's file names and leader epochs durable. The caller must hold `flushing` and must already have
+    /// read the end offset that it will flush.
     pub(crate) fn settle_names(&self) -> Result<(), StorageError> {
         let saved_checksum = self.save_epochs()?;
         let owed = self.new_names.0.swap(0, Ordering::AcqRel);
@@ -77,7 +78,7 @@ impl PartitionLog {
         settled
     }
 
-    /// From the inside out, so that a directory that is there after a power cut has what belongs to it.
+    /// Fsyncs from the inside out, so that a directory that survives a power failure has its contents.
     fn flush_names(&self, owed: u8) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         let flush = |dir: &Path| disk.sync_dir(dir).map_err(StorageError::io("flush", dir));
@@ -93,8 +94,8 @@ impl PartitionLog {
         }
     }
 
-    /// Writes the leader epochs that the file does not have, and returns the file's new checksum. Readers of epochs do not wait
-    /// for it.
+    /// Writes the leader epochs if they have changed, and returns the file's new checksum. Does not block readers of
+    /// the epochs during the write.
     fn save_epochs(&self) -> Result<Option<u32>, StorageError> {
         let Some(unsaved) = lock(&self.epochs).take_unsaved() else { return Ok(None) };
         match unsaved.place(&*self.shared.disk, &self.dir) {

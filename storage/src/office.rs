@@ -1,16 +1,16 @@
-//! Who may write to a log: the leader of one epoch, or a follower with what its leader has.
+//! The log's writer role: leader of one epoch, or follower.
 //!
-//! Both may be under way when the cluster decides otherwise, so it is asked under the writer's lock.
+//! The role can change while an append is in progress, so it is checked under the writer lock.
 
 use std::sync::atomic::Ordering;
 
 use crate::error::{AppendError, StorageError};
 use crate::log::{ALL_COMMITTED, PartitionLog, lock};
 
-/// What this broker is to the partition, as the log was told.
+/// This broker's role for the partition, as last set on the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Office {
-    /// The log was told nothing: it takes what comes.
+    /// No role has been set, so all appends are accepted.
     Anybodys,
     /// The leader of this epoch.
     Leader(i32),
@@ -18,8 +18,7 @@ pub(crate) enum Office {
 }
 
 impl Office {
-    /// # Errors
-    /// [`AppendError::NotLeader`] when somebody else leads, or in another epoch.
+    /// Fails with [`AppendError::NotLeader`] if this broker is a follower or leads in another epoch.
     pub(crate) fn check(self, leader_epoch: i32) -> Result<(), AppendError> {
         match self {
             Office::Anybodys => Ok(()),
@@ -28,25 +27,23 @@ impl Office {
         }
     }
 
-    /// # Errors
-    /// [`AppendError::NotLeader`] when the log follows another.
+    /// Fails with [`AppendError::NotLeader`] if this broker is a follower.
     pub(crate) fn check_leads(self) -> Result<(), AppendError> {
         if self == Office::Follower { Err(AppendError::NotLeader) } else { Ok(()) }
     }
 
-    /// # Errors
-    /// [`StorageError::Leads`] when the log is led here.
+    /// Fails with [`StorageError::Leads`] if this broker is the leader.
     pub(crate) fn check_follows(self) -> Result<(), StorageError> {
         if matches!(self, Office::Leader(_)) { Err(StorageError::Leads) } else { Ok(()) }
     }
 }
 
 impl PartitionLog {
-    /// Takes office: appends of another epoch are refused from here on ([`AppendError::NotLeader`]), and the log remembers
-    /// that the epoch begins here. Answers the log's end.
+    /// Makes this broker the leader in `leader_epoch`, which starts at the log end offset, and returns that offset.
+    /// Appends with another epoch then fail with [`AppendError::NotLeader`].
     ///
     /// # Errors
-    /// [`StorageError::Closed`], and when the log takes no writes.
+    /// If the log is closed or rejects writes.
     pub fn begin_epoch(&self, leader_epoch: i32) -> Result<i64, StorageError> {
         let mut writer = lock(&self.writer);
         self.check_open()?;
@@ -56,14 +53,15 @@ impl PartitionLog {
         Ok(end)
     }
 
-    /// Appends of leaders are refused until the next [`PartitionLog::begin_epoch`] ([`AppendError::NotLeader`]). Answers
-    /// the log's end. A log that was told neither takes the appends of any epoch.
+    /// Makes this broker a follower and returns the log end offset. Leader appends fail with
+    /// [`AppendError::NotLeader`] until the next [`PartitionLog::begin_epoch`]. Until either method is called, a log
+    /// accepts appends of any epoch.
     pub fn follow_leader(&self) -> i64 {
         lock(&self.writer).office = Office::Follower;
         self.log_end_offset()
     }
 
-    /// The leader epoch of the last record, −1 without one.
+    /// Returns the leader epoch of the last record, or −1 if there is none.
     pub fn last_epoch(&self) -> i32 {
         let (epochs, end) = (lock(&self.epochs), self.log_end_offset());
         if end <= self.log_start_offset() {
@@ -72,20 +70,20 @@ impl PartitionLog {
         epochs.of_offset(end - 1).unwrap_or(-1)
     }
 
-    /// Notes up to where records are committed. What comes behind is neither deleted nor compacted, and
-    /// [`crate::LogDir::checkpoint`] writes it down. A log that is not told has nothing but committed records.
+    /// Sets the high watermark, which [`crate::LogDir::checkpoint`] persists. Records at or above it are neither
+    /// deleted nor compacted. Until this is called, all records count as committed.
     pub fn set_high_watermark(&self, offset: i64) {
         self.high_watermark.store(offset, Ordering::Release);
     }
 
-    /// What [`PartitionLog::set_high_watermark`] was told last, as far as the log goes.
+    /// Returns the value last passed to [`PartitionLog::set_high_watermark`], capped at the log end offset.
     pub(crate) fn high_watermark(&self) -> Option<i64> {
         let offset = self.high_watermark.load(Ordering::Acquire);
         (offset != ALL_COMMITTED).then(|| offset.min(self.log_end_offset()))
     }
 
-    /// Up to where records were committed when that was written down last, as far as the log goes; its start when it never
-    /// was.
+    /// Returns the checkpointed high watermark, clamped to the log's offsets. Without a checkpoint, returns the log
+    /// start offset.
     pub fn checkpointed_high_watermark(&self) -> i64 {
         let known = self.shared.checkpoints.high_watermark(&self.partition);
         known.min(self.log_end_offset()).max(self.log_start_offset())

@@ -1,4 +1,4 @@
-//! Having the page cache bring a part of a file, without looking at it.
+//! Loads a file range into the page cache without copying it to user space.
 
 use std::fs::File;
 use std::io;
@@ -9,19 +9,17 @@ use std::sync::LazyLock;
 use rustix::fs::sendfile;
 use rustix::io::Errno;
 
-/// Takes everything. A plain file of that name would keep it.
+/// `/dev/null`, if it is a character device. A regular file with that name would store the data.
 static NOWHERE: LazyLock<Option<File>> = LazyLock::new(|| {
     let file = File::options().write(true).open("/dev/null").ok()?;
     file.metadata().ok()?.file_type().is_char_device().then_some(file)
 });
 
-/// Waits until a part of a file is in memory; answers false where it cannot be had this way.
+/// Blocks until a file range is in the page cache. Returns false if this method is unsupported.
 ///
-/// It is sent nowhere. To the kernel that is a reader which goes on and on, for whom it reads ahead in large pages: a fifth
-/// of the work of those that a map or an advice brings, which are of 4 KiB, and less to send afterwards, too.
-///
-/// # Errors
-/// The disk's.
+/// The range is sent to `/dev/null`. The kernel treats that as a sequential read and reads ahead in large pages. This
+/// takes a fifth of the work of the 4 KiB pages that a map or an advice call loads, and also makes the later send
+/// cheaper.
 pub(crate) fn page_in(file: &File, part: Range<u64>) -> io::Result<bool> {
     let Some(nowhere) = NOWHERE.as_ref() else { return Ok(false) };
     let mut position = part.start;

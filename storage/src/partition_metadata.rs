@@ -1,4 +1,4 @@
-//! `partition.metadata`: which topic a directory belongs to, whatever its name says (KIP-516).
+//! `partition.metadata`: the ID of the topic that a partition directory belongs to (KIP-516).
 
 use std::path::Path;
 
@@ -10,18 +10,17 @@ use crate::files::{read_file, rewrite_and_sync};
 
 const FILE: &str = "partition.metadata";
 
-/// Writes the file into a directory that has no log yet. Until [`sync`] a power cut may leave none, or a part that says
-/// nothing.
+/// Writes the file without an fsync. Until [`sync`] is called, a power failure may leave it missing or unparsable.
 pub(crate) fn write(disk: &dyn Disk, dir: &Path, topic_id: Uuid) -> Result<(), StorageError> {
     let path = dir.join(FILE);
     let text = format!("version: 0\ntopic_id: {topic_id}");
     let file = disk.open(&path, true).map_err(StorageError::io("create", &path))?;
-    // What stood there was found to be no id, or an attempt failed.
+    // Discard invalid contents or the remains of a failed attempt.
     file.truncate(0).map_err(StorageError::io("truncate", &path))?;
     file.write_at(text.as_bytes(), 0).map_err(StorageError::io("write", &path))
 }
 
-/// Makes durable what the file says; its name is the caller's to flush.
+/// Makes the file's contents durable. The caller must fsync the directory.
 pub(crate) fn sync(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     let path = dir.join(FILE);
     let file = disk.open(&path, false).map_err(StorageError::io("open", &path))?;
@@ -35,7 +34,7 @@ pub(crate) fn sync_again(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError
     rewrite_and_sync(&*file, 0..u64::MAX).map_err(StorageError::io("flush", &path))
 }
 
-/// The topic's id; `None` when the file is missing or says nothing.
+/// Returns the topic ID, or `None` if the file is missing or unparsable.
 pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Uuid>, StorageError> {
     let path = dir.join(FILE);
     let content = read_file(disk, &path).map_err(StorageError::io("read", &path))?.unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Reading a log: from memory, and from files that are read, or that the kernel sends without anybody looking.
+//! The read path: serves batches from the tail cache, by reading files, or as zero-copy file ranges.
 
 use std::cell::Cell;
 use std::io;
@@ -15,11 +15,11 @@ use crate::segment::ReadRange;
 use crate::window::{COPY_MAX_BYTES, SEND_MIN_BYTES};
 
 impl PartitionLog {
-    /// Whole batches from the one that holds `offset` on, below `upper_bound`; at most `max_bytes` in all, but at least
-    /// one batch if `at_least_one`. Nothing at the log's end.
+    /// Reads whole batches below `upper_bound`, starting with the batch that contains `offset`. Returns at most
+    /// `max_bytes`, except that `at_least_one` always allows the first batch. Returns no batches at the log end.
     ///
     /// # Errors
-    /// [`ReadError::OutOfRange`] outside the log; the disk's.
+    /// [`ReadError::OutOfRange`] if `offset` is outside the log, or an I/O error.
     pub fn read(
         &self,
         offset: i64,
@@ -30,11 +30,9 @@ impl PartitionLog {
         self.read_with(ReadRange { offset, max_bytes, upper_bound, at_least_one }, Self::read_files)
     }
 
-    /// The same for whoever sends the batches on and does not look at them: what the page cache has of them comes as
-    /// bytes that nobody has touched yet, and [`crate::file_behind`] knows where they stand.
-    ///
-    /// # Errors
-    /// As [`PartitionLog::read`].
+    /// Like [`PartitionLog::read`], for a caller that sends the batches without inspecting them. Data in the page
+    /// cache is returned as untouched mapped bytes, and [`crate::file_behind`] gives their file position for a
+    /// zero-copy send.
     pub fn read_to_send(
         &self,
         offset: i64,
@@ -49,8 +47,8 @@ impl PartitionLog {
         })
     }
 
-    /// The same for a reader that goes on where it left off, if nobody has to wait for that: neither for the disk, nor for
-    /// somebody who does. `None` where it takes [`PartitionLog::read_to_send`].
+    /// A non-blocking read for a sequential reader: it waits neither for the disk nor for a lock that is held during
+    /// I/O. Returns `None` if the caller must use [`PartitionLog::read_to_send`] instead.
     pub fn read_at_hand(
         &self,
         offset: i64,
@@ -67,7 +65,8 @@ impl PartitionLog {
         is_at_hand.get().then_some(read)
     }
 
-    /// Little or nothing is at hand like much: the last partition of every full answer gets what room is left.
+    /// Small and empty reads are served here too, because the last partition of every full fetch response gets only
+    /// the remaining space.
     fn part_at_hand(&self, wanted: ReadRange) -> Option<ReadBatches> {
         let segments = self.segments();
         let place = segments.partition_point(|segment| segment.base_offset() <= wanted.offset);
@@ -90,7 +89,7 @@ impl PartitionLog {
         let ReadRange { offset, max_bytes, upper_bound, at_least_one } = wanted;
         self.tail.note_reader();
         let replaced = self.replacements.count();
-        // The end first: a start that moves meanwhile only makes the answer OutOfRange.
+        // Load the end first. If the start moves concurrently, the only effect is an `OutOfRange` error.
         let (end, start) = (self.log_end_offset(), self.log_start_offset());
         if self.closed.load(Ordering::Acquire) {
             return Err(ReadError::Closed);
@@ -107,7 +106,7 @@ impl PartitionLog {
             return Ok(ReadBatches { held_bytes: records.len(), records, is_cut, next_offset });
         }
         let read = read_files(self, ReadRange { upper_bound, ..wanted });
-        // Files may have gone while they were read, or be another topic's of the same name by now.
+        // During the read, the files may have been deleted or replaced by those of a new topic with the same name.
         if self.closed.load(Ordering::Acquire) {
             return Err(ReadError::Closed);
         }
@@ -116,13 +115,13 @@ impl PartitionLog {
             return Err(ReadError::OutOfRange { offset, start, end });
         }
         if read.is_err() && self.replacements.count() != replaced {
-            // Its files were cut off under the read, and the log is another one now.
+            // The log was truncated or compacted during the read, so retry.
             return self.read_with(wanted, read_files);
         }
         Ok(read?)
     }
 
-    /// What is wanted of the segment that holds it, if that may be much.
+    /// Reads from the segment that contains the offset, if the request is large enough for a zero-copy send.
     fn part_to_send(&self, wanted: ReadRange) -> Result<Option<ReadBatches>, StorageError> {
         if (wanted.max_bytes as u64) < SEND_MIN_BYTES {
             return Ok(None);
@@ -156,7 +155,7 @@ impl PartitionLog {
                 break;
             }
             let bytes = segment.read(&*self.shared.disk, &self.shared.windows, wanted)?;
-            // Only a gap that compaction left makes a segment empty-handed; the next one has what follows.
+            // An empty result normally means a compaction gap, and the next segment has the following records.
             let bounded = segment.size() > 0 && bytes.is_empty() && !wanted.at_least_one;
             if !bytes.is_empty() || bounded {
                 let held_bytes = if bytes.len() <= COPY_MAX_BYTES { bytes.len() } else { 0 };
@@ -174,7 +173,8 @@ fn sent_from_file(window: Bytes, next_offset: i64, wanted: ReadRange) -> ReadBat
     ReadBatches { records: window.into(), held_bytes: 0, is_cut, next_offset: Some(next_offset) }
 }
 
-/// A part of a file that is too short to be sent from there. `None` unless it is intact batches: a closer look finds the damage.
+/// Copies a file range that is too short for a zero-copy send. Returns `None` unless all its batches are intact; the
+/// slower read path then locates the damage.
 fn copied(
     part: Range<u64>,
     next_offset: i64,

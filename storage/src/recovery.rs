@@ -1,10 +1,11 @@
-//! Opening a log, after a clean stop or a crash.
+//! Opens a log after a clean shutdown or a crash.
 //!
-//! Segments are flushed before the next one begins, and the recovery point and the restart points (`restart.rs`) say how
-//! far the last one was. It is read from its newest restart point on, batch by batch, and is cut at the first batch that
-//! is not whole if that comes behind everything that was flushed, because that is what a crash leaves. Such a batch
-//! anywhere else is damage: the log stays shut, and says so, rather than lose what was acknowledged. What was read back
-//! is flushed before anybody is told that it is there.
+//! Each segment is flushed before the next is created. The recovery point and the restart points (`restart.rs`) tell
+//! how far the active segment was flushed. Recovery scans it from the newest restart point.
+//!
+//! An invalid batch beyond the flushed data is a torn write, and the log is truncated there. An invalid batch anywhere
+//! else is corruption: the log fails to open rather than lose acknowledged records. Recovered data is flushed before
+//! it is served.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -24,16 +25,16 @@ use crate::restart;
 use crate::scan::scan;
 use crate::segment::{DELETED_SUFFIX, Segment};
 
-/// Files that a crash may leave half made, or half removed.
+/// Suffixes of files that a crash may leave half created or half removed.
 const LEFTOVER_SUFFIXES: [&str; 4] = [DELETED_SUFFIX, ".tmp", ".cleaned", ".swap"];
 
-/// So many snapshots are kept, in case the newest is damaged.
+/// The number of producer snapshots to keep, in case the newest is damaged.
 const SNAPSHOTS_KEPT: usize = 2;
 
-/// Of files that are nothing without a segment's data.
+/// Suffixes of files that are useless without their segment's data file.
 pub(crate) const INDEX_SUFFIXES: [&str; 3] = [".index", ".timeindex", ".txnindex"];
 
-/// What is known of a log before it is opened.
+/// The checkpointed state of a log, known before it is opened.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Checkpointed {
     /// Whether the directory was shut down cleanly.
@@ -75,7 +76,7 @@ pub(crate) fn open(
         Err(error) => return Err(StorageError::io("list", dir)(error)),
     };
     if !known.clean {
-        // The last run may have been killed between making these names and flushing them.
+        // The previous process may have been killed between creating these files and fsyncing the directory.
         disk.sync_dir(dir).map_err(StorageError::io("flush", dir))?;
     }
     let names = finish_interrupted(disk, dir, names, now_ms)?;
@@ -137,14 +138,15 @@ fn producers_after_clean_stop(
     end: i64,
 ) -> Result<Producers, StorageError> {
     let mut producers = Producers::new(opening.limits.producers_per_log);
-    // A clean stop that left no snapshot had no producers, unless it left a manifest: then the snapshot was lost.
+    // A clean shutdown without a snapshot means that there were no producers. If a manifest exists, however, the
+    // snapshot was lost.
     if !opening.manifest.is_empty() || !snapshot_offsets(opening.disk, opening.dir)?.is_empty() {
         load_producers(opening.disk, opening.dir, segments, end, opening.now_ms, &mut producers)?;
     }
     Ok(producers)
 }
 
-/// Of a log without records the file says nothing, or it would say it of those that come: they may be of older epochs.
+/// Clears the leader epochs of an empty log. Stale entries would apply to future records, which may have older epochs.
 fn forget_epochs(disk: &dyn Disk, dir: &Path, known: Option<LeaderEpochs>) -> Result<LeaderEpochs, StorageError> {
     let mut epochs = known.unwrap_or_default();
     epochs.forget_from(i64::MIN);
@@ -152,7 +154,7 @@ fn forget_epochs(disk: &dyn Disk, dir: &Path, known: Option<LeaderEpochs>) -> Re
     Ok(epochs)
 }
 
-/// Opens a segment that another one follows.
+/// Opens a closed segment, rebuilding its indexes unless they can be trusted.
 fn open_closed(
     opening: &Opening<'_>,
     base: i64,
@@ -166,7 +168,7 @@ fn open_closed(
     opening.rebuild(base, epochs, older)
 }
 
-/// Reads what a crash may have left of the last segment, from where it is known to be whole.
+/// Recovers the active segment, starting at the last position known to be intact.
 fn check_active(
     opening: &Opening<'_>,
     base: i64,
@@ -178,7 +180,7 @@ fn check_active(
     let fresh = || (Segment::at(dir, base, 0, opening.now_ms), Producers::new(opening.limits.producers_per_log));
     let (mut resumed, flushed) = restart::resume(disk, dir, fresh, length, &snapshot_offsets(disk, dir)?)?;
     if !opening.epochs_known {
-        // Every batch is to be asked for its epoch.
+        // The leader epochs must be rebuilt from every batch.
         resumed = None;
     }
     let mut producers = Producers::new(opening.limits.producers_per_log);
@@ -189,7 +191,8 @@ fn check_active(
     opening.check_active(base, epochs, resumed, producers)
 }
 
-/// A crash took the end of the log, and everything before it was deleted by its owner: no offset is given twice.
+/// Resets the log to its start offset, when a crash lost the end of the log and all surviving records had been
+/// deleted. This prevents offsets from being reused.
 fn begin_at(
     disk: &dyn Disk,
     dir: &Path,
@@ -212,7 +215,7 @@ fn begin_at(
     Ok(begun)
 }
 
-/// First offsets of the segments, ascending; what a crash left half done is removed.
+/// Returns the segments' base offsets in ascending order, and removes files left over from a crash.
 fn segment_bases(disk: &dyn Disk, dir: &Path, names: Vec<(String, bool)>) -> Result<Vec<i64>, StorageError> {
     let mut bases = Vec::new();
     let mut beside = Vec::new();
@@ -237,14 +240,14 @@ fn segment_bases(disk: &dyn Disk, dir: &Path, names: Vec<(String, bool)>) -> Res
     Ok(bases)
 }
 
-/// The offset that names a file: twenty digits.
+/// Parses the 20-digit offset in a file name.
 pub(crate) fn offset_of(name: &str, suffix: &str) -> Option<i64> {
     let digits = name.strip_suffix(suffix)?;
     let all_digits = digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_digit());
     if all_digits { digits.parse().ok() } else { None }
 }
 
-/// The producers' state at an offset, from the newest usable snapshot before it and the batches after that.
+/// Loads the producer state at `end` from the newest usable snapshot and the batches after it.
 pub(crate) fn load_producers(
     disk: &dyn Disk,
     dir: &Path,
@@ -271,7 +274,7 @@ pub(crate) fn load_producers(
     Ok(())
 }
 
-/// Tells the producers of every batch of a segment from an offset on.
+/// Applies a segment's batches from offset `from` on to the producer state.
 fn replay(
     disk: &dyn Disk,
     segment: &Segment,
@@ -288,7 +291,7 @@ fn replay(
                 return Err("the index points past the requested batch".to_owned());
             }
             is_first = false;
-            // Heard of now, as far as we know: a retry may be under way, whatever time the records carry.
+            // Treat the producer as seen now, regardless of record timestamps, because a retry may be in flight.
             if batch.base_offset() >= from {
                 producers.note(batch, now_ms);
             }
@@ -312,7 +315,7 @@ fn snapshot_offsets(disk: &dyn Disk, dir: &Path) -> Result<Vec<i64>, StorageErro
     Ok(offsets)
 }
 
-/// Removes snapshots of what is not there.
+/// Removes the snapshots beyond offset `end`.
 pub(crate) fn remove_snapshots_beyond(disk: &dyn Disk, dir: &Path, end: i64) -> Result<(), StorageError> {
     for beyond in snapshot_offsets(disk, dir)?.into_iter().filter(|offset| *offset > end) {
         remove_file(disk, &snapshot_path(dir, beyond))?;
@@ -320,7 +323,8 @@ pub(crate) fn remove_snapshots_beyond(disk: &dyn Disk, dir: &Path, end: i64) -> 
     Ok(())
 }
 
-/// Removes all snapshots but the newest, and the one that is durable for certain: of the active segment's beginning.
+/// Removes all but the newest snapshots. The snapshot at the active segment's start is kept too, because it is known
+/// to be durable.
 pub(crate) fn remove_old_snapshots(disk: &dyn Disk, dir: &Path, active_base: i64) -> Result<(), StorageError> {
     let offsets = snapshot_offsets(disk, dir)?;
     let durable = offsets.iter().rev().find(|offset| **offset <= active_base);

@@ -1,4 +1,4 @@
-//! Opening one segment of a log.
+//! Opens and recovers a single segment.
 
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
@@ -19,7 +19,7 @@ use crate::restart::Resumed;
 use crate::scan::{ScanEnd, scan};
 use crate::segment::{Extent, Segment};
 
-/// The circumstances in which a segment is opened.
+/// The context for opening a segment.
 pub(crate) struct Opening<'a> {
     pub(crate) disk: &'a dyn Disk,
     pub(crate) dir: &'a Path,
@@ -27,7 +27,7 @@ pub(crate) struct Opening<'a> {
     pub(crate) limits: &'a SharedLimits,
     pub(crate) manifest: &'a Manifest,
     pub(crate) now_ms: i64,
-    /// First offset of the next segment; the last one has none.
+    /// The base offset of the next segment; `None` for the active segment.
     pub(crate) next: Option<i64>,
     pub(crate) recovery_point: i64,
     /// Whether the leader epochs come from an intact file. Otherwise they are rebuilt from all segments.
@@ -37,18 +37,18 @@ pub(crate) struct Opening<'a> {
 /// The last segment after a full or partial check.
 pub(crate) struct CheckedActive {
     pub(crate) segment: Segment,
-    /// The offset behind its last record.
+    /// The offset after the last record.
     pub(crate) end: i64,
     pub(crate) producers: Producers,
     pub(crate) read_bytes: u64,
 }
 
-/// What a walk through a segment found.
+/// The result of scanning a segment.
 struct Walked {
-    /// The offset behind the last batch.
+    /// The offset after the last batch.
     end: i64,
     ended: ScanEnd,
-    /// Whether there are markers of aborted transactions, of which nobody took notice.
+    /// Whether the scan found abort markers that it did not add to the transaction index.
     has_aborts: bool,
 }
 
@@ -79,8 +79,8 @@ impl Rewriter {
 }
 
 impl Opening<'_> {
-    /// A segment whose content is known to be whole, if its indexes are too, and the offset behind its last record; that
-    /// of a segment that is not the last is not looked for.
+    /// Opens a segment whose data is known to be intact. Returns `None` if its indexes are not. Also returns the end
+    /// offset for the active segment, or just the base offset for a closed segment.
     pub(crate) fn open_trusted(&self, base: i64) -> Result<Option<(Arc<Segment>, i64)>, StorageError> {
         let (length, modified_ms) = self.examine(base)?;
         let segment = Segment::at(self.dir, base, length, self.now_ms);
@@ -97,7 +97,7 @@ impl Opening<'_> {
         Ok(None)
     }
 
-    /// A segment's length in bytes, and when it was last written.
+    /// Returns a segment's length in bytes and its modification time.
     pub(crate) fn examine(&self, base: i64) -> Result<(u64, i64), StorageError> {
         let segment = Segment::at(self.dir, base, 0, self.now_ms);
         let file = segment.file(self.disk)?;
@@ -106,8 +106,8 @@ impl Opening<'_> {
         Ok((length, file.modified_ms().map_err(StorageError::io("read", segment.path()))?))
     }
 
-    /// Reads what follows the last index entry of a log that was shut down cleanly; `None` when it does not end with a
-    /// whole batch after all.
+    /// Scans the batches after the last index entry of a cleanly closed log. Returns the end offset, or `None` if the
+    /// segment does not end with a valid batch.
     fn check_tail(&self, segment: &Segment, length: u64) -> Result<Option<i64>, StorageError> {
         let file = segment.file(self.disk)?;
         let from = segment.position_before(self.disk, i64::from(i32::MAX) + segment.base_offset())?;
@@ -117,12 +117,12 @@ impl Opening<'_> {
             segment.note_last_position(position);
             Ok(())
         })?;
-        // A log that ends below its recovery point lost something, and a full check finds out what.
+        // A log that ends below its recovery point has lost data and needs a full check.
         let whole = ended.invalid.is_none() && end >= self.recovery_point;
         Ok(whole.then_some(end))
     }
 
-    /// Reads a whole segment that has a next one, and rebuilds its indexes. `older` are the segments before it.
+    /// Scans a closed segment and rebuilds its indexes. `older` are the preceding segments.
     pub(crate) fn rebuild(
         &self,
         base: i64,
@@ -155,7 +155,7 @@ impl Opening<'_> {
         Ok(Arc::new(segment))
     }
 
-    /// Finds the aborted transactions whose markers stand in a segment; they may begin in any before.
+    /// Rebuilds a segment's transaction index. The aborted transactions may have started in earlier segments.
     fn rebuild_aborted(&self, segment: &Segment, older: &[Arc<Segment>]) -> Result<(), StorageError> {
         let mut producers = Producers::new(self.limits.producers_per_log);
         load_producers(self.disk, self.dir, older, segment.base_offset(), self.now_ms, &mut producers)?;
@@ -174,7 +174,7 @@ impl Opening<'_> {
     }
 
     fn note(&self, segment: &Segment, producers: &mut Producers, batch: &Batch<'_>) {
-        // Heard of now, as far as we know: a retry may be under way, whatever time the records carry.
+        // Treat the producer as seen now, regardless of record timestamps, because a retry may be in flight.
         if let Some(completed) = producers.note(batch, self.now_ms)
             && !completed.committed
         {
@@ -182,8 +182,8 @@ impl Opening<'_> {
         }
     }
 
-    /// Reads the last segment from a restart point on, or all of it, and cuts it where it ends if that is what a crash
-    /// leaves. The producers are those before the segment when there is no restart point.
+    /// Scans the active segment from a restart point, or from its start, and truncates a torn write. `producers` is
+    /// the state at the segment's start, and is used only without a restart point.
     pub(crate) fn check_active(
         &self,
         base: i64,
@@ -204,7 +204,7 @@ impl Opening<'_> {
         let read_bytes = length - segment.size();
         let Walked { end, ended, .. } = self.walk(&segment, begin, length, epochs, Some(&mut producers))?;
         if let Some(reason) = ended.invalid {
-            // Bytes that a clean stop has listed were flushed, whatever the checkpoint says.
+            // Bytes that a clean shutdown listed in the manifest were flushed, regardless of the checkpoint.
             self.manifest.check_size(self.dir, base, ended.position).map_err(|_| StorageError::Corrupt {
                 path: segment.path().to_owned(),
                 position: ended.position,
@@ -220,15 +220,16 @@ impl Opening<'_> {
         if segment.size() < length {
             segment.cut(self.disk)?;
         } else if end > self.recovery_point {
-            // Bytes that survived the process are not yet bytes that survive the machine.
+            // Data that survived a process crash may still be only in the page cache.
             segment.sync(self.disk)?;
         }
-        // Room may be left reserved behind the end.
+        // Preallocated space may remain beyond the end.
         segment.distrust_end();
         Ok(CheckedActive { segment, end, producers, read_bytes })
     }
 
-    /// Notes every batch between a segment's published end and `length`, as long as they are whole.
+    /// Scans and indexes the batches between a segment's published end and `length`, stopping at the first invalid
+    /// batch.
     fn walk(
         &self,
         segment: &Segment,
@@ -268,7 +269,7 @@ impl Opening<'_> {
         Ok(Walked { end, ended, has_aborts })
     }
 
-    /// Only what comes after everything that was flushed may be cut away.
+    /// Allows a truncation only beyond the recovery point; anything earlier is corruption.
     fn may_cut(
         &self,
         segment: &Segment,

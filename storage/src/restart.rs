@@ -1,10 +1,13 @@
-//! Where recovery may begin in the active segment.
+//! Restart points: positions in the active segment from which recovery can resume.
 //!
-//! A restart point is what a log knows of its active segment at one offset: how many bytes and index entries it has, its
-//! largest timestamp, its last batch. It stands in the producers' snapshot of that offset, under the same checksum,
-//! behind what Kafka reads. It is only written once everything below its offset is flushed, so it also proves that; but
-//! it is not flushed itself, because a crash of the process loses no file, and after a power cut an older one, or the
-//! segment's start, only makes recovery longer. Nothing of it is believed before the files agree with it.
+//! A restart point records the active segment's state at one offset: its size, index lengths, maximum timestamp and
+//! last batch. It is stored in the producer snapshot for that offset, after the part that Kafka reads and under the
+//! same checksum.
+//!
+//! A restart point is written only after all data below its offset is flushed, so it also proves that the data was
+//! durable. It is not fsynced itself: a process crash loses no files, and after a power failure, falling back to an
+//! older point or the segment's start only lengthens recovery. Recovery uses a restart point only if the segment's
+//! files match it.
 
 use std::path::Path;
 
@@ -20,19 +23,19 @@ use crate::recovery;
 use crate::segment::Segment;
 use crate::txn_index::TXN_ENTRY_BYTES;
 
-/// A restart point is worth so many times its own size of reading.
+/// The minimum distance between restart points, as a multiple of the snapshot's size.
 const INTERVAL_SNAPSHOTS: u64 = 8;
 
-/// A place behind which recovery reads.
+/// A position from which recovery can resume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RestartPoint {
-    /// Of the segment.
+    /// The segment's base offset.
     pub(crate) base_offset: i64,
-    /// Everything below is flushed.
+    /// All records below this offset are flushed.
     pub(crate) offset: i64,
-    /// Where that offset's batch will begin, or begins.
+    /// The file position of the batch at `offset`, which may not be written yet.
     pub(crate) position: u64,
-    /// Where the batch before it begins.
+    /// The file position of the preceding batch.
     pub(crate) last_position: u64,
     pub(crate) max_timestamp: i64,
     pub(crate) offset_of_max_timestamp: i64,
@@ -42,12 +45,12 @@ pub(crate) struct RestartPoint {
     pub(crate) txn_index: IndexMark<TXN_ENTRY_BYTES>,
 }
 
-/// How far an index goes.
+/// The length and last entry of an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct IndexMark<const N: usize> {
-    /// Entries; 0 when there are none.
+    /// The number of entries.
     pub(crate) count: u32,
-    /// The last of them, or zeros.
+    /// The last entry, or zeros if there is none.
     pub(crate) last: [u8; N],
 }
 
@@ -90,23 +93,20 @@ impl RestartPoint {
     }
 }
 
-/// What a log remembers of its restart points.
+/// A log's restart point bookkeeping.
 #[derive(Debug, Default)]
 pub(crate) struct Restarts {
-    /// How many bytes had been appended when the newest was taken.
+    /// The log's `appended_bytes` when the newest restart point was taken.
     taken_at_bytes: u64,
-    /// How many have to come until the next, at least.
+    /// The minimum bytes to append before the next restart point.
     worth_bytes: u64,
-    /// Taken, and waiting for the flush that makes it true.
+    /// A restart point and its encoded snapshot, held until its data is flushed.
     waiting: Option<Box<(RestartPoint, Vec<u8>)>>,
 }
 
 impl PartitionLog {
-    /// Takes a restart point if there is much behind the newest, and writes it when everything before it is flushed,
-    /// now or at a later call. Flushes nothing.
-    ///
-    /// # Errors
-    /// The disk's; recovery then reads more.
+    /// Takes a restart point if enough data follows the newest. The point is written by this or a later call, once the
+    /// data before it is flushed. Does not flush. After an error, recovery only has more to read.
     pub(crate) fn keep_restart_point(&self) -> Result<(), StorageError> {
         if self.is_restart_point_due(&lock(&self.restarts)) {
             let writer = lock(&self.writer);
@@ -124,7 +124,8 @@ impl PartitionLog {
         if restarts.waiting.as_ref().is_none_or(|waiting| waiting.0.offset > self.flushed_offset()) {
             return Ok(());
         }
-        // Who ends the log, or its active segment, waits for this lock and finds nothing waiting, or we find it ended.
+        // Closing or rolling the log takes this lock too. Either it drops the waiting point first, or it runs after
+        // this write.
         match restarts.waiting.take() {
             Some(waiting) if !self.is_closed() => self.write_restart_point(&waiting.0, &waiting.1),
             _ => Ok(()),
@@ -147,7 +148,7 @@ impl PartitionLog {
         recovery::remove_old_snapshots(disk, self.path(), point.base_offset)
     }
 
-    /// Says where a log that was closed goes on. Who is remembered is durable; where the indexes end need not be.
+    /// Writes the snapshot for a closed log. Producer state is written durably; a restart point alone needs no fsync.
     pub(crate) fn write_last_snapshot(&self, producers: &Producers) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         let segments = self.segments();
@@ -165,22 +166,22 @@ impl PartitionLog {
 }
 
 impl Restarts {
-    /// What waits is of a segment that ends, or of a log that does.
+    /// Discards the unwritten restart point, when the segment rolls or the log closes.
     pub(crate) fn drop_waiting(&mut self) {
         self.waiting = None;
     }
 }
 
-/// An active segment of which only the rest is to be read.
+/// An active segment restored to a restart point. Only the data after that point needs a scan.
 pub(crate) struct Resumed {
     pub(crate) segment: Segment,
-    /// As they were at the restart point.
+    /// The producer state at the restart point.
     pub(crate) producers: Producers,
     pub(crate) point: RestartPoint,
 }
 
-/// Finds the newest restart point of a segment of `length` bytes that its files agree with; and the offset up to which
-/// the log was flushed by what the restart points say, whether they are of use or not.
+/// Finds the newest restart point that matches the files of a segment of `length` bytes. Also returns the highest
+/// offset that any restart point, usable or not, proves to have been flushed.
 pub(crate) fn resume(
     disk: &dyn Disk,
     dir: &Path,

@@ -1,6 +1,7 @@
-//! What leaves a log at its front: by age, by size, or because its owner deletes it.
+//! Deletion from the start of a log: by age, by size, or through DeleteRecords.
 //!
-//! The log start moves first, then segments go, oldest first, so that what is left is always a log.
+//! The log start offset moves first, and segments are then removed oldest first, so the remaining segments always form
+//! a contiguous log.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,22 +12,20 @@ use crate::log::{PartitionLog, Writer, lock};
 use crate::manifest;
 use crate::segment::Segment;
 
-/// A closed segment that may be deleted, as those see it who keep several logs within one budget.
+/// A deletable closed segment, for callers that enforce a size budget across several logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClosedSegment {
-    /// The offset at which the next one begins.
+    /// The base offset of the next segment.
     pub end_offset: i64,
-    /// Bytes of its data.
+    /// The size of the data file.
     pub size_bytes: u64,
-    /// The largest timestamp of its records, ms since 1970; when it was last written, if none has one.
+    /// The maximum record timestamp in ms since the Unix epoch, or the last write time if no record has a timestamp.
     pub newest_ms: i64,
 }
 
 impl PartitionLog {
-    /// Moves the log start forward (DeleteRecords); segments that end before it are removed. Answers the new start.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Advances the log start offset (DeleteRecords) and removes the segments below it. Returns the new log start
+    /// offset.
     pub fn advance_log_start_offset(&self, offset: i64, now_ms: i64) -> Result<i64, StorageError> {
         let mut writer = lock(&self.writer);
         self.check_open()?;
@@ -41,7 +40,7 @@ impl PartitionLog {
         Ok(start)
     }
 
-    /// How many segments have nothing at or after `start`; the active one is not among them.
+    /// Returns the number of closed segments that lie entirely below `start`.
     fn wholly_below(&self, start: i64) -> usize {
         self.segments().windows(2).take_while(|pair| pair[1].base_offset() <= start).count()
     }
@@ -56,10 +55,8 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Removes segments that retention no longer keeps; answers how many. The log start moves first.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Removes the segments that exceed the retention limits and returns their number. The log start offset moves
+    /// first.
     pub fn apply_retention(&self, now_ms: i64) -> Result<usize, StorageError> {
         let config = self.config();
         let mut writer = lock(&self.writer);
@@ -86,8 +83,8 @@ impl PartitionLog {
         Ok(doomed)
     }
 
-    /// The closed segments of a log whose `cleanup.policy` has `delete`, from its start on; none of a log that takes no
-    /// more writes.
+    /// Returns the closed, fully committed segments, oldest first. Empty if `cleanup.policy` lacks `delete` or the log
+    /// rejects writes.
     pub fn deletable_segments(&self) -> Vec<ClosedSegment> {
         if !self.config().delete || self.check_open().is_err() {
             return Vec::new();
@@ -101,10 +98,10 @@ impl PartitionLog {
         segments.windows(2).take(self.wholly_committed(&segments)).map(closed).collect()
     }
 
-    /// Removes the closed segments that end at or before `end_offset`, as retention does; answers their bytes.
+    /// Removes the closed segments that end at or before `end_offset`, as retention does. Returns their total size.
     ///
     /// # Errors
-    /// The disk's; [`StorageError::Closed`] when the log was closed or deleted.
+    /// [`StorageError::Closed`] if the log was closed or deleted, or an I/O error.
     pub fn delete_segments_below(&self, end_offset: i64) -> Result<u64, StorageError> {
         let writer = lock(&self.writer);
         self.check_open()?;
@@ -118,7 +115,7 @@ impl PartitionLog {
         Ok(segments[..doomed].iter().map(|segment| segment.size()).sum())
     }
 
-    /// How many segments have nothing that is not committed: others may not have that yet.
+    /// Returns the number of segments entirely below the high watermark. Other replicas may still need the rest.
     fn wholly_committed(&self, segments: &[Arc<Segment>]) -> usize {
         match self.high_watermark() {
             Some(high_watermark) if high_watermark < self.log_end_offset() => self.wholly_below(high_watermark),
@@ -126,7 +123,8 @@ impl PartitionLog {
         }
     }
 
-    /// The log start is durable by the first segment's name alone: whatever a checkpoint says, a log begins there.
+    /// Removes the first `count` segments. This makes the new log start offset durable without a checkpoint, because a
+    /// log never starts below its first segment's base offset.
     fn remove_first(&self, count: usize) -> Result<(), StorageError> {
         if count == 0 {
             return Ok(());
@@ -143,7 +141,7 @@ impl PartitionLog {
     }
 }
 
-/// Segments from the front whose newest record is older than `retention.ms`.
+/// Returns the number of leading segments whose newest record is older than `retention.ms`.
 fn expired(segments: &[Arc<Segment>], config: &LogConfig, now_ms: i64) -> usize {
     let Some(retention_ms) = config.retention_ms else { return 0 };
     let is_old = |segment: &&Arc<Segment>| {
@@ -152,7 +150,7 @@ fn expired(segments: &[Arc<Segment>], config: &LogConfig, now_ms: i64) -> usize 
     segments.iter().take_while(is_old).count()
 }
 
-/// Segments from the front without which the log still has `retention.bytes`.
+/// Returns how many leading segments can be deleted while the log keeps at least `retention.bytes`.
 fn over_size(segments: &[Arc<Segment>], config: &LogConfig) -> usize {
     let Some(limit) = config.retention_bytes else { return 0 };
     let mut over = segments.iter().map(|segment| segment.size()).sum::<u64>().saturating_sub(limit);

@@ -27,10 +27,10 @@ use crate::segment::file_name;
 use crate::{epochs, manifest, partition_metadata};
 use survey::{SegmentFile, Survey};
 
-/// Ends the name of the directory that receives what a partition does not keep.
+/// The suffix of the directory that receives a partition's discarded data.
 const SALVAGED_SUFFIX: &str = "-salvaged";
 
-/// What one partition keeps and loses.
+/// The salvage plan for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionPlan {
     /// The topic and the partition's index.
@@ -44,40 +44,34 @@ pub struct PartitionPlan {
     /// The highest offset that checkpoints and producer snapshots say the log reached. If it is above `end_offset`, the
     /// records in between existed and are not in this directory.
     pub claimed_offset: i64,
-    /// The bytes that leave the log.
+    /// The data that is removed from the log.
     pub set_aside: Vec<SetAside>,
-    /// Where [`apply`] has put them. `None` from [`plan`], and when there are none.
+    /// The directory to which [`apply`] moved that data. `None` from [`plan`], or if nothing was removed.
     pub set_aside_dir: Option<PathBuf>,
 }
 
-/// A file, or the end of one, that leaves a partition's log.
+/// A file, or the end of a file, that is removed from a partition's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetAside {
     /// The file's name in the partition's directory.
     pub file: String,
-    /// The position from which it leaves; 0 is the whole file.
+    /// The position at which the removed part starts; 0 means the whole file.
     pub position: u64,
-    /// How many bytes leave.
+    /// The size of the removed part.
     pub bytes: u64,
-    /// Why.
+    /// Why the data is removed.
     pub reason: String,
 }
 
 /// Reports what [`apply`] would do to each partition of `data_dir`. Reads every segment and changes nothing.
-///
-/// # Errors
-/// The disk's.
 pub fn plan(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, StorageError> {
     let checkpoints = Checkpoints::open(disk, data_dir)?;
     let plan_one = |partition| Ok(Survey::of(disk, data_dir, partition, &checkpoints)?.plan);
     partitions(disk, data_dir, &checkpoints)?.into_iter().map(plan_one).collect()
 }
 
-/// Makes every partition of `data_dir` open with its longest intact run of records, and lowers the checkpoints to match.
-/// It deletes no bytes that might be records. After an interruption it can be run again.
-///
-/// # Errors
-/// The disk's.
+/// Makes every partition of `data_dir` open with its longest intact run of records, and lowers the checkpoints to
+/// match. Never deletes bytes that might be records, and can be rerun after an interruption.
 pub fn apply(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, StorageError> {
     // The next start has to check the logs.
     remove_file(disk, &data_dir.join(CLEAN_SHUTDOWN_FILE))?;
@@ -122,8 +116,8 @@ fn partitions(
     Ok(dirs.chain(checkpoints.partitions()).collect())
 }
 
-/// Removes what recovery rebuilds from the segments. A snapshot has a checksum and is true of its offset, so it stays if the
-/// log reaches that.
+/// Removes the files that recovery rebuilds from the segments. A snapshot has a checksum and is valid for its offset,
+/// so it is kept if the log reaches that offset.
 fn remove_derived_files(disk: &dyn Disk, dir: &Path, survey: &Survey) -> Result<(), StorageError> {
     manifest::remove(disk, dir)?;
     for name in &survey.names {
@@ -136,7 +130,8 @@ fn remove_derived_files(disk: &dyn Disk, dir: &Path, survey: &Survey) -> Result<
     Ok(())
 }
 
-/// Puts what the plan sets aside into a new directory, durably, and returns that. File ends are copied; [`keep`] cuts them.
+/// Durably moves the data that the plan sets aside into a new directory, and returns its path. File ends are copied
+/// here and truncated by [`keep`].
 fn move_aside(
     disk: &dyn Disk,
     data_dir: &Path,
@@ -164,7 +159,7 @@ fn move_aside(
     Ok(Some(aside))
 }
 
-/// Ends a segment after its intact batches and makes it durable under its proper name.
+/// Truncates a segment after its intact batches and makes it durable under its proper name.
 fn keep(disk: &dyn Disk, dir: &Path, segment: &SegmentFile) -> Result<(), StorageError> {
     let (path, proper) = (dir.join(&segment.name), dir.join(file_name(segment.base_offset, ".log")));
     let file = disk.open(&path, false).map_err(StorageError::io("open", &path))?;

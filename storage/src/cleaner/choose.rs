@@ -1,4 +1,4 @@
-//! Which part of a log is to be compacted, and whether now.
+//! Decides whether a log is due for compaction, and which offset range to compact.
 
 use std::ops::Range;
 
@@ -6,16 +6,16 @@ use crate::config::LogConfig;
 use crate::log::PartitionLog;
 use crate::segment::Segment;
 
-/// What compaction would find to do in a log.
+/// The compaction backlog of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Cleanable {
-    /// The share of the log that was not compacted yet, in millionths.
+    /// The dirty ratio, in parts per million.
     pub dirty_ppm: u32,
 }
 
 impl PartitionLog {
-    /// What there is to compact, if the log is compacted at all and `min.cleanable.dirty.ratio` or
-    /// `max.compaction.lag.ms` says that it is time.
+    /// Returns the backlog if the log is compacted and is due according to `min.cleanable.dirty.ratio` or
+    /// `max.compaction.lag.ms`.
     pub fn cleanable(&self, now_ms: i64) -> Option<Cleanable> {
         let config = self.config();
         if self.check_open().is_err() {
@@ -40,18 +40,21 @@ impl PartitionLog {
         (is_overdue || dirty_ppm > config.min_cleanable_dirty_ppm).then_some(Cleanable { dirty_ppm })
     }
 
-    /// Whether a segment has records that `max.compaction.lag.ms` does not let lie any longer.
+    /// Whether a segment's first record is older than `max.compaction.lag.ms`.
     fn is_overdue(&self, segment: &Segment, config: &LogConfig, now_ms: i64) -> bool {
         let Some(lag_ms) = config.max_compaction_lag_ms else { return false };
-        // A segment that cannot be read is found out when it is compacted.
+        // Compaction itself reports an unreadable segment.
         let first = segment.first_timestamp(&*self.shared.disk).unwrap_or(-1);
         first >= 0 && u64::try_from(now_ms.saturating_sub(first)).is_ok_and(|age| age > lag_ms)
     }
 
-    /// The offsets that were not compacted yet and may be. The active segment is not among them, nor anything from the
-    /// first transaction on that is open, from the first segment on that has a record younger than
-    /// `min.compaction.lag.ms`, or from the high watermark on: what is not committed may go again, and must not have
-    /// taken the place of what is.
+    /// Returns the dirty offsets that may be compacted now. The range ends at the earliest of:
+    ///
+    /// - the active segment;
+    /// - the first open transaction;
+    /// - the first segment with a record younger than `min.compaction.lag.ms`;
+    /// - the high watermark, because an uncommitted record can be truncated and so must not supersede a committed
+    ///   record.
     pub(super) fn dirty_range(&self, now_ms: i64) -> Option<Range<i64>> {
         let config = self.config();
         if !config.compact {

@@ -1,13 +1,13 @@
-//! Compaction: of each key the last record stays, and offsets never change.
+//! Log compaction: keeps the latest record of each key and never changes offsets.
 //!
-//! A pass reads the dirty part of a log, which was not compacted yet, into a map from keys to their last offsets
-//! (`offset_map.rs`), rewrites all closed segments up to where the map reaches without the records that the map knows
-//! later ones of (`rewrite.rs`), and puts the new segments in the place of the old (`swap.rs`). The active segment is
-//! never touched, and neither is a log's end.
+//! A pass reads the dirty (not yet compacted) part of a log into a map from key to latest offset (`offset_map.rs`). It
+//! then rewrites all closed segments up to the end of the map without superseded records (`rewrite.rs`), and swaps the
+//! new segments in (`swap.rs`). The active segment and the log end offset never change.
 //!
-//! A tombstone goes in two steps (KIP-534): the first pass that meets it writes into its batch when it may go, and a
-//! pass after that drops it. So a reader that is not further behind than `delete.retention.ms` learns of every deletion.
-//! Markers of transactions go the same way (`transactions.rs`); nothing from the first open transaction on is touched.
+//! Tombstones are removed in two steps (KIP-534): the first pass writes a delete horizon into the batch, and a pass
+//! after that time drops the tombstone. A consumer that lags by less than `delete.retention.ms` therefore sees every
+//! deletion. Transaction markers are removed the same way (`transactions.rs`). Nothing at or after the first open
+//! transaction is modified.
 
 mod choose;
 mod offset_map;
@@ -31,44 +31,43 @@ use offset_map::OffsetMap;
 use rewrite::{Rewrite, Rewritten};
 use transactions::Transactions;
 
-/// What a new segment's name ends in until it is whole and durable.
+/// The suffix of a new segment until it is complete and durable.
 const CLEANED_SUFFIX: &str = ".cleaned";
-/// What its name ends in until it has the place of the old ones.
+/// The suffix of a complete new segment until it has replaced the old segments.
 const SWAP_SUFFIX: &str = ".swap";
 
-/// Bounds what compaction costs the disk, and ends it early.
+/// Throttles compaction I/O and can cancel a pass.
 pub trait Pace {
-    /// Called after `bytes` were read or written; waits as long as a rate asks for, and no longer than `is_cancelled` is
-    /// false. Answers whether to go on.
+    /// Called after `bytes` were read or written. Blocks as the rate limit requires, or until `is_cancelled` returns
+    /// true. Returns whether the pass should continue.
     fn spend(&self, bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool;
 }
 
-/// What a pass did.
+/// The result of a compaction pass.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Compacted {
-    /// Everything below is compacted now.
+    /// All offsets below this one are now compacted.
     pub end_offset: i64,
     /// Keys in the map.
     pub keys: usize,
     /// Bytes of the segments that were rewritten.
     pub before_bytes: u64,
-    /// Bytes of the segments in their place.
+    /// Bytes of the replacement segments.
     pub after_bytes: u64,
 }
 
-/// What a log knows of its compaction.
+/// A log's compaction state.
 #[derive(Debug)]
 pub(crate) struct CleanerState {
-    /// One pass at a time; whoever closes the log waits for it.
+    /// Held for the duration of a pass. Closing the log waits for this lock.
     running: Mutex<()>,
-    /// Everything below is compacted.
+    /// All offsets below this one are compacted.
     pub(crate) cleaned_offset: AtomicI64,
-    /// How many wait for the pass to end.
+    /// The number of threads that are waiting to abort the pass.
     halting: AtomicU32,
 }
 
 impl CleanerState {
-    /// Of a log that was just opened.
     pub(crate) fn new(cleaned_offset: i64) -> CleanerState {
         CleanerState {
             running: Mutex::new(()),
@@ -77,12 +76,12 @@ impl CleanerState {
         }
     }
 
-    /// Waits for a pass that is under way.
+    /// Waits for a running pass to finish.
     pub(crate) fn wait(&self) -> MutexGuard<'_, ()> {
         lock(&self.running)
     }
 
-    /// Ends a pass that is under way, and keeps others from beginning.
+    /// Aborts a running pass. No new pass starts while the guard is held.
     pub(crate) fn halt(&self) -> MutexGuard<'_, ()> {
         self.halting.fetch_add(1, Ordering::AcqRel);
         let halted = self.wait();
@@ -95,14 +94,14 @@ impl CleanerState {
     }
 }
 
-/// Tells a pass to stop.
+/// Throttles a pass and detects when it must abort.
 struct Brake<'a> {
     log: &'a PartitionLog,
     pace: &'a dyn Pace,
 }
 
 impl Brake<'_> {
-    /// Spends bytes; false when the pass is to end.
+    /// Accounts for `bytes` of I/O. Returns false if the pass must abort.
     fn spend(&self, bytes: u64) -> bool {
         let is_over = || self.log.is_closed() || self.log.cleaner.is_halting();
         !is_over() && self.pace.spend(bytes, &is_over) && !is_over()
@@ -110,23 +109,26 @@ impl Brake<'_> {
 }
 
 impl PartitionLog {
-    /// The offset below which it is compacted.
+    /// Returns the offset below which the log is compacted.
     pub fn cleaned_offset(&self) -> i64 {
         self.cleaner.cleaned_offset.load(Ordering::Acquire)
     }
 
-    /// Compacts the log once, with a map of at most `map_bytes`. Nothing if there is nothing to do, if the log is closed
-    /// meanwhile, or if `pace` ends it; what was done until then stays. Blocks on the disk.
+    /// Runs one compaction pass with an offset map of at most `map_bytes`. Blocks on disk I/O.
+    ///
+    /// Returns `None` if there is nothing to compact, the log is closed meanwhile, or `pace` cancels the pass.
+    /// Segments that were already replaced stay replaced.
     ///
     /// # Errors
-    /// The disk's; [`StorageError::Corrupt`] when a segment is damaged. Unless the log is poisoned it is as it was.
+    /// An I/O error, or [`StorageError::Corrupt`] if a segment is damaged. The log remains intact unless it is
+    /// poisoned.
     pub fn compact(&self, now_ms: i64, map_bytes: usize, pace: &dyn Pace) -> Result<Option<Compacted>, StorageError> {
         let _running = self.cleaner.wait();
         if self.check_open().is_err() {
             return Ok(None);
         }
         match self.compact_pass(now_ms, map_bytes, &Brake { log: self, pace }) {
-            // Its files went away under the pass.
+            // The log's files were removed during the pass.
             Err(_) if self.is_closed() => Ok(None),
             other => other,
         }
@@ -156,14 +158,14 @@ impl PartitionLog {
         while from < count {
             if self.is_gone(&segments[from]) {
                 from += 1;
-                // Of what stood before, nothing is left.
+                // All earlier segments are deleted too, so their transaction state is obsolete.
                 transactions = Transactions::default();
                 continue;
             }
             let length = rewrite.group_length(&segments[from..=count]);
             match self.compact_group(&rewrite, &segments[from..=from + length], &mut transactions, &mut done) {
                 Ok(true) => from += length,
-                // Deleted under the rewriting; the rest of the log goes on.
+                // Retention deleted the segment during the rewrite; continue with the remaining segments.
                 _ if self.check_open().is_ok() && self.is_gone(&segments[from]) => {}
                 Ok(false) => return Ok(None),
                 Err(error) => return Err(error),
@@ -175,14 +177,13 @@ impl PartitionLog {
         Ok(Some(done))
     }
 
-    /// Whether retention has taken a segment since the pass began. What compaction itself replaces, it does not come back
-    /// to.
+    /// Whether retention has deleted a segment since the pass began. A pass never revisits segments that it replaced
+    /// itself.
     fn is_gone(&self, segment: &Segment) -> bool {
         self.segments().first().is_none_or(|first| first.base_offset() > segment.base_offset())
     }
 
-    /// Puts one new segment in the place of several, which are all of `segments` but the last; false when the pass is to
-    /// end.
+    /// Replaces all of `segments` except the last with one new segment. Returns false if the pass must abort.
     fn compact_group(
         &self,
         rewrite: &Rewrite<'_>,

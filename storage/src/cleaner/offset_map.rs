@@ -1,8 +1,8 @@
-//! The last offset of each key in the dirty part of a log, in bounded memory.
+//! A bounded map from key to latest offset, for the dirty part of a log.
 //!
-//! Keys are known by a hash of 16 bytes under a secret of the pass (see `siphash.rs`), so an entry costs 24 bytes
-//! whatever its key is. The table doubles as long as the next one fits beside it; then the map is full, and a pass covers
-//! what it has.
+//! Keys are stored as 16-byte hashes keyed with a per-pass secret (see `siphash.rs`), so an entry takes 24 bytes
+//! regardless of key size. The table grows while the old and new tables together fit within the limit. Once the map is
+//! full, the pass covers only the offsets read so far.
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
@@ -23,10 +23,10 @@ use std::sync::Arc;
 
 const SLOT_BYTES: usize = 24;
 const FIRST_SLOTS: usize = 1024;
-/// Of ten slots as many are used: beyond that, chains of neighbours grow long.
+/// The maximum load factor, in tenths. Probe sequences grow long above it.
 const USED_OF_TEN: usize = 8;
 
-/// A slot: hash and offset; an offset of [`FREE`] is none.
+/// A key hash and its offset. The offset [`FREE`] marks an empty slot.
 type Slot = ([u64; 2], i64);
 const FREE: i64 = -1;
 
@@ -39,14 +39,15 @@ pub(super) struct OffsetMap {
 }
 
 impl OffsetMap {
-    /// An empty map that will take at most `limit_bytes`, but some keys in any case.
+    /// Creates an empty map that grows to at most `limit_bytes`. The initial table is allocated regardless of the
+    /// limit.
     pub(super) fn new(limit_bytes: usize) -> OffsetMap {
         let random = RandomState::new();
         let secret = Secret(random.hash_one(0), random.hash_one(1));
         OffsetMap { secret, slots: vec![([0; 2], FREE); FIRST_SLOTS], used: 0, limit_bytes }
     }
 
-    /// How many keys it has.
+    /// Returns the number of keys.
     pub(super) fn len(&self) -> usize {
         self.used
     }
@@ -57,7 +58,7 @@ impl OffsetMap {
         (offset != FREE).then_some(offset)
     }
 
-    /// Notes that a key stands at `offset`, which is behind all that were noted; false when there is no room.
+    /// Records a key's latest offset. Offsets must be inserted in increasing order. Returns false if the map is full.
     pub(super) fn put(&mut self, key: &[u8], offset: i64) -> bool {
         let hash = self.hash(key);
         let mut place = self.place(&self.slots, hash);
@@ -79,9 +80,9 @@ impl OffsetMap {
         [hash as u64, (hash >> 64) as u64]
     }
 
-    /// Where a hash stands, or would.
+    /// Returns the index of the slot that holds `hash`, or of the free slot for it.
     fn place(&self, slots: &[Slot], hash: [u64; 2]) -> usize {
-        // Some slots are always free.
+        // The loop terminates because some slots are always free.
         let mut place = ((u128::from(hash[0]) * slots.len() as u128) >> 64) as usize;
         while slots[place].1 != FREE && slots[place].0 != hash {
             place = if place + 1 == slots.len() { 0 } else { place + 1 };
@@ -90,7 +91,7 @@ impl OffsetMap {
     }
 
     fn grow(&mut self) -> bool {
-        // While it grows both are there, and a little more is not worth the work.
+        // Both tables exist during the rehash. Growth by less than a quarter is not worth the cost.
         let room = (self.limit_bytes / SLOT_BYTES).saturating_sub(self.slots.len());
         let count = room.min(self.slots.len() * 2);
         if count < self.slots.len() / 4 * 5 {
@@ -107,8 +108,8 @@ impl OffsetMap {
 }
 
 impl PartitionLog {
-    /// Reads dirty segments into the map until it is full; answers up to where it reaches, or `None` when the pass is to
-    /// end. The last of `segments` only says where the one before ends.
+    /// Reads dirty segments into the map until it is full. Returns the end of the covered range, or `None` if the pass
+    /// must abort. The last of `segments` only supplies the end offset of its predecessor.
     pub(super) fn build_map(
         &self,
         map: &mut OffsetMap,
@@ -125,7 +126,7 @@ impl PartitionLog {
                 .and_then(|()| segment.position_before(disk, range.start))
                 .and_then(|from| Ok((segment.file(disk)?, from)));
             let (file, from) = match opened {
-                // Retention was faster.
+                // Retention has deleted the segment.
                 Err(_) if self.is_gone(segment) => continue,
                 opened => opened?,
             };
@@ -159,13 +160,13 @@ impl PartitionLog {
 
 enum Stop {
     Cancelled,
-    /// From this offset on there was no room, or nothing may be compacted.
+    /// The map is full, or the cleanable range ends, at this offset.
     Full(i64),
     /// Skipping a valid batch could later remove its tombstones without the records that they delete.
     Failed(StorageError),
 }
 
-/// Whether a batch has no key that counts.
+/// Whether a batch's keys must be ignored, as for control batches and aborted transactions.
 fn is_void(transactions: &mut Transactions, batch: &Batch<'_>) -> bool {
     if batch.is_control() {
         transactions.end(batch);

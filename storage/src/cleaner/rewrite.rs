@@ -1,4 +1,4 @@
-//! Writing segments anew without the records that later ones replace.
+//! Rewrites segments without their superseded records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,38 +19,38 @@ use crate::scan::scan;
 use crate::segment::{Extent, Segment};
 use crate::spill::{DecompressError, decompress};
 
-/// Segments that become one at a time: while they are replaced, their files are held open.
+/// The maximum number of segments merged into one. Their files are held open during the swap.
 const GROUP_MAX_SEGMENTS: usize = 64;
-/// Bytes gathered before they are written.
+/// The size of the write buffer.
 const WRITE_BYTES: usize = 256 << 10;
 /// A batch with more uncompressed bytes is compressed as a stream, which takes two passes.
 const BUFFERED_MAX_BYTES: usize = 1 << 20;
 
-/// What a pass knows while it rewrites.
+/// The context for the rewrite phase of a pass.
 pub(super) struct Rewrite<'a> {
     pub(super) log: &'a PartitionLog,
     pub(super) config: Arc<LogConfig>,
     pub(super) map: &'a OffsetMap,
-    /// The map knows nothing of what stands from here on.
+    /// The exclusive end of the offsets that the map covers.
     pub(super) end: i64,
     pub(super) now_ms: i64,
-    /// Which batch of each live producer must not go.
+    /// The last batch of each active producer, which must be retained.
     pub(super) producers: BTreeMap<i64, LastRecord>,
     pub(super) brake: &'a Brake<'a>,
 }
 
-/// How a rewriting ended.
+/// The outcome of a rewrite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rewritten {
-    /// The new segment has every byte that the old ones have.
+    /// The new segment is byte-identical to the old segments.
     Same,
-    /// Something is gone, or noted down.
+    /// Records were removed, or a delete horizon was set.
     Smaller,
-    /// The pass is to end, and the new segment is not whole.
+    /// The pass was aborted, and the new segment is incomplete.
     Interrupted,
 }
 
-/// What becomes of a batch.
+/// What to do with a batch.
 enum Verdict {
     Keep,
     Drop,
@@ -58,7 +58,8 @@ enum Verdict {
 }
 
 impl Rewrite<'_> {
-    /// How many of the first of `segments` fit into one; the last of `segments` only says where the one before ends.
+    /// Returns how many leading `segments` fit into one segment. The last of `segments` only supplies the end offset
+    /// of its predecessor.
     pub(super) fn group_length(&self, segments: &[Arc<Segment>]) -> usize {
         let limit_bytes = self.config.segment_bytes.min(i32::MAX as u64);
         let (mut bytes, mut index_bytes) = (0, 0);
@@ -72,8 +73,8 @@ impl Rewrite<'_> {
         segments.windows(2).take(GROUP_MAX_SEGMENTS).take_while(fits).count().max(1)
     }
 
-    /// Writes a new segment from a group, whole and durable, beside the log. The last of `segments` only says where the
-    /// group ends.
+    /// Rewrites a group into a new, durable segment that is not part of the log yet. The last of `segments` only
+    /// supplies the group's end offset.
     pub(super) fn run(
         &self,
         segments: &[Arc<Segment>],
@@ -186,7 +187,7 @@ impl Rewrite<'_> {
     }
 
     fn judge_marker(&self, batch: &Batch<'_>, marker: Marker) -> Result<Verdict, DecompressError> {
-        // Without it, a producer that has written nothing since would not be fenced any more.
+        // Keep a producer's last marker: without it, an idle producer's old epoch would no longer be fenced.
         let last = LastRecord::Marker(batch.producer_epoch());
         let is_last = self.producers.get(&batch.producer_id()) == Some(&last);
         if batch.last_offset() >= self.end || marker != Marker::Unneeded || is_last {
@@ -207,7 +208,8 @@ impl Rewrite<'_> {
         if batch.base_offset() >= self.end {
             return Ok(Verdict::Keep);
         }
-        // Without it, a producer that goes on after a restart would be told that its sequence is wrong.
+        // Keep a producer's last batch: without it, the producer would get an out-of-order sequence error after a
+        // broker restart.
         let last = LastRecord::Data(batch.last_offset());
         let is_last = batch.has_producer_id() && self.producers.get(&batch.producer_id()) == Some(&last);
         if batch.record_count() == 0 {
@@ -228,7 +230,7 @@ impl Rewrite<'_> {
                 tombstones |= record.value.is_none();
             }
         }
-        // One that reaches behind the map is not judged as a whole yet.
+        // A batch that extends past the end of the map does not get a delete horizon yet.
         let marks = tombstones && !batch.has_delete_horizon() && batch.last_offset() < self.end;
         if kept == 0 && !is_last {
             return Ok(Verdict::Drop);
@@ -243,12 +245,12 @@ impl Rewrite<'_> {
         decompress(batch, self.log.shared.limits.decompress_bytes, self.log.path())
     }
 
-    /// Whether a record is the last of its key, as far as the map knows.
+    /// Whether to retain a record: it is the latest for its key according to the map, and not an expired tombstone.
     fn stays(&self, record: &Record<'_>, tombstones_go: bool) -> bool {
         if record.offset >= self.end {
             return true;
         }
-        // Without a key there is nothing to keep it by; such records are from before the topic was compacted.
+        // Records without a key predate compaction of the topic and are dropped.
         let Some(key) = record.key else { return false };
         let is_last = self.map.get(key).is_none_or(|last| last <= record.offset);
         is_last && !(tombstones_go && record.value.is_none())
@@ -271,14 +273,14 @@ impl Rewrite<'_> {
         copy(records, builder, |record| self.stays(record, tombstones_go))
     }
 
-    /// When what a pass meets for the first time may go.
+    /// Returns the delete horizon for tombstones and markers that this pass sees for the first time.
     fn delete_horizon_ms(&self) -> i64 {
         let retention_ms = i64::try_from(self.config.delete_retention_ms).unwrap_or(i64::MAX);
         self.now_ms.saturating_add(retention_ms)
     }
 }
 
-/// Builds a batch from the records that stay.
+/// Builds a batch from the retained records.
 fn copy(
     records: &RecordSet<'_>,
     mut builder: BatchBuilder,
@@ -298,7 +300,7 @@ fn copy(
     Ok(builder.build())
 }
 
-/// Gathers batches for a segment that nobody reads yet.
+/// A buffered writer for a segment that has no readers yet.
 struct Output<'a> {
     to: &'a Segment,
     disk: &'a dyn Disk,
@@ -310,7 +312,7 @@ struct Output<'a> {
 impl Output<'_> {
     fn push(&mut self, batch: &[u8], extent: Extent) -> Result<(), StorageError> {
         let position = self.written + self.buffer.len() as u64;
-        // Compressed anew a batch may have grown; so far that a segment of them is too large has no cause but damage.
+        // Recompression can grow a batch, but only corrupt data can overflow the segment.
         if position + batch.len() as u64 > i32::MAX as u64 || !self.to.can_hold(extent.last_offset) {
             let reason = "its batches exceed the segment size after recompression".to_owned();
             return Err(StorageError::Corrupt { path: self.to.path().to_owned(), position, reason });
@@ -328,7 +330,7 @@ impl Output<'_> {
         Ok(())
     }
 
-    /// Makes all of it durable.
+    /// Writes the remaining bytes and fsyncs the segment.
     fn finish(mut self) -> Result<(), StorageError> {
         self.write()?;
         self.to.seal(self.disk)?;

@@ -1,16 +1,15 @@
-//! SipHash-2-4 with 128 bits (Aumasson and Bernstein): a keyed hash.
+//! SipHash-2-4 with 128-bit output (Aumasson and Bernstein), a keyed hash.
 //!
-//! The offset map takes equal hashes for equal keys, so two keys with one hash would lose a record. Nobody who does not
-//! know the secret of the pass can look for such keys, and by chance a billion of them have one with a probability of
+//! The offset map treats equal hashes as equal keys, so a collision would lose a record. An attacker cannot construct
+//! collisions without the per-pass secret, and the probability of an accidental collision among a billion keys is
 //! 2^-69.
 
 use siphasher::sip128::SipHasher24;
 
-/// Two words that nobody outside knows.
+/// The 128-bit hash key.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Secret(pub(super) u64, pub(super) u64);
 
-/// The hash of `bytes`.
 pub(super) fn hash(secret: Secret, bytes: &[u8]) -> u128 {
     SipHasher24::new_with_keys(secret.0, secret.1).hash(bytes).as_u128()
 }
@@ -21,7 +20,7 @@ mod tests {
 
     #[test]
     fn it_is_the_published_function() {
-        // The first vectors that its authors publish: the key 00 01 .. 0f, inputs of 0, 1, 2.. ascending bytes.
+        // The authors' first test vectors: key 00 01 .. 0f, and inputs of 0, 1, 2, ... ascending bytes.
         let secret = Secret(0x0706_0504_0302_0100, 0x0f0e_0d0c_0b0a_0908);
         let input: Vec<u8> = (0..64).collect();
         let hex = |length: usize| {

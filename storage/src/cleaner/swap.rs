@@ -1,10 +1,12 @@
-//! Putting a rewritten segment in the place of others, so that a crash at any point leaves the one or the others.
+//! Crash-safe replacement of segments by their compacted version: a crash leaves either the old data or the new.
 //!
-//! The protocol is Apache Kafka's, so that either of us finishes what the other began. A new segment is `.cleaned` until
-//! it is whole and durable; renaming its data to `.swap` decides that it counts. Then the old segments go, oldest first,
-//! and it takes its own name. At start `.cleaned` files are removed, and of each `.swap` file the rest of the way is
-//! gone. Of segments whose records are all gone the new one's end tells nothing, so a crash may leave the last of them:
-//! they are what they were, and are compacted again.
+//! The protocol is Apache Kafka's, so each broker can finish a swap that the other started. A new segment has the
+//! suffix `.cleaned` until it is complete and durable. Renaming its data file to `.swap` is the commit point. The old
+//! segments are then removed, oldest first, and the new segment gets its final name.
+//!
+//! At startup, `.cleaned` files are removed and each `.swap` file's swap is completed. The new segment's end offset
+//! does not cover trailing old segments whose records were all removed, so those can survive a crash. They are
+//! unchanged and get compacted again.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,8 +23,8 @@ use crate::scan::scan;
 use crate::segment::{Segment, file_name};
 
 impl PartitionLog {
-    /// Replaces segments by one that has their place; false when they are not in the log any more, or it is closed.
-    /// Readers that hold the old ones read on in them.
+    /// Replaces `old` with `new`. Returns false if `old` is no longer in the log or the log is closed. Readers that
+    /// hold an old segment can keep reading it.
     pub(super) fn replace_segments(&self, old: &[Arc<Segment>], mut new: Segment) -> Result<bool, StorageError> {
         let _writer = lock(&self.writer);
         let disk = &*self.shared.disk;
@@ -34,7 +36,8 @@ impl PartitionLog {
         let prepared = old.iter().try_for_each(|segment| segment.pin(disk)).and_then(|()| {
             manifest::remove(disk, &self.dir)?;
             new.rename_indexes(disk, SWAP_SUFFIX)?;
-            // Whether a rename that failed came about after all is not known, so this is the last step that may fail.
+            // This is the last step whose failure can be rolled back: a failed rename of the data file may still have
+            // taken effect.
             disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))
         });
         if let Err(error) = prepared {
@@ -42,7 +45,7 @@ impl PartitionLog {
             new.discard_after_failure(disk);
             return Err(error);
         }
-        // From here on the disk says something else than memory until it is done.
+        // Until the swap completes, the disk and memory disagree, so a failure poisons the log.
         self.take_place(old, &mut new).inspect_err(|_| self.poison())?;
         let end = segments[at + old.len()].base_offset();
         let mut replaced = segments[..at].to_vec();
@@ -78,7 +81,7 @@ impl PartitionLog {
     }
 }
 
-/// Where `old` stand in the log, if they still do, and not at its end.
+/// Returns the index of `old` in `segments`, if all of `old` is still there and excludes the active segment.
 fn place_of(old: &[Arc<Segment>], segments: &[Arc<Segment>]) -> Option<usize> {
     let first = old.first()?;
     let at = segments.iter().position(|segment| Arc::ptr_eq(segment, first))?;
@@ -87,7 +90,7 @@ fn place_of(old: &[Arc<Segment>], segments: &[Arc<Segment>]) -> Option<usize> {
     (same && at + old.len() < segments.len()).then_some(at)
 }
 
-/// Goes the rest of the way with segments that a crash left as `.swap`; answers the names in the directory then.
+/// Completes the swaps that a crash left as `.swap` files. Returns the resulting directory listing.
 pub(crate) fn finish_interrupted(
     disk: &dyn Disk,
     dir: &Path,
@@ -103,7 +106,8 @@ pub(crate) fn finish_interrupted(
     if swaps.is_empty() {
         return Ok(names);
     }
-    // Kafka splits a segment into several, and renames the last first: what still is `.cleaned` takes those with it.
+    // When Kafka splits a segment, it renames the last part first. A remaining `.cleaned` file therefore invalidates
+    // the `.swap` files at or after its offset.
     let undecided = of_suffix(&format!(".log{CLEANED_SUFFIX}")).first().copied().unwrap_or(i64::MAX);
     let sync_dir = || disk.sync_dir(dir).map_err(StorageError::io("flush", dir));
     for base in swaps.iter().copied().filter(|base| *base >= undecided) {
@@ -119,11 +123,11 @@ pub(crate) fn finish_interrupted(
                 remove_file(disk, &dir.join(file_name(replaced, suffix)))?;
             }
         }
-        // Whose the indexes are is not known: they are built again.
+        // The indexes could belong to the old or the new segment, so they are rebuilt.
         for suffix in [".index", ".timeindex", ".txnindex"] {
             remove_file(disk, &dir.join(file_name(base, suffix)))?;
         }
-        // What is not durably gone must not stand beside the new data.
+        // The removals must be durable before the new data file gets its final name.
         sync_dir()?;
         let live = dir.join(file_name(base, ".log"));
         disk.rename(&dir.join(file_name(base, ".log.swap")), &live).map_err(StorageError::io("rename", &live))?;
@@ -132,7 +136,8 @@ pub(crate) fn finish_interrupted(
     disk.list(dir).map_err(StorageError::io("list", dir))
 }
 
-/// The offset behind the last batch of a segment that waits for its place. It was durable before it got its name.
+/// Returns the offset after the last batch of a `.swap` segment. The file was durable before it was renamed, so an
+/// invalid batch is corruption.
 fn end_of(disk: &dyn Disk, dir: &Path, base: i64, now_ms: i64) -> Result<i64, StorageError> {
     let path = dir.join(file_name(base, ".log.swap"));
     let file: Arc<dyn DiskFile> = disk.open(&path, false).map_err(StorageError::io("open", &path))?;

@@ -1,8 +1,8 @@
-//! Which transactional batches and markers compaction may drop.
+//! Decides which transactional batches and markers compaction may drop.
 //!
-//! The records of an aborted transaction are void and go at once. A marker stays until the records of its transaction are
-//! gone, because it says what they are, and then as long as a tombstone does: a reader that has seen such records must
-//! meet it.
+//! Records of an aborted transaction are dropped immediately. A marker determines the outcome of its transaction's
+//! records, so it is kept until they are all gone. It is then kept as long as a tombstone, because a consumer that has
+//! read those records must still see the marker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,37 +12,39 @@ use crate::error::StorageError;
 use crate::log::PartitionLog;
 use crate::txn_index::AbortedTxn;
 
-/// What is known of transactions at one place of a log that is read from its start, or from where only whole
-/// transactions are of interest.
+/// Transaction state at the current position of a sequential scan. The scan starts at the beginning of the log, or at
+/// a point where only complete transactions matter.
 #[derive(Debug, Default)]
 pub(super) struct Transactions {
-    /// Aborted ones that begin further on, by first offset.
+    /// Aborted transactions that start after the current position, by first offset.
     ahead: BTreeMap<i64, AbortedTxn>,
-    /// Aborted ones that are open here, by producer, and whether a batch of them was met.
+    /// Aborted transactions that span the current position, by producer ID, and whether the scan has seen one of their
+    /// batches.
     aborted: BTreeMap<i64, (AbortedTxn, bool)>,
-    /// Producers of which a batch was met that is not void.
+    /// Producers for which the scan has seen a batch that is not aborted.
     met: BTreeSet<i64>,
 }
 
-/// What becomes of a marker.
+/// Whether a transaction marker must be kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Marker {
-    /// Batches of its transaction are there; if it was aborted, the index must say so.
+    /// Batches of the transaction remain. An aborted transaction also needs its transaction index entry.
     Needed(Option<AbortedTxn>),
-    /// It may go in time.
+    /// The marker can be dropped after its delete horizon.
     Unneeded,
 }
 
 impl Transactions {
-    /// Learns of the aborted transactions that have a part in what is read next, from one offset to another. Of one that ended
-    /// before, the marker would not be met, and whatever its producer writes later would be taken for void.
+    /// Loads the aborted transactions that overlap `from..end`, the range to be scanned next. A transaction that ended
+    /// earlier must not be loaded: the scan would never see its marker, and would treat the producer's later batches
+    /// as aborted.
     pub(super) fn enter(&mut self, log: &PartitionLog, from: i64, end: i64) -> Result<(), StorageError> {
         let found = log.aborted_between(from, end)?;
         self.ahead.extend(found.into_iter().map(|txn| (txn.first_offset, txn)));
         Ok(())
     }
 
-    /// Takes the next batch, which is no marker; answers whether its records are void.
+    /// Processes the next data batch. Returns whether its records are aborted.
     pub(super) fn is_void(&mut self, batch: &Batch<'_>) -> bool {
         self.begin_up_to(batch.last_offset());
         if !batch.is_transactional() {
@@ -60,7 +62,7 @@ impl Transactions {
         }
     }
 
-    /// Takes the next control batch.
+    /// Processes the next control batch.
     pub(super) fn end(&mut self, batch: &Batch<'_>) -> Marker {
         self.begin_up_to(batch.last_offset());
         match batch.end_txn_marker() {
@@ -75,7 +77,7 @@ impl Transactions {
                 Some((txn, true)) => Marker::Needed(Some(txn)),
                 _ => Marker::Unneeded,
             },
-            // Emptied by Kafka's compaction, of which only the producer's epoch is left.
+            // Kafka's cleaner emptied this marker and kept the batch only for the producer epoch.
             None if batch.record_count() == 0 => Marker::Unneeded,
             None => Marker::Needed(None),
         }
@@ -84,7 +86,7 @@ impl Transactions {
     fn begin_up_to(&mut self, offset: i64) {
         while let Some(entry) = self.ahead.first_entry().filter(|entry| *entry.key() <= offset) {
             let txn = entry.remove();
-            // One that goes over several segments is learnt of in each.
+            // A transaction that spans several segments is loaded once per segment.
             self.aborted.entry(txn.producer_id).or_insert((txn, false));
         }
     }

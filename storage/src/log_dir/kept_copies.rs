@@ -1,5 +1,5 @@
-//! Records that a replica keeps beside its log: a damaged log that it fetches again, and committed records that an unclean
-//! election made it truncate.
+//! Copies that a replica keeps outside its log: a damaged log that is being fetched again, and committed records that
+//! were truncated after an unclean leader election.
 
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
@@ -22,7 +22,7 @@ const TRUNCATED_SUFFIX: &str = "-truncated";
 const COPIES_MAX: usize = 2;
 /// Salvaging stops after this many bytes, enough to pass the leader's next index entry.
 const SALVAGE_BYTES: usize = 64 << 10;
-/// How much is copied at a time.
+/// The size of the copy buffer.
 const COPY_BYTES: usize = 1 << 20;
 
 /// A damaged log that was set aside.
@@ -34,7 +34,8 @@ pub struct DamagedCopy {
     pub path: PathBuf,
 }
 
-/// The directories in `root` with this suffix, and the partition in each name; a partition's oldest comes first.
+/// Lists the directories in `root` with this suffix, with the partition parsed from each name. Each partition's oldest
+/// copy comes first.
 fn list_copies(disk: &dyn Disk, root: &Path, suffix: &str) -> Result<Vec<DamagedCopy>, StorageError> {
     let mut names = disk.list(root).map_err(StorageError::io("list", root))?;
     names.retain(|(name, is_dir)| *is_dir && is_aside_name(name, suffix));
@@ -52,13 +53,13 @@ fn copies_of(
     partition: &TopicPartition,
     suffix: &str,
 ) -> Result<Vec<PathBuf>, StorageError> {
-    // The name of a copy may have a shortened topic.
+    // The topic name in a copy's directory name may be shortened.
     let shortened = aside_name(partition, suffix).rsplit_once('.').and_then(|(name, _)| parse_dir_name(name));
     let copies = list_copies(disk, root, suffix)?.into_iter();
     Ok(copies.filter(|copy| Some(&copy.partition) == shortened.as_ref()).map(|copy| copy.path).collect())
 }
 
-/// Makes room for one more copy.
+/// Removes the oldest copies, so that one more fits within `COPIES_MAX`.
 fn remove_oldest(disk: &dyn Disk, root: &Path, partition: &TopicPartition, suffix: &str) -> Result<(), StorageError> {
     let copies = copies_of(disk, root, partition, suffix)?;
     let surplus = &copies[..(copies.len() + 1).saturating_sub(COPIES_MAX)];
@@ -66,11 +67,8 @@ fn remove_oldest(disk: &dyn Disk, root: &Path, partition: &TopicPartition, suffi
 }
 
 impl LogDir {
-    /// Renames the directory of a closed log, so that the partition opens empty. Returns the new path, or `None` if there was
-    /// no directory.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Renames the directory of a closed log, so that the partition opens empty. Returns the new path, or `None` if
+    /// there was no directory.
     pub fn set_aside_damaged(&self, partition: &TopicPartition) -> Result<Option<PathBuf>, StorageError> {
         let disk = &*self.shared.disk;
         let kept = match disk.list(&self.dir_of(partition)) {
@@ -84,18 +82,12 @@ impl LogDir {
         Ok(kept)
     }
 
-    /// The damaged logs that were set aside.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Lists the damaged logs that were set aside.
     pub fn damaged_copies(&self) -> Result<Vec<DamagedCopy>, StorageError> {
         list_copies(&*self.shared.disk, &self.path, DAMAGED_SUFFIX)
     }
 
-    /// Removes one of them.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Deletes a damaged copy.
     pub fn remove_damaged_copy(&self, copy: &DamagedCopy) -> Result<(), StorageError> {
         self.shared.disk.remove_dir(&copy.path).map_err(StorageError::io("remove", &copy.path))
     }
@@ -106,11 +98,8 @@ impl PartitionLog {
         self.dir.parent().unwrap_or(&self.dir)
     }
 
-    /// Intact batches from this log's damaged copies that directly follow its end; none if the copies are damaged there too.
-    /// They let a follower pass an offset at which the leader's log is damaged.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Returns intact batches from this log's damaged copies that directly follow the log end offset, or nothing if
+    /// the copies are damaged there too. They let a follower get past an offset at which the leader's log is damaged.
     pub fn salvage_next_batches(&self) -> Result<Bytes, StorageError> {
         let disk = &*self.shared.disk;
         for copy in copies_of(disk, self.root(), &self.partition, DAMAGED_SUFFIX)?.iter().rev() {
@@ -147,10 +136,11 @@ impl PartitionLog {
         Ok(batches)
     }
 
-    /// Copies the batches from `offset` on into a segment file beside the log, before they are truncated. Returns its path.
+    /// Copies the batches from `offset` on into a segment file outside the log, before they are truncated. Returns the
+    /// file's path.
     ///
     /// # Errors
-    /// The disk's. An incomplete copy is removed.
+    /// On a read or write error, the incomplete copy is removed.
     pub fn copy_tail(&self, offset: i64) -> Result<PathBuf, ReadError> {
         let (disk, offset) = (&*self.shared.disk, offset.max(self.log_start_offset()));
         remove_oldest(disk, self.root(), &self.partition, TRUNCATED_SUFFIX)?;

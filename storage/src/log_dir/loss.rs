@@ -61,8 +61,8 @@ impl LogDir {
         Ok(Some(known))
     }
 
-    /// What is recorded about a partition that should have a directory. Before the inventory existed, only its recovery
-    /// point was.
+    /// Returns what is recorded about a partition that should have a directory. A partition that the inventory does
+    /// not mention is recognized by its recovery point.
     fn expected(&self, partition: &TopicPartition) -> Option<FoundPartition> {
         let topic_id = self.shared.inventory.get(partition).map(|entry| entry.topic_id);
         let is_checkpointed = !self.shared.inventory.mentions(partition) && self.shared.checkpoints.of(partition).0 > 0;
@@ -116,11 +116,8 @@ impl LogDir {
         Ok(tail)
     }
 
-    /// Lets a closed log open with the records that it still has, if it has lost only its end or its whole directory. No intact
-    /// record is removed: a log that is damaged elsewhere is left as it is.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Lets a closed log open with its remaining records, if it has lost only its end or its whole directory. No
+    /// intact record is removed: a log that is damaged elsewhere is left unchanged.
     pub fn trim_to_intact(&self, partition: &TopicPartition) -> Result<(), StorageError> {
         if !self.has_dir(partition) {
             self.forget_missing(partition);
@@ -143,7 +140,8 @@ impl LogDir {
         if tail.has_hole { Ok(()) } else { self.withdraw_claims(partition, tail.end_offset) }
     }
 
-    /// Removes every claim that a log reaches beyond `end_offset`, so that recovery treats the rest as a torn write.
+    /// Removes all metadata that says the log extends beyond `end_offset`, so that recovery treats the rest as a torn
+    /// write.
     fn withdraw_claims(&self, partition: &TopicPartition, end_offset: i64) -> Result<(), StorageError> {
         let (disk, dir) = (&*self.shared.disk, self.dir_of(partition));
         self.unchecked().insert(partition.clone());
@@ -162,11 +160,8 @@ impl LogDir {
         matches!(read_file(&*self.shared.disk, &self.accept_loss_file(partition)), Ok(Some(_)))
     }
 
-    /// Opens a damaged log by `open` with whatever segments it has. If they are unreadable, they are set aside. A log without
-    /// records continues after its last known offset. Consumes the operator's consent.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Opens a damaged log through `open` with the segments that remain. Unreadable segments are set aside. A log
+    /// without records continues after its last known offset. Removes the operator's consent file.
     pub fn accept_loss(
         &self,
         partition: &TopicPartition,
@@ -191,11 +186,11 @@ impl LogDir {
 }
 
 impl PartitionLog {
-    /// Checks that the log's files still exist under their names. Writes to a removed file succeed, and are lost when the
-    /// process ends.
+    /// Checks that the log's files still exist under their names. Writes to a removed file succeed, but are lost when
+    /// the process ends.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] if a segment is missing or truncated; the disk's.
+    /// [`StorageError::Corrupt`] if a segment is missing or truncated, or an I/O error.
     pub fn check_files(&self) -> Result<(), StorageError> {
         // Rolling, retention and compaction rename files under the writer's lock, which is taken only to confirm a finding.
         self.compare_files().or_else(|_| {
@@ -204,12 +199,9 @@ impl PartitionLog {
         })
     }
 
-    /// The offset from which the end of the log is implausible, if it is. No checksum covers the offset and the leader epoch of
-    /// a batch, so one flipped bit there can make a log look more complete than an intact one. No record of the log can be from
-    /// an epoch above `leader_epoch`.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Returns the offset from which the end of the log is implausible, if any. No checksum covers a batch's offset
+    /// and leader epoch, so one flipped bit there can make a log look more complete than an intact replica. No valid
+    /// record has an epoch above `leader_epoch`.
     pub fn implausible_from(&self, leader_epoch: i32) -> Result<Option<i64>, StorageError> {
         let (disk, segments) = (&*self.shared.disk, self.segments());
         let Some(segment) = segments.iter().rfind(|segment| segment.size() > 0) else { return Ok(None) };

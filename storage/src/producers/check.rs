@@ -1,4 +1,4 @@
-//! Whether a producer's batch, or a marker for it, may be appended: the rules of Kafka's leader.
+//! Validates producer batches and transaction markers by the rules of Kafka's partition leader.
 
 use protocol::records::Batch;
 
@@ -8,27 +8,27 @@ use crate::AppendError;
 use crate::transactions::TxnMarker;
 use crate::validate::AppendOrigin;
 
-/// Transactions in which the marker always has a new epoch (KIP-890).
+/// The first transaction version in which every marker bumps the producer epoch (KIP-890).
 const EPOCH_BUMP_VERSION: i8 = 2;
 
-/// What a batch means to its producer.
+/// The result of a successful sequence check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Sequence {
-    /// It is next.
+    /// The batch is the next in sequence.
     New,
-    /// It stands at these offsets already.
+    /// The batch is already in the log.
     Duplicate {
-        /// Of its first record.
+        /// The offset of the original batch's first record.
         base_offset: i64,
-        /// Of its last record.
+        /// The offset of the original batch's last record.
         last_offset: i64,
-        /// Its timestamp, for topics with LogAppendTime.
+        /// The original batch's timestamp, for topics with LogAppendTime.
         timestamp: i64,
     },
 }
 
 impl Producers {
-    /// Compares a batch with what its producer wrote before. The batches of coordinators have no sequences.
+    /// Checks a batch against its producer's state. Batches from coordinators have no sequence numbers.
     pub(crate) fn check(
         &self,
         batch: &Batch<'_>,
@@ -85,9 +85,9 @@ impl Producers {
         {
             return Err(out_of_order(highest));
         }
-        // Of a producer that was forgotten any sequence is taken: its earlier batches may have expired.
+        // Accept any sequence from an unknown producer, because its earlier batches may have expired.
         let Some(known) = known else { return Ok(()) };
-        // What came without an epoch says nothing of where the first one begins.
+        // Earlier batches without an epoch do not determine the next sequence.
         if known.epoch < 0 {
             return Ok(());
         }
@@ -96,7 +96,7 @@ impl Producers {
         if sequence == expected { Ok(()) } else { Err(out_of_order(expected)) }
     }
 
-    /// Begins to verify that a producer may open a transaction here.
+    /// Starts verifying that a producer may open a transaction on this partition.
     pub(crate) fn verify(&mut self, applicant: Applicant, now_ms: i64) -> Result<Verification, AppendError> {
         let Applicant { producer_id, epoch, .. } = applicant;
         match self.producers.get(&producer_id) {
@@ -111,19 +111,19 @@ impl Producers {
 }
 
 impl Producer {
-    /// The same batch, among those that are remembered.
+    /// Finds a retained batch with the same sequence range.
     fn find(&self, batch: &Batch<'_>) -> Option<&Written> {
         let sequences = (batch.base_sequence(), batch.last_sequence());
         self.batches.iter().find(|written| (written.first_sequence, written.last_sequence) == sequences)
     }
 }
 
-/// Whether a marker may be appended. One that was written already may be written again: it ends nothing then.
+/// Checks whether a marker may be appended. A repeated marker is accepted and ends no transaction.
 pub(crate) fn check_marker(producers: &Producers, marker: &TxnMarker) -> Result<(), AppendError> {
     let TxnMarker { producer_id, producer_epoch: epoch, coordinator_epoch, .. } = *marker;
     let Some(known) = producers.producers.get(&producer_id) else { return Ok(()) };
     let is_late = if marker.transaction_version >= EPOCH_BUMP_VERSION {
-        // The coordinator sends it again after a restart, or when the answer was lost.
+        // The coordinator resends a marker after a restart or a lost response.
         let is_again = epoch == known.epoch && known.txn_first_offset.is_none();
         epoch <= known.epoch && !is_again
     } else {

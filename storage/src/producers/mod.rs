@@ -1,9 +1,11 @@
-//! What a log remembers of its producers: so that a retry is not written twice (KIP-98), and which transactions are open.
+//! A log's producer state: deduplicates retries (KIP-98) and tracks open transactions.
 //!
-//! For each producer: its epoch, its last five batches, where its open transaction begins, and who ended the last one. A
-//! batch whose sequence follows is new, one that is among the five is a duplicate and answered with its old offset,
-//! anything else is out of order (`check.rs`). The state is a function of the batches in the log; snapshots
-//! (`snapshot.rs`) only make loading it short. What is not in the log is who is being verified (`verification.rs`).
+//! For each producer, the log keeps the epoch, the last five batches, the first offset of the open transaction and the
+//! last coordinator epoch. A batch with the next sequence is new. A batch that matches one of the five is a duplicate
+//! and gets the original offset. Any other batch is out of order (`check.rs`).
+//!
+//! The state is a function of the log's batches, and snapshots (`snapshot.rs`) only speed up loading. The exception is
+//! pending verifications (`verification.rs`), which exist only in memory.
 
 mod check;
 mod snapshot;
@@ -21,7 +23,7 @@ pub use verification::{Applicant, TransactionCheck, Verification, VerificationGu
 use crate::txn_index::AbortedTxn;
 use verification::Verifications;
 
-/// Batches remembered of one producer: as many as a client has in flight.
+/// The number of batches retained per producer, which equals a client's maximum in-flight requests.
 const BATCHES_RETAINED: usize = 5;
 
 static PRODUCER_COUNT: AtomicUsize = AtomicUsize::new(0);
@@ -63,13 +65,13 @@ struct Written {
 pub(crate) struct Producer {
     epoch: i16,
     batches: VecDeque<Written>,
-    /// The largest timestamp of its last batch, or that of the marker that came after it.
+    /// The maximum timestamp of the producer's last batch or marker.
     last_timestamp: i64,
-    /// Of the coordinator that ended its last transaction; −1 before.
+    /// The epoch of the coordinator that ended the last transaction, or −1.
     coordinator_epoch: i32,
-    /// Where its open transaction begins.
+    /// The first offset of the open transaction.
     txn_first_offset: Option<i64>,
-    /// When it was last heard of, by the broker's clock.
+    /// The broker's time of the producer's last batch or marker.
     last_seen_ms: i64,
 }
 
@@ -85,7 +87,7 @@ impl Producer {
         }
     }
 
-    /// Sequences begin again with an epoch.
+    /// Sets the epoch. A new epoch resets the sequence numbers.
     fn set_epoch(&mut self, epoch: i16) {
         if self.epoch != epoch {
             self.epoch = epoch;
@@ -98,7 +100,7 @@ impl Producer {
 #[derive(Debug, Default)]
 pub(crate) struct Producers {
     producers: BTreeMap<i64, Producer>,
-    /// Whose transaction is open, by its first offset.
+    /// The producer IDs of open transactions, by first offset.
     open: BTreeMap<i64, i64>,
     verifications: Verifications,
     limit: usize,
@@ -112,49 +114,50 @@ pub(crate) struct CompletedTxn {
     pub(crate) committed: bool,
 }
 
-/// What a log knows of a producer, as DescribeProducers tells it.
+/// A producer's state, as returned by DescribeProducers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerState {
-    /// Whose.
+    /// The producer ID.
     pub producer_id: i64,
-    /// The epoch of its last batch or marker.
+    /// The epoch of the last batch or marker.
     pub producer_epoch: i16,
-    /// The sequence of its last record; −1 without one in this epoch.
+    /// The sequence of the last record, or −1 if there is none in this epoch.
     pub last_sequence: i32,
-    /// The largest timestamp of its last batch, or that of the marker behind it, in ms; −1 without.
+    /// The maximum timestamp of the last batch or marker in ms, or −1.
     pub last_timestamp: i64,
-    /// The epoch of the coordinator that ended its last transaction here; −1 when none did.
+    /// The epoch of the coordinator that ended the last transaction on this partition, or −1.
     pub coordinator_epoch: i32,
-    /// Where its open transaction begins.
+    /// The first offset of the open transaction.
     pub current_txn_start_offset: Option<i64>,
 }
 
-/// By what compaction knows the batch without which a producer would be forgotten.
+/// Identifies the batch that compaction must keep to preserve a producer's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LastRecord {
-    /// The batch with this last offset has its last sequence.
+    /// The data batch with this last offset, which holds the producer's last sequence.
     Data(i64),
-    /// It wrote nothing in this epoch: the marker has it.
+    /// The marker with this epoch, when the producer has written no data in the epoch.
     Marker(i16),
 }
 
 impl Producers {
-    /// Nobody; at most `limit` are remembered, and those with an open transaction.
+    /// Creates an empty state that tracks at most `limit` producers. Producers with an open transaction are kept even
+    /// beyond the limit.
     pub(crate) fn new(limit: usize) -> Producers {
         Producers { verifications: Verifications::new(limit), limit, ..Producers::default() }
     }
 
-    /// How many are remembered.
+    /// Returns the number of tracked producers.
     pub(crate) fn len(&self) -> usize {
         self.producers.len()
     }
 
-    /// Where the first open transaction begins.
+    /// Returns the first offset of the oldest open transaction.
     pub(crate) fn first_undecided(&self) -> Option<i64> {
         self.open.first_key_value().map(|(first_offset, _)| *first_offset)
     }
 
-    /// What is known of everybody, by producer id.
+    /// Returns the state of every producer, ordered by producer ID.
     pub(crate) fn states(&self) -> Vec<ProducerState> {
         let state = |(id, known): (&i64, &Producer)| ProducerState {
             producer_id: *id,
@@ -167,7 +170,7 @@ impl Producers {
         self.producers.iter().map(state).collect()
     }
 
-    /// Which batch of each must not go, by producer id.
+    /// Returns the batch that compaction must keep for each producer ID.
     pub(crate) fn last_records(&self) -> BTreeMap<i64, LastRecord> {
         let last = |known: &Producer| {
             let data = known.batches.back().map(|written| LastRecord::Data(written.last_offset));
@@ -176,7 +179,7 @@ impl Producers {
         self.producers.iter().map(|(id, known)| (*id, last(known))).collect()
     }
 
-    /// Takes a batch that is in the log; answers the transaction that it ends.
+    /// Applies an appended batch. Returns the transaction that it completes, if any.
     pub(crate) fn note(&mut self, batch: &Batch<'_>, now_ms: i64) -> Option<CompletedTxn> {
         if !batch.has_producer_id() {
             return None;
@@ -202,7 +205,7 @@ impl Producers {
                 producer.txn_first_offset = Some(batch.base_offset());
                 self.open.insert(batch.base_offset(), id);
             }
-            // From here on the open transaction itself is the proof.
+            // The open transaction now replaces the verification.
             self.verifications.end(id);
         }
         None
@@ -215,7 +218,7 @@ impl Producers {
         }
         let id = batch.producer_id();
         let producer = self.entry(batch, now_ms);
-        // Kafka's compaction empties the marker of a transaction that is gone; the epoch is still in its header.
+        // Kafka's cleaner empties the marker of a fully removed transaction, but the header still has the epoch.
         let marker = marker?;
         producer.coordinator_epoch = marker.coordinator_epoch;
         producer.last_timestamp = batch.max_timestamp();
@@ -229,7 +232,7 @@ impl Producers {
         Some(CompletedTxn { txn, committed: marker.committed })
     }
 
-    /// The producer of a batch, in the batch's epoch.
+    /// Returns the state of a batch's producer, creating it if necessary and updating its epoch.
     fn entry(&mut self, batch: &Batch<'_>, now_ms: i64) -> &mut Producer {
         if !self.producers.contains_key(&batch.producer_id()) {
             if self.producers.len() >= self.limit {
@@ -244,7 +247,8 @@ impl Producers {
         producer
     }
 
-    /// Whoever has an open transaction stays: its marker is still to come.
+    /// Evicts the least recently seen producer. Producers with an open transaction are kept, because their marker is
+    /// still to come.
     fn forget_oldest(&mut self) {
         let idle = self.producers.iter().filter(|(_, producer)| producer.txn_first_offset.is_none());
         if let Some(id) = idle.min_by_key(|(_, producer)| producer.last_seen_ms).map(|(id, _)| *id) {
@@ -252,7 +256,7 @@ impl Producers {
         }
     }
 
-    /// Forgets who was not heard of for `expiration_ms` and has no open transaction.
+    /// Removes producers that have been idle for `expiration_ms` and have no open transaction.
     pub(crate) fn expire(&mut self, now_ms: i64, expiration_ms: u64) {
         let expiration_ms = i64::try_from(expiration_ms).unwrap_or(i64::MAX);
         let is_live = |since_ms: i64| now_ms.saturating_sub(since_ms) < expiration_ms;
@@ -265,7 +269,7 @@ impl Producers {
         self.producers.contains_key(&producer_id)
     }
 
-    /// Forgets everybody, before the state is built anew.
+    /// Removes all state before a rebuild.
     pub(crate) fn clear(&mut self) {
         self.producers.clear();
         self.open.clear();
@@ -317,7 +321,7 @@ mod tests {
         }
         let duplicate = Sequence::Duplicate { base_offset: 4, last_offset: 5, timestamp: 1000 };
         assert_eq!(check(&producers, &batch(0, 4, 2, 0)).unwrap(), duplicate);
-        // The sixth last is forgotten, so a retry of it is out of order.
+        // Only five batches are retained, so a retry of the sixth-last batch is out of order.
         assert!(matches!(check(&producers, &batch(0, 2, 2, 0)), Err(AppendError::OutOfOrderSequence { .. })));
         assert!(matches!(check(&producers, &batch(0, 16, 1, 0)), Err(AppendError::OutOfOrderSequence { .. })));
     }
@@ -392,7 +396,7 @@ mod tests {
         let txn = AbortedTxn { producer_id: 7, first_offset: 5, last_offset: 7, last_stable_offset: 8 };
         assert_eq!(ended, CompletedTxn { txn, committed: false });
         assert_eq!(producers.first_undecided(), None);
-        // The same epoch goes on where it was.
+        // Sequences continue within the same epoch.
         assert!(matches!(check(&producers, &transactional(0, 2, 8)), Err(AppendError::InvalidTxnState { .. })));
         assert_eq!(check(&producers, &batch(0, 2, 1, 8)).unwrap(), Sequence::New);
         assert!(producers.note(&Batch::parse(&marker(0, false, 8)).unwrap(), 1000).is_none(), "it ends nothing");

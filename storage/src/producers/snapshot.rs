@@ -1,8 +1,8 @@
-//! Producer snapshots: files in Kafka's format, and a little behind it.
+//! Producer snapshots: Kafka's file format with an extension.
 //!
-//! Kafka's has the last batch of each producer only, so a producer that had five in flight when the broker stopped is told
-//! that its retries are out of order. Ours has all five: the others follow behind Kafka's entries, under the same
-//! checksum, where Kafka does not look. Behind those may be a restart point (`restart.rs`).
+//! Kafka stores only each producer's last batch, so after a restart a producer with five batches in flight gets
+//! out-of-order errors for its retries. Ottla stores all five. The earlier four follow Kafka's entries, where Kafka
+//! ignores them, and are covered by the same checksum. A restart point (`restart.rs`) may follow.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -18,9 +18,9 @@ use crate::restart::RestartPoint;
 const SNAPSHOT_VERSION: i16 = 1;
 const SNAPSHOT_HEADER_BYTES: usize = 10;
 const SNAPSHOT_ENTRY_BYTES: usize = 46;
-/// Begins what follows Kafka's entries.
+/// Marks the start of the extension after Kafka's entries.
 const EARLIER_MAGIC: &[u8; 4] = b"OTL1";
-/// Begins a restart point behind that. Those of before there were transactions had another.
+/// Marks the start of a restart point. The earlier format without a transaction index used a different magic.
 const RESTART_MAGIC: &[u8; 4] = b"OTLT";
 
 impl Producers {
@@ -34,7 +34,7 @@ impl Producers {
         write_file(disk, path, &self.encode(restart)).map_err(StorageError::io("write", path))
     }
 
-    /// The content of a snapshot file.
+    /// Encodes a snapshot file.
     pub(crate) fn encode(&self, restart: Option<&RestartPoint>) -> Vec<u8> {
         let mut body = Vec::with_capacity(4 + self.producers.len() * SNAPSHOT_ENTRY_BYTES);
         let mut earlier = EARLIER_MAGIC.to_vec();
@@ -63,12 +63,13 @@ impl Producers {
         file
     }
 
-    /// Reads a snapshot; false when it is missing or damaged, and the log must be read instead.
+    /// Loads a snapshot. Returns false if it is missing or corrupt, in which case the caller must replay the log.
     pub(crate) fn load(&mut self, disk: &dyn Disk, path: &Path) -> Result<bool, StorageError> {
         Ok(self.load_snapshot(disk, path)?.is_some())
     }
 
-    /// Reads a snapshot that has a restart point; `None` when it is missing or damaged, or has none.
+    /// Loads a snapshot and returns its restart point. Returns `None` if the snapshot is missing, corrupt or has no
+    /// restart point.
     pub(crate) fn load_with_point(
         &mut self,
         disk: &dyn Disk,
@@ -81,7 +82,7 @@ impl Producers {
         self.clear();
         let Some(file) = read_file(disk, path).map_err(StorageError::io("read", path))? else { return Ok(None) };
         let Some((mut entries, point)) = parse(&file) else { return Ok(None) };
-        // Who has an open transaction stays, and of the others who was heard of last.
+        // Keep all producers with an open transaction, then the most recently seen up to the limit.
         entries.sort_by_key(|(_, producer)| Reverse((producer.txn_first_offset.is_some(), producer.last_seen_ms)));
         let limit = self.limit;
         let stays =
@@ -94,7 +95,7 @@ impl Producers {
 impl Written {
     const BYTES: usize = 24;
 
-    /// What Kafka writes of a producer that has written nothing but a transaction's end.
+    /// The placeholder that Kafka writes for a producer with a marker but no data batch.
     fn none(timestamp: i64) -> Written {
         Written { first_sequence: -1, last_sequence: -1, last_offset: -1, offset_delta: 0, timestamp }
     }
@@ -119,7 +120,7 @@ impl Written {
     }
 }
 
-/// What a snapshot file has.
+/// The parsed contents of a snapshot file.
 type Snapshot = (Vec<(i64, Producer)>, Option<RestartPoint>);
 
 fn parse(file: &[u8]) -> Option<Snapshot> {
@@ -155,7 +156,7 @@ fn parse_entry(row: &[u8]) -> Option<(i64, Producer)> {
     Some((i64::from_be_bytes(row[..8].try_into().ok()?), producer))
 }
 
-/// For each producer when it was heard of, and its earlier batches, the newest first. Answers what follows.
+/// Parses each producer's last-seen time and earlier batches, newest first. Returns the remaining bytes.
 fn parse_earlier<'a>(mut rest: &'a [u8], entries: &mut [(i64, Producer)]) -> Option<&'a [u8]> {
     for (_, producer) in entries {
         let (head, rows) = rest.split_at_checked(9)?;
@@ -169,12 +170,12 @@ fn parse_earlier<'a>(mut rest: &'a [u8], entries: &mut [(i64, Producer)]) -> Opt
     Some(rest)
 }
 
-/// The sequence `delta` before, on a circle of 2^31.
+/// Subtracts `delta` from a sequence number, modulo 2^31.
 fn before(sequence: i32, delta: i32) -> i32 {
     ((i64::from(sequence) - i64::from(delta)).rem_euclid(1 << 31)) as i32
 }
 
-/// The snapshot file of an offset.
+/// Returns the path of the snapshot at `offset`.
 pub(crate) fn snapshot_path(dir: &Path, offset: i64) -> PathBuf {
     dir.join(format!("{offset:020}.snapshot"))
 }

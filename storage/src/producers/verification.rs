@@ -1,75 +1,78 @@
-//! Who is being verified: a transaction opens in a log only if its coordinator knows that it does (KIP-890).
+//! Transaction verification: a transaction may open on a partition only if its coordinator knows about the partition
+//! (KIP-890).
 //!
-//! Between asking the coordinator and writing the batch, a marker may end the transaction. So whoever asks takes a guard
-//! first, which the marker invalidates; a batch with an invalid guard is refused, and no transaction is left hanging.
+//! A marker can end the transaction between the coordinator's response and the append. The caller therefore takes a
+//! guard before it asks the coordinator, and a marker invalidates the guard. A batch with an invalid guard is
+//! rejected, which prevents hanging transactions.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Stands for one verification. It ends with the first batch of the transaction or with a marker of its producer.
+/// Identifies one verification. It is valid until the transaction's first batch or a marker for the producer is
+/// appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VerificationGuard(u64);
 
-/// What a producer's next transactional batch needs.
+/// Whether a producer's next transactional batch needs verification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verification {
-    /// Nothing: its transaction is open here.
+    /// No verification is needed, because the transaction is already open on this partition.
     Ongoing,
-    /// The coordinator is to be asked, and the batch appended with this guard.
+    /// The caller must verify with the coordinator and then append the batch with this guard.
     Needed(VerificationGuard),
 }
 
-/// What lets a batch open a transaction in a log.
+/// The verification status of a transactional append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactionCheck {
-    /// Nothing does: its transaction is open here already.
+    /// Not verified: the transaction must already be open on this partition.
     Ongoing,
-    /// The coordinator said yes after the guard was taken.
+    /// The coordinator confirmed the transaction after the guard was taken.
     Verified(VerificationGuard),
     /// `transaction.partition.verification.enable` is off.
     Off,
 }
 
-/// Guards are never given twice, whatever log they are of.
+/// Guards are unique across all logs.
 static NEXT_GUARD: AtomicU64 = AtomicU64::new(0);
 
 #[derive(Debug)]
 struct Entry {
     guard: VerificationGuard,
-    /// A later batch must not overtake the one that waits.
+    /// The lowest sequence awaiting verification. A later batch must not overtake it.
     lowest_sequence: i32,
     epoch: i16,
     supports_epoch_bump: bool,
     began_ms: i64,
 }
 
-/// Verifications under way, by producer id.
+/// Pending verifications, by producer ID.
 #[derive(Debug, Default)]
 pub(super) struct Verifications {
     entries: BTreeMap<i64, Entry>,
     limit: usize,
 }
 
-/// Who wants to append to a transaction.
+/// A producer's request to append to a transaction.
 #[derive(Clone, Copy, Debug)]
 pub struct Applicant {
-    /// The producer.
+    /// The producer ID.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The producer epoch.
     pub epoch: i16,
-    /// The first sequence of the batch that waits; −1 of a coordinator's.
+    /// The first sequence of the waiting batch, or −1 for a coordinator's batch.
     pub sequence: i32,
-    /// Whether each of its transactions has an epoch of its own (transaction version 2).
+    /// Whether each transaction bumps the producer epoch (transaction version 2).
     pub supports_epoch_bump: bool,
 }
 
 impl Verifications {
-    /// None; at most `limit` are under way, and the oldest makes room.
+    /// Creates an empty set of at most `limit` verifications. When it is full, the oldest is evicted.
     pub(super) fn new(limit: usize) -> Verifications {
         Verifications { entries: BTreeMap::new(), limit }
     }
 
-    /// Begins one, or joins the one under way.
+    /// Starts a verification, or joins the producer's pending verification.
     pub(super) fn begin(&mut self, applicant: Applicant, now_ms: i64) -> VerificationGuard {
         let Applicant { producer_id, epoch, sequence, supports_epoch_bump } = applicant;
         if self.entries.len() >= self.limit.max(1) && !self.entries.contains_key(&producer_id) {
@@ -105,7 +108,7 @@ impl Verifications {
     /// The sequence that a producer's next batch must not exceed, if one is known.
     pub(super) fn highest_sequence(&self, producer_id: i64, has_batches: bool) -> Option<i32> {
         let entry = self.entries.get(&producer_id)?;
-        // With transactions of version 2 each one begins a new epoch, and with it at 0.
+        // With transaction version 2, each transaction has a new epoch and so starts at sequence 0.
         Some(if entry.supports_epoch_bump && !has_batches { 0 } else { entry.lowest_sequence })
     }
 
