@@ -233,10 +233,11 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
     ),
 ];
 
-/// What acks=all may wait for.
+/// The values of `ottla.durability`, which determines what acks=all waits for.
 pub(super) const DURABILITIES: &[&str] = &["fsync", "kafka"];
 
-/// The characters of Kafka's ids, those of ordinary base64, which some programs make them with, and a length that fits into any table.
+/// Accepts the characters of Kafka's ids and of standard base64, which some tools use to generate them. The length
+/// limit keeps an id short enough for tabular output.
 fn check_cluster_id(text: &str) -> Result<(), std::string::String> {
     let legal = |byte: u8| byte.is_ascii_alphanumeric() || b"-_+/=".contains(&byte);
     if (1..=64).contains(&text.len()) && text.bytes().all(legal) {

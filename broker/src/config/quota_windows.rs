@@ -1,18 +1,18 @@
-//! Over which times quotas look at what was used.
+//! The time windows over which quota usage is measured.
 
-/// How usage is counted: `quota.window.*` and `controller.quota.window.*`.
+/// The `quota.window.*` and `controller.quota.window.*` settings.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct QuotaWindows {
     pub(crate) clients: Windows,
     pub(crate) mutations: Windows,
 }
 
-/// How long usage is remembered: that many samples of that length.
+/// The number and length of the samples retained for a quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Windows {
     /// At least 1.
     pub(crate) samples: u64,
-    /// Of one sample, at least 1.
+    /// The length of one sample; at least 1.
     pub(crate) window_ms: u64,
 }
 
@@ -21,7 +21,7 @@ impl Windows {
         self.samples * self.window_ms
     }
 
-    /// What fits in without ever being too much, for a limit per second.
+    /// Returns the largest burst that never violates a quota of `limit` per second.
     pub(crate) fn most(self, limit: f64) -> f64 {
         limit * ((self.samples - 1) * self.window_ms) as f64 / 1000.0
     }

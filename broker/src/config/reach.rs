@@ -1,4 +1,5 @@
-//! How this broker is reached by clients, brokers and controllers, and how it reaches them.
+//! Resolves all network settings: the listeners for clients, brokers, controllers and HTTP, and the security of
+//! outbound connections.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,7 +19,7 @@ use super::secured::Secured;
 use super::security_config::{Listeners, SecurityConfig};
 use super::source::Origin;
 
-/// What settings of listeners and their security come to.
+/// The resolved listener and security settings.
 #[derive(Default)]
 pub(super) struct Reach {
     pub(super) listeners: Vec<Listener>,
@@ -29,10 +30,10 @@ pub(super) struct Reach {
     pub(super) security: SecurityConfig,
 }
 
-/// The protocol of each name, `listener.security.protocol.map`.
+/// Returns the security protocol of each listener name (`listener.security.protocol.map`).
 ///
 /// # Errors
-/// A sentence that names the entry.
+/// A message that names the entry.
 pub(super) fn protocols(layers: &Layers) -> Result<BTreeMap<String, String>, String> {
     let (map, source) = ("listener.security.protocol.map", layers.source());
     let text = layers.value(map).map(|value| value.to_string()).unwrap_or_default();
@@ -45,7 +46,7 @@ pub(super) fn protocols(layers: &Layers) -> Result<BTreeMap<String, String>, Str
 }
 
 impl Reader<'_> {
-    /// Reads it all. Problems are sentences with the cure.
+    /// Reads all listener and security settings. Errors are added to `problems`, each with its remedy.
     pub(super) fn reach(&self, data_dir: &Path, problems: &mut Vec<String>) -> Reach {
         let before = problems.len();
         let (mut listeners, mut of_controllers) = or_told(self.listeners(), problems);
@@ -68,12 +69,12 @@ impl Reader<'_> {
         let made = MadeCertificates::for_listeners(data_dir, listeners.iter().chain(over_http));
         let secure =
             |wish: HttpWish| wish.secure(&Secured { layers: self.0, certificates: None }, made.clone(), &listeners);
-        // What is wrong with the others would be told twice.
+        // Skip this if the Kafka listeners had errors, which would be reported twice.
         let [http, registry] = http.map(|wish| or_told(wish.filter(|_| is_secured).map(secure).transpose(), problems));
         Reach { listeners, inter_broker_listener, membership, http, registry, security }
     }
 
-    /// Those of clients, and those of controllers.
+    /// Returns the client listeners and the controller listeners.
     fn listeners(&self) -> Result<(Vec<Listener>, Vec<Listener>), String> {
         let source = self.0.source();
         let controllers = source.controller_listeners();
@@ -89,7 +90,7 @@ impl Reader<'_> {
             (None, None) => source.default_listeners().into(),
             _ => self.text("listeners").unwrap_or_default(),
         };
-        // A node that is alone is reached by no controller.
+        // A single node does not open controller listeners.
         let unopened = if source.nodes()?.is_empty() { &controllers[..] } else { &[] };
         let found = listeners::parse_listeners(&text, &protocols(self.0)?, unopened).map_err(place("listeners"))?;
         if source.running_roles() == Roles::Controller {
@@ -108,7 +109,7 @@ impl Reader<'_> {
             if source == Source::StaticBroker {
                 break;
             }
-            // What was set while the broker had other listeners is not in force: it must not keep it from starting.
+            // A dynamic value that was set for different listeners is ignored, because it must not prevent startup.
             outcome = Ok(());
         }
         outcome.map_err(place("advertised.listeners"))?;
@@ -126,7 +127,7 @@ impl Reader<'_> {
         Ok(found)
     }
 
-    /// On which brokers reach each other. A node that is alone reaches nobody, whatever it says.
+    /// Returns the name of the inter-broker listener. Always `None` on a single node.
     fn inter_broker_listener(&self, listeners: &[Listener]) -> Result<Option<String>, String> {
         const KEY: &str = "inter.broker.listener.name";
         const PROTOCOL: &str = "security.inter.broker.protocol";
@@ -170,7 +171,7 @@ impl Reader<'_> {
         let source = self.0.source();
         let nodes = source.nodes().unwrap_or_default();
         if nodes.is_empty() {
-            // What is wrong with the list was told where listeners were looked for.
+            // Errors in the controller list were already reported by `listeners`.
             return Ok(None);
         }
         let (interval, session) = ("broker.heartbeat.interval.ms", "broker.session.timeout.ms");
@@ -211,11 +212,12 @@ impl Reader<'_> {
         Ok(listeners::parse_listeners(&format!("{name}://:0"), &protocols, &[])?.remove(0))
     }
 
-    /// Where a service is to be found. The default is its usual port beside the first listener.
+    /// Returns the address of an HTTP service. The default is its usual port on the host of the first listener.
     fn http(&self, service: HttpService, kafka: Option<&Listener>) -> Result<Option<HttpWish>, String> {
         let source = self.0.source();
         let (setting, login) = (self.text(service.key), self.text("ottla.http.login"));
-        // Clients on other machines have to log in, which nobody is asked for here.
+        // `ottla.users` opens the Kafka listener to other machines, but the HTTP listeners stay on loopback by
+        // default.
         let is_opened = source.accounts.are_owners && source.is_alone() && source.get("listeners").is_none();
         let here = kafka.filter(|_| is_opened).map(|kafka| Listener::new(service.listener, "localhost", kafka.port));
         let address = match &setting {

@@ -1,4 +1,4 @@
-//! Values of the layers as the types that the broker uses.
+//! Reads values from the layers as the types that the broker uses.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -16,16 +16,15 @@ use super::quota_windows::{QuotaWindows, Windows};
 use super::size::{VolumeShare, parse_size};
 use super::topic_keys::MIN_SEGMENT_BYTES;
 
-/// The number of a broker that was given none.
 const DEFAULT_NODE_ID: i64 = 1;
-/// What stays free of a record of `__consumer_offsets` for the batch around it, bytes.
+/// The bytes reserved for the batch around a `__consumer_offsets` record.
 const RECORD_OVERHEAD_BYTES: usize = 1024;
 
-/// Each client that has a quota keeps so many numbers.
+/// Limits memory use: every client with a quota keeps this many samples.
 const QUOTA_SAMPLES_MAX: u64 = 100;
 const QUOTA_WINDOW_MAX_SECONDS: u64 = 3_600;
 
-/// The value, or nothing much and a problem more.
+/// Returns the value, or records the error in `problems` and returns the default.
 pub(super) fn or_told<T: Default>(value: Result<T, String>, problems: &mut Vec<String>) -> T {
     value.unwrap_or_else(|problem| {
         problems.push(problem);
@@ -33,7 +32,7 @@ pub(super) fn or_told<T: Default>(value: Result<T, String>, problems: &mut Vec<S
     })
 }
 
-/// Values whose types the table vouches for.
+/// Typed access to values. The key table guarantees their types.
 pub(super) struct Reader<'a>(pub(super) &'a Layers);
 
 impl Reader<'_> {
@@ -75,7 +74,7 @@ impl Reader<'_> {
         ConnectionsPerIp::new(self.size("max.connections.per.ip"), &overrides)
     }
 
-    /// No topic has smaller segments.
+    /// Reads a segment size, raised to the minimum that applies to all topics.
     pub(super) fn segment_bytes(&self, name: &'static str) -> i32 {
         i32::try_from(self.integer(name).max(MIN_SEGMENT_BYTES)).unwrap_or(i32::MAX)
     }
@@ -84,7 +83,7 @@ impl Reader<'_> {
         i16::try_from(self.integer(name)).unwrap_or(i16::MAX)
     }
 
-    /// `None` for a negative number, which is Kafka's "never".
+    /// Returns `None` for a negative number, which means "never" in Kafka.
     pub(super) fn duration(&self, name: &'static str) -> Option<Duration> {
         u64::try_from(self.integer(name)).ok().map(Duration::from_millis)
     }
@@ -93,7 +92,7 @@ impl Reader<'_> {
         self.0.value(name) == Some(Value::Boolean(true))
     }
 
-    /// A text, or a list as it is written.
+    /// Returns the value as a string. Lists are comma-separated.
     pub(super) fn text(&self, name: &'static str) -> Option<String> {
         self.0.value(name).map(|value| value.to_string())
     }
@@ -134,10 +133,10 @@ impl Reader<'_> {
         }
     }
 
-    /// Under either name.
+    /// Returns the configured `node.id`, or else `broker.id`.
     pub(super) fn node_id_given(&self) -> Option<i64> {
         let node_id = self.0.value("node.id").map(|_| self.integer("node.id"));
-        // -1 was Kafka's default of either while there were both.
+        // -1 means unset: it was Kafka's default for both keys while both existed.
         node_id.filter(|id| *id >= 0).or_else(|| Some(self.integer("broker.id")).filter(|id| *id >= 0))
     }
 
@@ -158,7 +157,7 @@ impl Reader<'_> {
         let key = if self.0.value("log.dirs").is_some() { "log.dirs" } else { "log.dir" };
         match self.0.value(key) {
             Some(Value::List(dirs)) => {
-                // One may be there twice, and behind a last comma is none.
+                // Ignore duplicates and a trailing comma.
                 let dirs: BTreeSet<_> = dirs.iter().filter(|dir| !dir.is_empty()).collect();
                 if let (Some(dir), 1) = (dirs.first(), dirs.len()) {
                     return Ok(PathBuf::from(dir));

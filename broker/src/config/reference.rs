@@ -1,11 +1,11 @@
-//! The configuration reference, out of the table.
+//! Generates the configuration reference from the key table.
 
 use std::fmt::Write;
 
 use super::key::{ConfigKey, Update};
 use super::table;
 
-/// Every key as Markdown: the broker's, then the topics'.
+/// Returns all broker and topic keys as Markdown.
 pub(crate) fn reference() -> String {
     let mut page = String::from("## Broker settings\n\n");
     write_table(&mut page, table::broker_keys().filter(|key| key.idle.is_none()));

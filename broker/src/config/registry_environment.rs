@@ -1,21 +1,22 @@
-//! The `SCHEMA_REGISTRY_*` variables of Confluent's image, for users who bring its settings along.
+//! Maps the `SCHEMA_REGISTRY_*` variables of Confluent's image, so that users can keep their existing settings.
 //!
-//! Each variable is applied, refused, or reported as having no effect. One that would protect the registry is never ignored.
+//! Each variable is applied, rejected, or reported as having no effect. A variable that would protect the registry is
+//! never ignored.
 
 use super::environment::{Environment, Found, is_service_link};
 
 const PREFIX: &str = "SCHEMA_REGISTRY_";
 const TLS_PREFIX: &str = "listener.name.registry.ssl.";
 
-/// What a variable means here.
+/// How a variable is handled.
 #[derive(Clone, Copy)]
 enum Rule {
-    /// It sets this key.
+    /// The variable sets this key.
     Sets(&'static str),
-    /// It configures clients, which often share their environment with a broker.
+    /// The variable configures clients, which often share their environment with a broker.
     ForClients,
     NoEffect(&'static str),
-    /// Accepted only when empty or one of these values, which describe what the registry does anyway.
+    /// Accepted only if empty or one of these values, which match the registry's actual behavior.
     RefusedUnless(&'static [&'static str], &'static str),
 }
 
@@ -36,7 +37,7 @@ const RULES: &[(&str, Rule)] = &[
     ("ACCESS_CONTROL_ALLOW_METHODS", Sets("ottla.registry.cors.methods")),
     ("ACCESS_CONTROL_ALLOW_HEADERS", Sets("ottla.registry.cors.headers")),
     ("ACCESS_CONTROL_EXPOSE_HEADERS", Sets("ottla.registry.cors.exposed.headers")),
-    // Protection that is unavailable, or that has another form here.
+    // Security features that are unavailable or configured differently here.
     (
         "AUTHENTICATION_METHOD",
         RefusedUnless(&["NONE"], "set BASIC; it also accepts the tokens of an OAUTHBEARER listener"),
@@ -113,7 +114,7 @@ const RULES: &[(&str, Rule)] = &[
     ),
     ("SCHEMA_VALIDATE_FIELDS", RefusedUnless(OFF, "set validateFields with PUT /config instead")),
     ("SCHEMA_REJECT_EMPTY_SUBJECT REFERENCE_VERSIONS_STRICT", RefusedUnless(OFF, "this check is not implemented")),
-    // Settings that protect nothing here.
+    // Settings that are safe to ignore.
     ("AUTHENTICATION_REALM", NoEffect("clients authenticate as the broker's users, not against a JAAS realm")),
     ("AUTHENTICATION_SKIP_PATHS", NoEffect("authentication covers all paths; probe /readyz on the broker's HTTP port")),
     ("NOSNIFF_PREVENTION_ENABLE", NoEffect("X-Content-Type-Options: nosniff is always sent")),
@@ -180,7 +181,7 @@ const RULES: &[(&str, Rule)] = &[
 /// Confluent's extensions that add features and restrict nothing, by the end of their class name.
 const FEATURE_EXTENSIONS: [&str; 2] = [".RuleSetResourceExtension", ".DekRegistryResourceExtension"];
 
-/// Reads one variable; those of other programs are skipped.
+/// Handles one variable, skipping any that are not Schema Registry settings.
 pub(super) fn read(variable: &str, value: &str, environment: &mut Environment) {
     let Some(name) = variable.strip_prefix(PREFIX).filter(|_| !is_service_link(variable, value)) else { return };
     let mut set = |key: &str, value: &str| {

@@ -4,7 +4,7 @@ use super::broker_config::BrokerConfig;
 use super::key::{Check, ConfigKey as Key, Kind, Value, split_list};
 use super::layers::Layers;
 
-/// Every one of them, by name.
+/// The keys, sorted by name.
 pub(crate) static REGISTRY_KEYS: &[Key] = &[
     Key::broker(
         "ottla.registry.cors.exposed.headers",
@@ -88,10 +88,10 @@ impl BrokerConfig {
         !matches!(self.layers.value("ottla.registry.mode.mutability"), Some(Value::Boolean(false)))
     }
 
-    /// How schemas may change for which nothing was said.
+    /// Returns the default compatibility level.
     pub(crate) fn schema_compatibility(&self) -> registry::Level {
         let level = self.layers.value("schema.compatibility.level").and_then(|level| level.to_string().parse().ok());
-        // It has a default, and was checked.
+        // The key has a default and was validated, so the fallback is never used.
         level.unwrap_or(registry::Level::Backward)
     }
 }

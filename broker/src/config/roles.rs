@@ -9,7 +9,7 @@ use super::broker_config::BrokerConfig;
 use super::membership::{ROLES, SERVERS, VOTERS};
 use super::source::ConfigSource;
 
-/// What `process.roles` makes of a node. Unset means both roles.
+/// The roles from `process.roles`. Unset means both roles.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Roles {
     #[default]
@@ -29,7 +29,7 @@ pub(crate) enum Mode {
     Member(Roles),
 }
 
-/// What the settings say about this node's place, before its data directory is read.
+/// The node's position in a cluster according to the settings alone, before the data directory is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Layout {
     /// A combined node without a list of controllers.
@@ -60,7 +60,7 @@ impl ConfigSource {
         }
     }
 
-    /// The mode that the settings suggest without asking the resolver or the disk.
+    /// Returns the mode that the settings suggest, without DNS lookups or disk access.
     pub(super) fn apparent_mode(&self) -> Mode {
         match self.roles() {
             Roles::Combined if self.listed_count() < 2 => Mode::Standalone,
@@ -68,12 +68,12 @@ impl ConfigSource {
         }
     }
 
-    /// The same settings for a member with the configured roles.
+    /// Switches to cluster member mode with the configured roles.
     pub(crate) fn into_member(self) -> ConfigSource {
         ConfigSource { mode: Mode::Member(self.roles()), ..self }
     }
 
-    /// May block on the resolver. `config` is what these settings resolve to.
+    /// Determines the layout. `config` must be built from these settings. May block on DNS.
     pub(crate) fn layout(&self, config: &BrokerConfig) -> Layout {
         match (self.roles(), self.listed_count()) {
             (Roles::Combined, 0) => Layout::Single,

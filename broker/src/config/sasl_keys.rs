@@ -1,4 +1,4 @@
-//! The keys of SASL, in Kafka's names. Each may be set for one listener, and some for one mechanism there:
+//! SASL config keys, with Kafka's names. Each can be set per listener, and some per mechanism, as in
 //! `listener.name.external.plain.sasl.jaas.config`.
 
 use super::key::Kind::{Boolean, Class, Double, Int, List, Long, Password, Short, String};
@@ -12,7 +12,7 @@ const fn idle(name: &'static str, kind: Kind, default: &'static str, reason: &'s
     Key::broker(name, kind, default, IDLE).per_broker().idle(reason)
 }
 
-/// How clients and brokers log in, by name.
+/// The keys, sorted by name.
 pub(crate) static SASL_KEYS: &[Key] = &[
     Key::broker(
         "connection.failed.authentication.delay.ms",
@@ -172,7 +172,8 @@ fn jwt_validator(class: &str) -> Result<(), std::string::String> {
 }
 
 fn callback_handler(class: &str) -> Result<(), std::string::String> {
-    // The one for tokens that nobody signed is Kafka's default. Whoever names it is told the key that asks for them here.
+    // The unsecured token handler is Kafka's default. Configuring it leads to an error that points to
+    // `ottla.oauthbearer.unsecured`.
     const KNOWN: &[&str] = &[
         "",
         "OAuthBearerUnsecuredValidatorCallbackHandler",
@@ -185,7 +186,7 @@ fn callback_handler(class: &str) -> Result<(), std::string::String> {
     known_class(class, KNOWN, cure)
 }
 
-/// Kafka's own have moved from one package to another.
+/// Accepts a known class name in any Kafka package, because these classes have moved between packages.
 fn known_class(class: &str, known: &[&str], cure: &str) -> Result<(), std::string::String> {
     let (package, name) = class.rsplit_once('.').unwrap_or(("org.apache.kafka.", class));
     if known.contains(&name) && format!("{package}.").starts_with("org.apache.kafka.") {

@@ -1,5 +1,5 @@
-//! Out of settings, what each listener asks of its clients, and how nodes log in to each other. Half a set-up is refused
-//! with the key that is missing, as it has to be written.
+//! Derives each listener's TLS and SASL settings, and the credentials that nodes use with each other. An incomplete
+//! setup is rejected with the exact name of the missing key.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,13 +19,13 @@ use super::peer_security::PeerSecurity;
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 pub(super) const JAAS: &str = "sasl.jaas.config";
 pub(super) const CLIENT_AUTH: &str = "ssl.client.auth";
-/// Each of them says that a listener has a certificate.
+/// The keys that give a listener a certificate.
 pub(super) const STORES: [&str; 3] = ["ssl.keystore.location", "ssl.keystore.key", "ssl.certificate.location"];
-/// Each of these says whose certificates are believed.
+/// The keys that configure trusted CAs.
 pub(super) const TRUST: [&str; 2] = ["ssl.truststore.location", "ssl.truststore.certificates"];
-/// Without a mechanism, where there are accounts.
+/// The default mechanisms if accounts are configured.
 const USUAL: [Mechanism; 3] = [Mechanism::ScramSha512, Mechanism::ScramSha256, Mechanism::Plain];
-/// What a broker's store and its rules for TLS are called, which hold for connections that it opens, too.
+/// The TLS keys of a listener that also apply to the broker's outbound connections.
 const OF_CLIENTS: &[&str] = &[
     "ssl.certificate.location",
     "ssl.cipher.suites",
@@ -45,7 +45,7 @@ const OF_CLIENTS: &[&str] = &[
     "ssl.truststore.type",
 ];
 
-/// With what a broker gets a token to log in with.
+/// The keys with which a broker obtains an OAuth token.
 const OF_BEARER: &[&str] = &[
     "sasl.oauthbearer.client.credentials.client.id",
     "sasl.oauthbearer.client.credentials.client.secret",
@@ -53,18 +53,18 @@ const OF_BEARER: &[&str] = &[
     "sasl.oauthbearer.token.endpoint.url",
 ];
 
-/// Reads settings of security for listeners.
+/// Reads the security settings of listeners.
 pub(super) struct Secured<'a> {
     pub(super) layers: &'a Layers,
-    /// For listeners without a store, if somebody wants them safe all the same.
+    /// Generated certificates for listeners without a key store, if enabled.
     pub(super) certificates: Option<&'a MadeCertificates>,
 }
 
 impl Secured<'_> {
-    /// Fills in what a listener asks of its clients, by its protocol.
+    /// Fills in the TLS and SASL settings that the listener's protocol requires.
     ///
     /// # Errors
-    /// A sentence with the missing key.
+    /// A message that names the missing key.
     pub(super) fn secure(&self, listener: &mut Listener) -> Result<(), String> {
         let protocol = listener.security.protocol;
         if protocol == Plaintext {
@@ -87,11 +87,11 @@ impl Secured<'_> {
         Ok(())
     }
 
-    /// The same for a quorum listener that `listeners` does not name. SASL between nodes comes down to a shared secret, so
-    /// the server-side SASL settings, which a Kafka broker would not have for this listener, are not needed.
+    /// Like `secure`, for a quorum listener that is not in `listeners`. SASL between nodes reduces to a shared secret,
+    /// so the server-side SASL settings, which a Kafka broker would not have for this listener, are not needed.
     ///
     /// # Errors
-    /// A sentence with the missing key.
+    /// A message that names the missing key.
     pub(super) fn secure_outgoing(&self, listener: &mut Listener) -> Result<(), String> {
         let (protocol, own) = (listener.security.protocol, OneListener::new(self.layers, &listener.name));
         let has_sasl = matches!(protocol, SaslPlaintext | SaslSsl);
@@ -104,19 +104,19 @@ impl Secured<'_> {
 
     fn tls(&self, own: &OneListener<'_>, has_sasl: bool) -> Result<TlsSettings, String> {
         TlsSettings::of_server(&|key| match key {
-            // As in Kafka: who logs in by SASL needs no certificate, unless this very listener wants one.
+            // As in Kafka, a SASL listener asks for client certificates only if the key is set with its own prefix.
             "ssl.client.auth" if has_sasl => own.own(None, key),
             _ => self.of_tls(own, key),
         })
     }
 
-    /// Whether a listener has a certificate that is made for it.
+    /// Whether the listener uses a generated certificate.
     pub(super) fn has_made(&self, listener: &Listener) -> bool {
         let own = OneListener::new(self.layers, &listener.name);
         self.certificates.is_some() && listener.security.tls.is_some() && !has_store(&own)
     }
 
-    /// A setting of TLS, where the store may be one that is made.
+    /// Returns a TLS setting, falling back to the generated stores if the listener has no key store.
     pub(super) fn of_tls(&self, own: &OneListener<'_>, key: &str) -> Option<String> {
         let made = self.certificates.filter(|_| !has_store(own));
         let has_trust = TRUST.iter().any(|key| own.get(key).is_some());
@@ -133,7 +133,7 @@ impl Secured<'_> {
             let module = self.jaas(own, *mechanism)?;
             if *mechanism == Mechanism::Plain {
                 plain_users = module.map(|module| module.users()).unwrap_or_default();
-                // `user_alice=""` is a template that was not filled in, not an account without a password.
+                // `user_alice=""` is an unfilled template, not an account without a password.
                 plain_users.retain(|_, password| !password.reveal().is_empty());
             }
         }
@@ -189,7 +189,7 @@ impl Secured<'_> {
         Ok(mechanisms)
     }
 
-    /// The JAAS entry of a mechanism: the listener's own, or the one in the file that the JVM is told of.
+    /// Returns the JAAS entry for a mechanism: the listener's own, or else the one in the JAAS file.
     pub(super) fn jaas(&self, own: &OneListener<'_>, mechanism: Mechanism) -> Result<Option<JaasModule>, String> {
         if let Some(text) = own.own(Some(mechanism), JAAS) {
             let read = parse_jaas(&text).and_then(|module| module.check(mechanism).map(|()| module));
@@ -198,7 +198,7 @@ impl Secured<'_> {
         let entries = &self.layers.source().jaas_entries;
         let modules = entries.get(&format!("{}.KafkaServer", own.name())).or_else(|| entries.get("KafkaServer"));
         let fitting = modules.into_iter().flatten().filter(|module| module.check(mechanism).is_ok()).cloned();
-        // Kafka looks for an option in each of them in turn.
+        // Kafka searches the modules in order for each option.
         Ok(fitting.reduce(|mut first, next| {
             for (key, value) in next.options {
                 first.options.entry(key).or_insert(value);
@@ -207,10 +207,10 @@ impl Secured<'_> {
         }))
     }
 
-    /// With what other brokers are reached that have the same listener.
+    /// Returns the client settings for connecting to the same listener on other brokers.
     ///
     /// # Errors
-    /// A sentence with the missing key.
+    /// A message that names the missing key.
     pub(super) fn inter_broker(&self, listener: &Listener, has_secret: bool) -> Result<PeerSecurity, String> {
         let key = "sasl.mechanism.inter.broker.protocol";
         let mut client = self.client(listener);
@@ -248,10 +248,11 @@ impl Secured<'_> {
         Ok(PeerSecurity { client })
     }
 
-    /// With what other controllers are reached, and what all of them know, if a JAAS entry says it.
+    /// Returns the client settings for connecting to controllers, and the shared credentials (`user:password`) if any
+    /// are configured.
     ///
     /// # Errors
-    /// A sentence with the missing key.
+    /// A message that names the missing key.
     pub(super) fn controllers(
         &self,
         listener: &Listener,
@@ -259,7 +260,7 @@ impl Secured<'_> {
     ) -> Result<(PeerSecurity, Option<String>), String> {
         let mut client = self.client(listener);
         if !client.is_empty() {
-            // What they prove to each other is that they know the secret.
+            // Nodes authenticate by proving that they know the secret, not through SASL.
             let protocol = if listener.security.tls.is_some() { Ssl } else { Plaintext };
             client.insert("security.protocol".into(), Secret::new(protocol.name()));
         }
@@ -274,7 +275,8 @@ impl Secured<'_> {
         Ok((peers, login.map(|(_, (user, password))| format!("{user}:{}", password.reveal()))))
     }
 
-    /// What a client of that listener needs, but for its login; nothing for a listener that asks for nothing.
+    /// Returns the protocol and TLS settings for a client of the listener, without SASL credentials. Empty for
+    /// PLAINTEXT.
     fn client(&self, listener: &Listener) -> BTreeMap<String, Secret> {
         let protocol = listener.security.protocol;
         if protocol == Plaintext {
@@ -286,7 +288,8 @@ impl Secured<'_> {
         of_tls.chain([("security.protocol".to_owned(), Secret::new(protocol.name()))]).collect()
     }
 
-    /// As whom nodes log in to each other; `None` where they do so with what follows from the cluster's secret.
+    /// Returns the mechanism and account with which nodes authenticate to each other, or `None` to use credentials
+    /// derived from the cluster secret.
     fn login(
         &self,
         listener: &Listener,
@@ -326,8 +329,8 @@ impl Secured<'_> {
 }
 
 impl BrokerConfig {
-    /// What it takes to see whether a listener of this very broker answers. Nobody else is there, so it need not prove who
-    /// it is.
+    /// Returns the client settings for a health check of this broker's own listener. The server certificate is not
+    /// verified, because the peer is the local broker.
     pub(super) fn security_of_check(&self, listener: &Listener) -> PeerSecurity {
         let secured = Secured { layers: &self.layers, certificates: self.certificates.as_ref() };
         let mut client = secured.client(listener);
@@ -345,7 +348,7 @@ fn is_of_store(key: &str) -> bool {
     ["ssl.keystore.", "ssl.key.", "ssl.certificate."].iter().any(|family| key.starts_with(family))
 }
 
-/// Whether settings name a certificate for it.
+/// Whether the listener has a configured certificate.
 pub(super) fn has_store(own: &OneListener<'_>) -> bool {
     STORES.iter().any(|key| own.get(key).is_some())
 }

@@ -1,4 +1,4 @@
-//! What the settings of security come to for this broker.
+//! The broker's resolved security settings.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -23,33 +23,34 @@ const OF_ONE_AUTHORITY: &str = "\
     the nodes of a cluster need certificates signed by the same CA: create one certificate for all nodes with \
     `ottla cert server NAME…`, and set ssl.keystore.location and ssl.truststore.location on each";
 
-/// All of it but what belongs to single listeners.
+/// The security settings that are not specific to one listener.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SecurityConfig {
-    /// `None`: everybody may do everything.
+    /// `None` if authorization is disabled.
     pub(crate) authorizer: Option<AuthorizerConfig>,
-    /// Accounts for SCRAM and PLAIN on every listener with SASL, whatever the cluster's metadata has.
+    /// SCRAM and PLAIN accounts for every SASL listener, independent of the cluster metadata.
     pub(crate) users: BTreeMap<String, Secret>,
-    /// How long a client waits to hear that its login failed.
+    /// The delay before responding to a failed authentication.
     pub(crate) failed_authentication_delay: Duration,
-    /// `None`: there are no delegation tokens.
+    /// `None` if delegation tokens are disabled.
     pub(crate) tokens: Option<TokenConfig>,
-    /// With what this broker reaches others.
+    /// The client security settings for connections to other brokers.
     pub(crate) inter_broker: PeerSecurity,
-    /// Certificates to make before the listeners are opened.
+    /// Certificates to generate before the listeners open.
     pub(crate) certificates: Option<MadeCertificates>,
 }
 
-/// The listeners of a broker, before it is known what they ask of their clients.
+/// The broker's listeners, before their security settings are filled in.
 pub(super) struct Listeners<'a> {
     pub(super) of_clients: &'a mut Vec<Listener>,
     pub(super) of_controllers: &'a mut Vec<Listener>,
-    /// On which brokers reach each other; `None` is the first.
+    /// The name of the inter-broker listener. `None` means the first listener.
     pub(super) inter_broker: Option<&'a str>,
 }
 
 impl SecurityConfig {
-    /// Reads it, and fills in the listeners. Problems are sentences with the cure.
+    /// Reads the security settings and fills in those of `listeners`. Errors are added to `problems`, each with its
+    /// remedy.
     pub(super) fn read(
         layers: &Layers,
         mut listeners: Listeners<'_>,
@@ -71,7 +72,7 @@ impl SecurityConfig {
                 Some(Err(problem)) => problems.push(problem),
                 None => {}
             }
-            // As whom they log in is known to all of them, so nobody has to make that user first.
+            // Every broker accepts the inter-broker user, so it does not have to be created first.
             if let Some((user, password)) = inter_broker.get("sasl.username").zip(inter_broker.get("sasl.password")) {
                 users.entry(user).or_insert_with(|| Secret::new(password));
             }
@@ -106,22 +107,22 @@ impl Listeners<'_> {
     }
 }
 
-/// Whether all nodes know a secret, by which they know each other.
+/// Whether `ottla.cluster.secret` is set.
 fn has_secret(layers: &Layers) -> bool {
     layers.value("ottla.cluster.secret").is_some_and(|secret| !secret.to_string().is_empty())
 }
 
 impl Membership {
-    /// Adds how controllers are reached, when they have a listener that asks for something.
+    /// Fills in the security settings for connections to the controllers.
     ///
     /// # Errors
-    /// A sentence with the missing key.
+    /// A message that names the missing key.
     pub(super) fn secure(&mut self, layers: &Layers) -> Result<(), String> {
         let secured = Secured { layers, certificates: None };
         let usual = &mut self.usual;
         if self.listeners.is_empty() {
             if usual.security.protocol == Plaintext && layers.source().accounts.are_owners {
-                // What nobody on the network may do, nobody should read either.
+                // With `ottla.users`, quorum traffic is encrypted too.
                 usual.security = Arc::new(ListenerSecurity { protocol: Ssl, ..ListenerSecurity::default() });
             }
             secured.secure_outgoing(usual)?;

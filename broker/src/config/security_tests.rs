@@ -1,5 +1,5 @@
-//! Settings of security as people have them: files, variables of images, one line. What comes out, and what is told of half a
-//! set-up.
+//! Tests of realistic security configurations (files, image variables and `ottla.users`): the resulting settings, and
+//! the errors for incomplete setups.
 
 use std::fs;
 use std::path::Path;
@@ -49,7 +49,7 @@ fn load(file: &str, environment: &[(&str, &str)]) -> Result<Loaded, String> {
     Ok(Loaded { config, warnings })
 }
 
-/// The file of a broker with a listener for each kind of client, as Kafka's documentation puts it together.
+/// A broker with one listener per kind of client, configured as in Kafka's documentation.
 #[test]
 fn each_listener_has_its_own_settings_or_those_of_all() {
     let file = format!(
@@ -137,13 +137,13 @@ fn half_a_set_up_is_refused_with_what_is_missing() {
         let error = load(&file, &[]).map(|loaded| loaded.listeners()).unwrap_err();
         assert!(error.contains(words) && !error.contains("a-secret"), "{file}\n{error}");
     }
-    // Whoever has no file is told the variable.
+    // If the settings come from the environment, the error names the variable.
     let variables = [("KAFKA_LISTENERS", "SASL_PLAINTEXT://:9092"), ("KAFKA_SASL_ENABLED_MECHANISMS", "PLAIN")];
     let error = load("", &variables).map(|loaded| loaded.listeners()).unwrap_err();
     assert!(error.contains("set KAFKA_LISTENER_NAME_SASL__PLAINTEXT_PLAIN_SASL_JAAS_CONFIG="), "{error}");
 }
 
-/// Kafka starts with them, and so does this broker.
+/// Kafka starts with these redundant settings, so this broker does too.
 #[test]
 fn what_is_too_much_is_told() {
     let directory = tempfile::tempdir().unwrap();
@@ -219,7 +219,7 @@ fn one_line_is_safe() {
     assert!(off.config.authorizer.is_none());
 }
 
-/// A container's own defaults open every address, and are the weakest.
+/// The image's defaults bind all interfaces, and have the lowest precedence.
 #[test]
 fn one_line_is_safe_in_a_container() {
     let defaults = tempfile::NamedTempFile::new().unwrap();
@@ -256,7 +256,7 @@ fn nodes_log_in_to_each_other() {
     assert_eq!(membership.secret, Some(Secret::new("admin:admin-secret")));
     assert!(!format!("{:?}", loaded.config).contains("-secret"));
 
-    // One secret for all is enough.
+    // A shared cluster secret is sufficient.
     let file = format!("{CLUSTER}{}ottla.cluster.secret=x-secret\n", jaas("inner", ""));
     let loaded = load(&format!("{file}{}", jaas("controller", "")), &[]).unwrap();
     assert_eq!(loaded.config.inter_broker.get("sasl.username"), None);
@@ -363,7 +363,8 @@ fn variables_of_images() {
     assert!(load("", &lists).map(|loaded| loaded.listeners()).unwrap_err().contains("each user needs one"));
 }
 
-/// The image's own example names no listener of controllers, and nothing there is for clients.
+/// The image's own example does not set `controller.listener.names`, and its CONTROLLER listener must not serve
+/// clients.
 #[test]
 fn variables_of_bitnami_say_little() {
     let variables = [

@@ -1,9 +1,10 @@
-//! Sizes as people write them: `64MiB`.
+//! Parses human-readable sizes such as `64MiB`.
 
-/// Below this nothing works for long: one large request and one fetch must fit.
+/// The minimum memory limit: one large request and one fetch must fit.
 pub(crate) const LEAST_MEMORY_BYTES: u64 = 16 << 20;
 
-/// Bytes of a text such as `67108864`, `64MiB`, `64m` or `1 GiB`. Units are binary, whatever their spelling.
+/// Parses a size such as `67108864`, `64MiB`, `64m` or `1 GiB` into bytes. All units are binary, however they are
+/// spelled.
 pub(crate) fn parse_size(text: &str) -> Option<u64> {
     let text = text.trim();
     let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
@@ -18,7 +19,7 @@ pub(crate) fn parse_size(text: &str) -> Option<u64> {
     number.parse::<u64>().ok()?.checked_mul(1 << shift)
 }
 
-/// Says what is wrong with a memory limit.
+/// Validates a memory limit.
 pub(crate) fn check_size(text: &str) -> Result<(), String> {
     match parse_size(text) {
         None => Err("Not a size: use bytes, or a number with KiB, MiB or GiB".into()),
@@ -27,7 +28,7 @@ pub(crate) fn check_size(text: &str) -> Result<(), String> {
     }
 }
 
-/// So many bytes, or a part of a volume.
+/// A size in bytes or as a percentage of a volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum VolumeShare {
     Bytes(u64),
@@ -36,7 +37,7 @@ pub(crate) enum VolumeShare {
 }
 
 impl VolumeShare {
-    /// Of a text such as `10GiB` or `80%`. Nothing at all is no share.
+    /// Parses a value such as `10GiB` or `80%`. Zero is invalid.
     pub(crate) fn parse(text: &str) -> Option<VolumeShare> {
         match text.trim().strip_suffix('%') {
             Some(percent) => {
@@ -47,7 +48,7 @@ impl VolumeShare {
         }
     }
 
-    /// Its bytes on a volume of this size.
+    /// Returns the size in bytes on a volume of `volume_bytes`.
     pub(crate) fn bytes_of(self, volume_bytes: u64) -> u64 {
         match self {
             VolumeShare::Bytes(bytes) => bytes,
@@ -59,7 +60,7 @@ impl VolumeShare {
     }
 }
 
-/// Says what is wrong with a share of a volume.
+/// Validates a `VolumeShare` value.
 pub(crate) fn check_volume_share(text: &str) -> Result<(), String> {
     let shape = "Not a size: use bytes, a number with KiB, MiB or GiB, or a percentage of the volume from 1% to 100%";
     VolumeShare::parse(text).map(|_| ()).ok_or_else(|| shape.into())

@@ -1,4 +1,4 @@
-//! What was set at start, and where. `load.rs` reads it.
+//! The static configuration and the origin of each setting. `load.rs` loads it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -14,7 +14,7 @@ use super::membership::Unlisted;
 use super::roles::Mode;
 
 const TYPOGRAPHIC_QUOTES: [char; 9] = ['“', '”', '„', '‟', '‘', '’', '‚', '«', '»'];
-/// Spaces that do not break lines, and characters without a width.
+/// No-break spaces and zero-width characters.
 const INVISIBLE: [char; 9] =
     ['\0', '\u{a0}', '\u{2007}', '\u{202f}', '\u{200b}', '\u{200c}', '\u{200d}', '\u{2060}', '\u{feff}'];
 
@@ -24,9 +24,9 @@ pub(crate) enum Origin {
     CommandLine,
     Environment(String),
     File(PathBuf, usize),
-    /// It follows from the list of the cluster's nodes.
+    /// Derived from the cluster's node list.
     Nodes,
-    /// An image has it without being asked, as this file is there.
+    /// Implied by an image's convention, because this file exists.
     Image(PathBuf),
 }
 
@@ -42,7 +42,7 @@ impl fmt::Display for Origin {
     }
 }
 
-/// A setting as it was written.
+/// The raw value of a setting and its origin.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Setting {
     pub(crate) value: String,
@@ -50,15 +50,15 @@ pub(crate) struct Setting {
 }
 
 impl fmt::Debug for Setting {
-    /// The value may be a secret.
+    /// Omits the value, which may be a secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "({})", self.origin)
     }
 }
 
 impl Setting {
-    /// Keeps the value without what Kafka trims off: blanks and control characters. A value that has nothing else is kept
-    /// as it is, since it may be what stands between others.
+    /// Trims whitespace and control characters, as Kafka does. A value that consists only of such characters is kept,
+    /// because it may be a separator.
     pub(crate) fn new(value: &str, origin: Origin) -> Setting {
         let trimmed = value.trim_matches(|c| c <= ' ');
         Setting { value: if trimmed.is_empty() { value } else { trimmed }.into(), origin }
@@ -76,7 +76,8 @@ impl Setting {
         names.filter(move |name| name.len() > 2 && (name.contains(':') || name.chars().all(is_variable)))
     }
 
-    /// What `key` and its value have that people seldom mean. Kafka takes it as it stands, and so do we.
+    /// Returns a warning if the key or value contains a likely mistake. As in Kafka, the value is still used
+    /// literally.
     pub(crate) fn doubt(&self, key: &str) -> Option<String> {
         let Setting { value, origin } = self;
         let is_quoted = |quote: char| value.len() > 1 && value.starts_with(quote) && value.ends_with(quote);
@@ -101,34 +102,34 @@ impl Setting {
     }
 }
 
-/// A key as it was meant: no name has characters that cannot be seen.
+/// Removes whitespace and invisible characters, which no key contains.
 pub(crate) fn visible(key: &str) -> String {
     key.replace(|c| c <= ' ' || INVISIBLE.contains(&c), "")
 }
 
-/// The settings that were given at start. They never change while the broker runs; what may change is in the cluster's
-/// metadata, and [`ConfigSource::resolve`] puts both together.
+/// The static settings, which never change while the broker runs. Dynamic settings are in the cluster metadata, and
+/// [`ConfigSource::resolve`] combines the two.
 #[derive(Clone, Debug, Default)]
 pub struct ConfigSource {
-    /// Of keys of the table, each with a value of its type.
+    /// Settings of known keys, each with a valid value.
     pub(super) settings: BTreeMap<&'static str, Setting>,
-    /// Under `listener.name.`. Those of security count there; of others, which hold for all listeners here, nothing is made.
+    /// Settings under `listener.name.`. Only the security keys take effect; other keys always apply to all listeners.
     pub(super) of_listeners: BTreeMap<String, Setting>,
     pub(super) mode: Mode,
-    /// Which of the cluster's nodes this one is, and what its machine is called; nothing for a node that is alone.
+    /// This node's entry in the controller list, and its machine's host name. Both are empty on a single node.
     pub(super) own_node: Option<MemberAddress>,
     pub(super) machine: String,
-    /// Where a member that is not in the list of controllers listens for them.
+    /// The quorum listener of a member that is not in the controller list.
     pub(super) unlisted: Option<Unlisted>,
-    /// Who may log in, as far as settings say it.
+    /// The accounts defined in the configuration.
     pub(super) accounts: Accounts,
-    /// Entries of the file that a JVM would be told of for its logins.
+    /// The entries of the JAAS file.
     pub(super) jaas_entries: Arc<BTreeMap<String, Vec<JaasModule>>>,
-    /// Names that nobody knows: shown, and nothing else.
+    /// Unknown names. They appear in DescribeConfigs and have no other effect.
     pub(super) unread: BTreeSet<String>,
-    /// What `create.topics` asks for.
+    /// The topics listed in `create.topics`.
     pub(crate) first_topics: Vec<FirstTopic>,
-    /// What the cgroup grants, if it limits memory.
+    /// The cgroup memory limit, if any.
     pub(crate) cgroup_bytes: Option<u64>,
     /// Whether this member authenticates other nodes only by address. Set at startup, for DescribeConfigs.
     pub(crate) checks_node_addresses: bool,
@@ -139,7 +140,7 @@ impl ConfigSource {
         self.settings.get(name)
     }
 
-    /// How `name` appears in a message: with the place where it was set.
+    /// Formats `name` for a message, with its origin if it is set.
     pub(crate) fn place(&self, name: &str) -> String {
         match self.get(name) {
             Some(setting) => format!("{name} ({})", setting.origin),

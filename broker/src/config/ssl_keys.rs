@@ -1,14 +1,15 @@
-//! The keys of TLS, in Kafka's names. Each may be set for one listener: `listener.name.external.ssl.keystore.location`.
+//! TLS config keys, with Kafka's names. Each can be set per listener, as in
+//! `listener.name.external.ssl.keystore.location`.
 
 use super::key::Kind::{Boolean, Class, List, Password, String};
 use super::key::{Check, ConfigKey as Key};
 use super::topic_keys::IDLE;
 
 const JVM: &str = "it selects a JVM component";
-/// The one that others are written instead of.
+/// Kafka's default SSL engine factory.
 const ENGINE: &str = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory";
 
-/// Every key under `ssl.`, by name.
+/// The keys, sorted by name.
 pub(crate) static SSL_KEYS: &[Key] = &[
     Key::broker(
         "ssl.allow.dn.changes",

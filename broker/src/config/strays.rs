@@ -1,5 +1,5 @@
-//! Settings of security that protect nothing where they stand. A broker that took them without a word would look as if it
-//! obeyed.
+//! Detects security settings that have no effect as configured. Accepting them silently would make the broker look
+//! protected when it is not.
 
 use std::collections::BTreeSet;
 
@@ -18,10 +18,11 @@ use super::source::{Origin, Setting};
 use super::{listeners, reach, table};
 
 impl BrokerConfig {
-    /// The first are reasons not to start, the others are told.
+    /// Returns the errors that prevent startup, followed by the warnings.
     pub(super) fn strays(&self) -> [Vec<String>; 2] {
         let (layers, source, mut refused, mut told) = (&self.layers, self.layers.source(), Vec::new(), Vec::new());
-        // What an image has without being asked is nobody's wish, nor is what holds anyway: some write down every default.
+        // Values implied by an image do not count as set. Neither do default values, because some files list every
+        // default.
         let is_set = |key: &str| {
             let setting = source.get(key).filter(|setting| !matches!(setting.origin, Origin::Image(_)));
             let default = table::broker_key(key).and_then(|key| key.default).unwrap_or_default();
@@ -67,7 +68,7 @@ impl BrokerConfig {
         }
         refused.extend(self.client_auth_without_https());
         if self.roles() == Roles::Controller {
-            // It has no clients to protect, and often shares its settings with the brokers.
+            // A controller-only node has no clients to protect, and often shares the brokers' settings.
             told.append(&mut refused);
         }
         refused.extend(self.node_tls_conflicts());
@@ -76,7 +77,8 @@ impl BrokerConfig {
         [refused, told]
     }
 
-    /// What to say of `sasl.jaas.config` without a listener, and whether this one has none of its own.
+    /// Returns the message for a `sasl.jaas.config` without a listener prefix, and whether this listener has no JAAS
+    /// config of its own.
     fn stray_login(&self, listener: &Listener, mechanisms: &[Mechanism]) -> (String, bool) {
         let secured = Secured { layers: &self.layers, certificates: None };
         let (own, place) = (OneListener::new(&self.layers, &listener.name), self.layers.source().place(JAAS));
@@ -92,7 +94,7 @@ impl BrokerConfig {
         (text, !mechanisms.iter().any(has_own))
     }
 
-    /// Settings of security under the name of a listener that there is not.
+    /// Returns warnings for security settings whose prefix names an unknown listener.
     fn settings_of_nobody(&self) -> Vec<String> {
         let source = self.layers.source();
         let opened = self.listeners.iter().map(|listener| listener.name.clone());
@@ -140,7 +142,7 @@ impl BrokerConfig {
         self.http_listeners().map(|http| &*http.listener).filter(|listener| listener.security.tls.is_some())
     }
 
-    /// Those of all listeners that settings name, opened or not.
+    /// Returns the security protocols of all configured listeners, whether or not they are opened.
     fn protocols(&self) -> BTreeSet<SecurityProtocol> {
         let opened = self.listeners.iter().map(|listener| listener.security.protocol);
         let listed = self.layers.source().get("listeners").map(|setting| listeners::names(&setting.value));
@@ -153,7 +155,7 @@ impl BrokerConfig {
         opened.chain(named).chain(of_quorum).collect()
     }
 
-    /// What is allowed and probably not meant.
+    /// Returns warnings for security settings that are valid but probably unintended.
     fn doubts_of_security(&self) -> Vec<String> {
         let (source, mut doubts) = (self.layers.source(), Vec::new());
         let is_seen = |host: &str| !is_own_machine(host);

@@ -1,9 +1,9 @@
-//! The one table of configuration. Parsing, DescribeConfigs, AlterConfigs and the reference page come from it.
+//! The table of all config keys, which drives parsing, DescribeConfigs, AlterConfigs and the reference page.
 //!
-//! To add a key: one row in `broker_keys.rs`, `cluster_keys.rs`, `log_keys.rs`, `transaction_keys.rs`, `topic_keys.rs`,
-//! `ottla_keys.rs`, `registry_keys.rs` or, for security, `access_keys.rs`, `sasl_keys.rs` or `ssl_keys.rs`, and one line that reads it into
-//! `BrokerConfig` or `TopicConfig`. A field nobody uses is a compiler
-//! warning, which is how a key that is not enforced is noticed. Keys that are taken and kept, and change nothing, are in
+//! To add a key, add a row to `broker_keys.rs`, `cluster_keys.rs`, `log_keys.rs`, `transaction_keys.rs`,
+//! `topic_keys.rs`, `ottla_keys.rs`, `registry_keys.rs` or, for security, `access_keys.rs`, `sasl_keys.rs` or
+//! `ssl_keys.rs`. Then read it into a field of `BrokerConfig` or `TopicConfig`. An unused field causes a compiler
+//! warning, which exposes keys that are not enforced. Keys that are accepted and stored but have no effect belong in
 //! `idle_keys.rs`.
 
 use super::access_keys::ACCESS_KEYS;
@@ -19,7 +19,7 @@ use super::ssl_keys::SSL_KEYS;
 use super::topic_keys::TOPIC_KEYS;
 use super::transaction_keys::TRANSACTION_KEYS;
 
-/// Every key of the broker: Kafka's, ours, and those that change nothing.
+/// Returns all broker keys: Kafka's, Ottla's, and those without an effect.
 pub(crate) fn broker_keys() -> impl Iterator<Item = &'static ConfigKey> {
     let of_clusters = SERVER_KEYS.iter().chain(CLUSTER_KEYS);
     let of_security = ACCESS_KEYS.iter().chain(SASL_KEYS).chain(SSL_KEYS);
@@ -33,25 +33,22 @@ pub(crate) fn broker_keys() -> impl Iterator<Item = &'static ConfigKey> {
         .chain(IDLE_KEYS)
 }
 
-/// Every key of a topic.
 pub(crate) fn topic_keys() -> impl Iterator<Item = &'static ConfigKey> {
     TOPIC_KEYS.iter()
 }
 
-/// The broker key called `name`.
 pub(crate) fn broker_key(name: &str) -> Option<&'static ConfigKey> {
     broker_keys().find(|key| key.name == name)
 }
 
-/// The topic key called `name`.
 pub(crate) fn topic_key(name: &str) -> Option<&'static ConfigKey> {
     topic_keys().find(|key| key.name == name)
 }
 
-/// Broker keys that say the same as `name`, itself included, the strongest first: a broker may say retention in
-/// milliseconds, minutes or hours.
+/// Returns the broker keys that are synonyms of `name`, including itself, in order of precedence. For example,
+/// retention can be given in milliseconds, minutes or hours.
 pub(crate) fn family(name: &str) -> impl Iterator<Item = &'static ConfigKey> {
-    // Of `log.flush.interval.ms` it is the default, and has no other names itself.
+    // This key provides the default for `log.flush.interval.ms`, but has no synonyms itself.
     const LONER: &str = "log.flush.scheduler.interval.ms";
     let is_named = |key: &&ConfigKey| key.synonyms.iter().any(|synonym| synonym.broker_key == name);
     let names: Vec<&str> = match topic_keys().find(is_named).filter(|_| name != LONER) {
@@ -61,13 +58,13 @@ pub(crate) fn family(name: &str) -> impl Iterator<Item = &'static ConfigKey> {
     names.into_iter().filter_map(broker_key)
 }
 
-/// The known name that looks most like `name`, if one is close.
+/// Returns the name most similar to `name`, if any is close enough.
 pub(crate) fn nearest(name: &str, names: impl Iterator<Item = &'static str>) -> Option<&'static str> {
     let allowed = (name.len() / 4).max(2);
     names.map(|known| (distance(name, known), known)).filter(|(distance, _)| *distance <= allowed).min().map(|(_, k)| k)
 }
 
-/// Edits between two names.
+/// Returns the Levenshtein distance.
 fn distance(a: &str, b: &str) -> usize {
     let b = b.as_bytes();
     let mut row: Vec<usize> = (0..=b.len()).collect();

@@ -1,4 +1,4 @@
-//! What is in force for one topic: its own overrides over the broker's defaults.
+//! The effective configuration of a topic: its overrides on top of the broker's defaults.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ use super::topic_keys::{RECORD_NAME_STRATEGY, TOPIC_RECORD_NAME_STRATEGY};
 /// The codec of stored batches (`compression.type` and its level).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TopicCompression {
-    /// What the producer sent stays as it is.
+    /// Batches are stored as the producer sent them.
     Producer,
-    /// Batches of another codec are compressed again.
+    /// Batches with a different codec are recompressed.
     Codec(Codec, Option<i32>),
 }
 
-/// Under which subjects the schema of a record may be registered.
+/// The subject naming strategy, which determines where a record's schema must be registered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SubjectNames {
     /// `orders-value`.
@@ -30,19 +30,19 @@ pub(crate) enum SubjectNames {
     TopicAndRecord,
 }
 
-/// Which parts of a record need a schema; none of them is the usual.
+/// Schema validation for keys and values. Both are off by default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SchemaValidation {
     pub(crate) of_keys: Option<SubjectNames>,
     pub(crate) of_values: Option<SubjectNames>,
 }
 
-/// Settings of a topic. Sizes are bytes, times milliseconds; Kafka's "for ever" and "no limit" are `None`.
+/// The settings of a topic. Sizes are in bytes and times in milliseconds. `None` means unlimited.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TopicConfig {
-    /// `cleanup.policy` has `compact`.
+    /// Whether `cleanup.policy` includes `compact`.
     pub(crate) compact: bool,
-    /// `cleanup.policy` has `delete`.
+    /// Whether `cleanup.policy` includes `delete`.
     pub(crate) delete: bool,
     pub(crate) delete_retention_ms: u64,
     pub(crate) file_delete_delay_ms: u64,
@@ -52,9 +52,9 @@ pub(crate) struct TopicConfig {
     pub(crate) min_compaction_lag_ms: u64,
     pub(crate) compression: TopicCompression,
     pub(crate) schema_validation: SchemaValidation,
-    /// `ottla.durability`: acks=all waits for the disk.
+    /// `ottla.durability`: whether acks=all waits for fsync.
     pub(crate) fsync: bool,
-    /// Appended records after which a flush is waited for.
+    /// The number of appended records after which the broker waits for a flush.
     pub(crate) flush_messages: Option<u64>,
     /// The longest time an appended record may stay unflushed.
     pub(crate) flush_ms: Option<u64>,
@@ -70,7 +70,7 @@ pub(crate) struct TopicConfig {
     pub(crate) segment_index_bytes: u32,
     pub(crate) segment_jitter_ms: u64,
     pub(crate) segment_ms: u64,
-    /// `producer.id.expiration.ms` of the broker, which every log applies.
+    /// The broker's `producer.id.expiration.ms`, which applies to every log.
     pub(crate) producer_id_expiration_ms: u64,
 }
 
@@ -78,12 +78,12 @@ pub(crate) struct TopicConfig {
 pub(crate) type TopicValues = BTreeMap<&'static str, Value>;
 
 impl TopicConfig {
-    /// Defaults of all topic keys on a broker.
+    /// Returns this broker's defaults for all topic keys.
     pub(crate) fn default_values(layers: &Layers) -> TopicValues {
         table::topic_keys().map(|key| (key.name, layers.topic_default(key))).collect()
     }
 
-    /// What the log enforces of it.
+    /// Returns the settings that the log enforces.
     pub(crate) fn log_config(&self) -> LogConfig {
         LogConfig {
             segment_bytes: u64::from(self.segment_bytes),
@@ -113,7 +113,7 @@ impl TopicConfig {
         }
     }
 
-    /// Reads typed fields out of values, one for each key.
+    /// Builds the typed configuration. `values` must have a value for every key.
     pub(crate) fn of(values: &TopicValues, producer_id_expiration_ms: u64) -> TopicConfig {
         let values = Values(values);
         TopicConfig {
@@ -180,7 +180,7 @@ fn compression(values: &Values<'_>) -> TopicCompression {
     }
 }
 
-/// Values whose types the table vouches for.
+/// Typed access to values. The key table guarantees their types.
 struct Values<'a>(&'a TopicValues);
 
 impl Values<'_> {
@@ -199,17 +199,17 @@ impl Values<'_> {
         u64::try_from(self.integer(name)).unwrap_or(0)
     }
 
-    /// `None` for a negative number and for the largest one: both are Kafka's ways to say there is no limit.
+    /// Returns `None` for a negative number or `i64::MAX`, both of which mean unlimited in Kafka.
     fn limit(&self, name: &'static str) -> Option<u64> {
         u64::try_from(self.integer(name)).ok().filter(|number| *number < i64::MAX as u64)
     }
 
-    /// A number that the table keeps within 31 bits and above 0.
+    /// Reads a number that the key table restricts to a non-negative `i32`.
     fn size(&self, name: &'static str) -> u32 {
         u32::try_from(self.integer(name)).unwrap_or(0)
     }
 
-    /// A ratio that the table keeps from 0 to 1, in millionths.
+    /// Reads a ratio between 0 and 1, in millionths.
     fn ppm(&self, name: &'static str) -> u32 {
         match self.get(name) {
             Value::Double(ratio) => (ratio * 1e6).round() as u32,

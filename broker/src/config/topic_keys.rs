@@ -1,4 +1,4 @@
-//! The keys of a topic, with the ranges of Kafka 4.3.
+//! Topic config keys, with the ranges of Kafka 4.3.
 
 use super::key::Kind::{Boolean, Double, Int, List, Long, String};
 use super::key::{Check, ConfigKey as Key, Synonym};
@@ -7,17 +7,17 @@ use super::unenforced::TIERED;
 
 const HOURS_MS: i64 = 3_600_000;
 const MINUTES_MS: i64 = 60_000;
-/// Kafka's way to say "never" or "no limit" in a long.
+/// `Long.MAX_VALUE`, which means "never" or "unlimited" in Kafka.
 const FOREVER: &str = "9223372036854775807";
 
 pub(crate) const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
 pub(crate) const CLEANUP_POLICIES: &[&str] = &["compact", "delete"];
 pub(crate) const TIMESTAMP_TYPES: &[&str] = &["CreateTime", "LogAppendTime"];
 
-/// The smallest segment, since KIP-1030: smaller ones waste file handles and indexes.
+/// The minimum segment size since KIP-1030. Smaller segments waste file handles and indexes.
 pub(crate) const MIN_SEGMENT_BYTES: i64 = 1024 * 1024;
 
-/// Under which subjects producers register schemas, by the names of Confluent's classes.
+/// Confluent's class names for the subject naming strategies.
 pub(crate) const TOPIC_NAME_STRATEGY: &str = "io.confluent.kafka.serializers.subject.TopicNameStrategy";
 pub(crate) const RECORD_NAME_STRATEGY: &str = "io.confluent.kafka.serializers.subject.RecordNameStrategy";
 pub(crate) const TOPIC_RECORD_NAME_STRATEGY: &str = "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy";
@@ -27,7 +27,7 @@ const STRATEGY: &str = "\
     `TOPIC-key` or `TOPIC-value` (`TopicNameStrategy`), any subject (`RecordNameStrategy`), or any subject that \
     starts with `TOPIC-` (`TopicRecordNameStrategy`).";
 
-/// What is told of a key that is taken, and of which nothing is made.
+/// The documentation of a key that has no effect.
 pub(super) const IDLE: &str = "Accepted and stored, but has no effect.";
 
 const fn same(broker_key: &'static str) -> Synonym {
@@ -45,7 +45,7 @@ const SEGMENT_JITTER_MS: &[Synonym] =
 const THROTTLED_REPLICAS: Check = Check::Text(throttled_replica, "*, or a list of partition:broker");
 const FLUSH_MS: &[Synonym] = &[same("log.flush.interval.ms"), same("log.flush.scheduler.interval.ms")];
 
-/// Every key of a topic, by name.
+/// The keys, sorted by name.
 pub(crate) static TOPIC_KEYS: &[Key] = &[
     Key::topic(
         "cleanup.policy",
@@ -321,11 +321,11 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
     ),
 ];
 
-/// One of the replicas that are throttled; a star is all.
+/// Validates one element of a throttled replicas list: `partition:broker`, or `*` for all.
 fn throttled_replica(text: &str) -> Result<(), std::string::String> {
     let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let is_replica = text.split_once(':').is_some_and(|(partition, broker)| is_number(partition) && is_number(broker));
-    // A comma too many names nothing.
+    // The empty string allows an extra comma.
     if text.is_empty() || text == "*" || is_replica {
         Ok(())
     } else {

@@ -1,9 +1,9 @@
-//! The keys of transactions, in Kafka's names.
+//! Config keys for transactions, with Kafka's names.
 
 use super::key::ConfigKey as Key;
 use super::key::Kind::{Boolean, Int, Short};
 
-/// Transactional ids, their transactions, and the topic that keeps them.
+/// Keys for transactional ids, transactions and `__transaction_state`.
 pub(crate) static TRANSACTION_KEYS: &[Key] = &[
     Key::broker(
         "add.partitions.to.txn.retry.backoff.max.ms",

@@ -1,20 +1,20 @@
-//! Names that Kafka, its images or its ancestors know, and nothing here acts on.
+//! Settings from current or former Kafka releases and images that are not implemented.
 //!
-//! A name without consequence is accepted with one warning that says why it does nothing, and so is one that Kafka itself
-//! has removed. A name whose meaning people rely on (security, several nodes) stops the start: a broker
-//! that ignored it would look as if it obeyed. Set to nothing it asks for nothing.
+//! A harmless setting, or one that Kafka itself has removed, is accepted with a warning that explains why it has no
+//! effect. A setting that users rely on, such as a security setting, prevents startup, because ignoring it would make
+//! the broker appear to honor it. An empty value counts as unset.
 
 use super::one_listener::listener_key;
 use super::table;
 
-/// What setting such a name means.
+/// How an unimplemented setting is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// Nothing would be different; the text says why.
+    /// The setting is harmless to ignore, for the given reason.
     NoEffect(&'static str),
-    /// Something would be different; the text says what to do instead.
+    /// Ignoring the setting would change behavior, so it is rejected with the given remedy.
     Refused(&'static str),
-    /// As `Refused`, except for these values, which say what is so anyway.
+    /// Like `Refused`, except for these values, which match the broker's actual behavior.
     RefusedUnless(&'static [&'static str], &'static str),
 }
 
@@ -44,13 +44,13 @@ const FILE_NAMES: &str = "Kafka's images support it only without the listener.na
      ssl.keystore.location, ssl.truststore.location and their passwords";
 const PROVIDERS: &str = "config providers are read at startup only; set them in the broker's file or environment";
 const EMPTY: &str = "it is empty";
-/// Why a setting for a single listener does nothing.
+/// The reason that a per-listener setting has no effect.
 pub(super) const ONE_LISTENER: &str = "it cannot be set per listener; set it without the listener.name.NAME prefix";
 const PURGATORY: &str = "delayed requests are completed individually, without a purgatory";
 
-/// Exact names, then prefixes that end with a dot or stand for a family. The first that fits decides.
+/// Exact names, and prefixes that end in `*`. The first match applies.
 const KNOWN: &[(&str, Verdict)] = &[
-    // Who takes part.
+    // Cluster membership and replication.
     ("control.plane.listener.name", NoEffect("Kafka 4.0 removed it")),
     ("inter.broker.protocol.version", NoEffect("every released protocol version is always served")),
     ("broker.id.generation.enable", NoEffect(ZOOKEEPER)),
@@ -114,12 +114,12 @@ const KNOWN: &[(&str, Verdict)] = &[
     ("quota.consumer.default", NoEffect(QUOTA_DEFAULTS)),
     ("replication.quota.*", NoEffect(COPY_WINDOWS)),
     ("controller.*", NoEffect(QUORUM)),
-    // Addresses of old.
+    // Legacy address settings.
     ("advertised.host.name", NoEffect(REMOVED_ADDRESS)),
     ("advertised.port", NoEffect(REMOVED_ADDRESS)),
     ("host.name", NoEffect(REMOVED_ADDRESS)),
     ("port", NoEffect(REMOVED_ADDRESS)),
-    // Sizes that follow from the machine.
+    // Sizes that are chosen automatically.
     ("group.coordinator.*", NoEffect(THREADS)),
     ("queued.max.requests", NoEffect("queued requests are limited by size; set queued.max.request.bytes")),
     ("socket.receive.buffer.bytes", NoEffect("the kernel sizes receive buffers automatically")),
@@ -165,7 +165,7 @@ const KNOWN: &[(&str, Verdict)] = &[
         "max.request.partition.size.limit",
         NoEffect("DescribeTopicPartitions returns at most 2000 partitions per response"),
     ),
-    // Metrics and what belongs to a JVM or an image.
+    // Metrics, and settings for the JVM or an image.
     ("metrics.*", NoEffect(METRICS)),
     ("auto.include.jmx.reporter", NoEffect(METRICS)),
     ("kafka.metrics.*", NoEffect(METRICS)),
@@ -174,8 +174,8 @@ const KNOWN: &[(&str, Verdict)] = &[
     ("unstable.*", NoEffect("only released versions are served")),
 ];
 
-/// Keys that Kafka had once. What somebody sets of them while it runs it keeps as it does any name that nobody knows; the others
-/// without effect it reads at its start only.
+/// Keys that Kafka has removed. Kafka stores a dynamic change to one of them like any unknown key. The other keys
+/// without an effect are static in Kafka.
 const FORGOTTEN: &[&str] = &[
     "advertised.host.name",
     "advertised.port",
@@ -214,8 +214,8 @@ pub(super) fn is_forgotten(name: &str) -> bool {
     FORGOTTEN.iter().any(|pattern| fits(pattern, name))
 }
 
-/// What is known of `name` when it is set to `value`, or `None` when nobody has heard of it. Operators and Compose files
-/// set names to nothing, which asks for nothing.
+/// Returns how to handle `name` set to `value`, or `None` if the name is unknown. An empty value counts as unset,
+/// because Kubernetes operators and Compose files use it that way.
 pub(crate) fn verdict(name: &str, value: &str) -> Option<Verdict> {
     if let Some(key) = listener_key(name) {
         return of_one_listener(key, value);
@@ -228,11 +228,11 @@ pub(crate) fn verdict(name: &str, value: &str) -> Option<Verdict> {
     }
 }
 
-/// What was probably meant by a name of security that does not exist.
+/// Returns a "did you mean" suffix for an unknown security setting, or an empty string.
 pub(crate) fn typing_error(name: &str) -> String {
     let key = listener_key(name).unwrap_or(name);
     if key == "ssl.ca.location" {
-        // It is librdkafka's name, and looks more like another.
+        // This is librdkafka's name. The closest Kafka key by spelling would be the wrong suggestion.
         return "; did you mean ssl.truststore.location?".to_owned();
     }
     let names = table::broker_keys().map(|known| known.name).filter(|known| *known != key);
@@ -242,7 +242,7 @@ pub(crate) fn typing_error(name: &str) -> String {
     }
 }
 
-/// What a key means that is set for one listener.
+/// Returns how to handle a key that is set with a listener prefix.
 fn of_one_listener(key: &str, value: &str) -> Option<Verdict> {
     match verdict(key, value) {
         Some(NoEffect(why)) if key.starts_with("ssl.") || key.starts_with("sasl.") => Some(NoEffect(why)),
@@ -252,7 +252,7 @@ fn of_one_listener(key: &str, value: &str) -> Option<Verdict> {
     }
 }
 
-/// What to do instead of setting a key of topics that Kafka knows or knew, and we do not.
+/// Returns the remedy for a current or former Kafka topic key that is not supported.
 pub(crate) fn refused_topic_key(name: &str) -> Option<&'static str> {
     match name {
         "message.format.version" => Some("Kafka 4.0 removed it, and records are stored in format v2; remove it"),
@@ -265,7 +265,8 @@ pub(crate) fn refused_topic_key(name: &str) -> Option<&'static str> {
     }
 }
 
-/// Names, and beginnings of names, that may be set all the same; some of them only to these values.
+/// Returns the names and prefixes that are accepted despite having no effect, each with its accepted values (empty for
+/// any value).
 pub(crate) fn harmless() -> impl Iterator<Item = (&'static str, &'static [&'static str])> {
     let known = KNOWN.iter().filter_map(|(pattern, verdict)| match verdict {
         NoEffect(_) => Some((*pattern, &[][..])),
@@ -275,7 +276,7 @@ pub(crate) fn harmless() -> impl Iterator<Item = (&'static str, &'static [&'stat
     known.chain(table::broker_keys().filter(|key| key.idle.is_some()).map(|key| (key.name, &[][..])))
 }
 
-/// Whether `value` is one of `accepted`, spaces aside.
+/// Whether `value` is one of `accepted`, ignoring whitespace.
 pub(crate) fn is_accepted(accepted: &[&str], value: &str) -> bool {
     let value: String = value.chars().filter(|c| !c.is_whitespace()).collect();
     accepted.contains(&value.as_str())

@@ -1,5 +1,5 @@
-//! Broker keys that nobody knows. Kafka keeps them, as a plug-in may read them, and shows that they are set, without their
-//! values, which may be secrets. Here nobody reads them, and whoever sets one is told.
+//! Unknown broker keys. Kafka stores them because a plug-in may read them, and describes them without their values,
+//! which may be secrets. Here nothing reads them, so setting one produces a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,15 +9,16 @@ use super::one_listener::listener_key;
 use super::table;
 use super::unenforced::{self, Verdict};
 
-/// Whether a broker keeps a key of this name without knowing it. Keys of our own have no other reader.
+/// Whether the broker stores `name` as an unknown key. This never applies to `ottla.` keys, which no plug-in could
+/// read.
 pub(super) fn is_unread(name: &str) -> bool {
     let key = listener_key(name).unwrap_or(name);
-    // What is known, and does something else in Kafka, has a value that matters to the verdict: any but none.
+    // The verdict depends on whether the value is empty, so pass any non-empty value.
     let is_unknown = unenforced::verdict(name, "x").is_none() || unenforced::is_forgotten(name);
     table::broker_key(key).is_none() && is_unknown && !name.starts_with("ottla.")
 }
 
-/// What to tell whoever sets such a key.
+/// Returns the reason that setting an unknown key has no effect.
 pub(super) fn reason(name: &str) -> String {
     if let Some(Verdict::NoEffect(why)) = unenforced::verdict(name, "x") {
         return why.to_owned();
@@ -28,7 +29,8 @@ pub(super) fn reason(name: &str) -> String {
     format!("it is not a known setting{question}")
 }
 
-/// How they are shown: that they are set, and where. Each layer comes with its source, the strongest first.
+/// Returns the DescribeConfigs entries of unknown keys, with sources but without values. `layers` must be in order of
+/// precedence.
 pub(super) fn rows(layers: &[(BTreeSet<&str>, Source)]) -> Vec<DescribedConfig> {
     let mut sources: BTreeMap<&str, Vec<Source>> = BTreeMap::new();
     for (names, source) in layers {

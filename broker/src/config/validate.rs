@@ -1,4 +1,4 @@
-//! Whether settings that a client asks for may be kept.
+//! Validates config changes requested by clients.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +14,10 @@ use super::topic_config::TopicConfig;
 use super::unenforced::{self, ONE_LISTENER, Verdict};
 use super::{changes, group_keys, table, unread};
 
-/// Checks the overrides of a topic.
+/// Validates the overrides of a topic.
 ///
 /// # Errors
-/// `INVALID_CONFIG` with Kafka's sentence: an unknown key, a wrong value, a value that nothing here acts on.
+/// `INVALID_CONFIG` with Kafka's message for an unknown key, an invalid value or an unsupported value.
 pub(crate) fn validate_topic_configs(
     broker: &BrokerConfig,
     overrides: &BTreeMap<String, String>,
@@ -48,33 +48,33 @@ pub(crate) fn validate_topic_configs(
     Ok(())
 }
 
-/// Dynamic settings of one broker or of all of them, as they would be.
+/// The proposed dynamic settings of one broker or of the cluster-wide default.
 pub(crate) struct BrokerChange<'a> {
-    /// What is in force on this broker.
+    /// This broker's current configuration.
     pub(crate) config: &'a BrokerConfig,
     pub(crate) image: &'a Image,
     pub(crate) resource: &'a ConfigResource,
     pub(crate) configs: &'a BTreeMap<String, String>,
 }
 
-/// What may be set for a single listener on all brokers at once.
+/// The per-listener keys that can also be set as cluster-wide defaults.
 const OF_LISTENERS_EVERYWHERE: &[&str] = &["max.connections", "max.connection.creation.rate", "num.network.threads"];
 
-/// Why passwords and keys stay where they were given.
+/// The reason that passwords and private keys cannot be set dynamically.
 const NO_SECRETS: &str = "\
     secrets are not stored in the cluster metadata. Set it at startup; a store that is renewed with the same \
     password is reloaded automatically";
 
 impl BrokerChange<'_> {
-    /// Whether they may be kept.
+    /// Validates the proposed settings.
     ///
     /// # Errors
-    /// `INVALID_REQUEST` with Kafka's sentence, and `INVALID_CONFIG` for a key of ours that does not exist.
+    /// `INVALID_REQUEST` with Kafka's message, or `INVALID_CONFIG` for an unknown `ottla.` key.
     pub(crate) fn validate(&self) -> Result<(), Refusal> {
         self.configs.iter().try_for_each(|(name, text)| self.check(name, text))?;
         let (source, node_id) = (self.config.layers.source(), self.config.node_id);
         let before = Layers::new(source, self.image, node_id);
-        // Those of another broker count as if they were this one's.
+        // Another broker's settings are validated as if they were this broker's.
         let held = self.image.configs(self.resource).map(|configs| (**configs).clone()).unwrap_or_default();
         let (before, layers) = (before.clone().with(self.resource, &held), before.with(self.resource, self.configs));
         let problems = match BrokerConfig::build(layers) {
@@ -87,8 +87,8 @@ impl BrokerChange<'_> {
         if problems.is_empty() { Ok(()) } else { Err(refused(problems.join("; "))) }
     }
 
-    /// What is wrong with stores of this broker that the change names: they would not be taken, and the next start would
-    /// fail.
+    /// Returns the errors from loading this broker's changed TLS stores. The listener would not reload such a store,
+    /// and the next startup would fail.
     fn unreadable_stores(&self, config: &BrokerConfig) -> Vec<String> {
         let of_stores = |name: &String| listener_key(name).unwrap_or(name).starts_with("ssl.");
         if !self.configs.keys().any(of_stores) || *self.resource != ConfigResource::Broker(config.node_id) {
@@ -123,7 +123,7 @@ impl BrokerChange<'_> {
         changes::parse(key, text).map_err(refused)?;
         if name == "advertised.listeners" {
             if self.config.membership.is_some() {
-                // The other brokers tell clients what this one said when it registered.
+                // The other brokers advertise the address with which this broker registered.
                 let cure = "set it in the node's startup configuration";
                 return Err(refused(format!("Cannot update these configs dynamically: {name}; {cure}")));
             }
@@ -133,8 +133,8 @@ impl BrokerChange<'_> {
     }
 }
 
-/// Whether this is the name of a password or a key, whatever stands before it: a listener, a mechanism that is not built, another
-/// program.
+/// Whether `name` is a password or private key setting under any prefix, such as a listener, an unimplemented
+/// mechanism or another program.
 fn is_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let is_named = |key: &str| name.strip_suffix(key).is_some_and(|before| before.is_empty() || before.ends_with('.'));
@@ -142,8 +142,8 @@ fn is_secret(name: &str) -> bool {
 }
 
 impl BrokerConfig {
-    /// Leaves out passwords that the settings have already. Kafka's examples name a renewed store with its passwords, and those
-    /// must not get into the metadata.
+    /// Removes passwords that match the current configuration from a change. Kafka's examples set a renewed store
+    /// together with its passwords, which must not be written to the metadata.
     pub(crate) fn leave_known_passwords_out(&self, alteration: &mut ConfigAlteration) {
         if !matches!(alteration.resource, ConfigResource::Broker(_)) {
             return;
@@ -157,7 +157,7 @@ impl BrokerConfig {
 
     fn knows_password(&self, name: &str, text: &str) -> bool {
         let key = listener_key(name).unwrap_or(name);
-        // A key without a password of its own has the store's.
+        // The key password defaults to the key store password.
         let keys: &[&str] = match key {
             "ssl.key.password" => &["ssl.key.password", "ssl.keystore.password"],
             "ssl.keystore.password" | "ssl.truststore.password" => &[key],
@@ -168,17 +168,17 @@ impl BrokerConfig {
     }
 }
 
-/// Whether a running listener would take its certificates from there.
+/// Checks that a running listener could switch to the new stores.
 fn check_stores(before: Option<&TlsSettings>, after: &TlsSettings) -> Result<(), String> {
     let new = ServerTls::load(after)?;
-    // A store that is gone has nothing to keep to.
+    // If the old store can no longer be loaded, there is nothing to compare with.
     match before.and_then(|before| ServerTls::load(before).ok()) {
         Some(old) => new.may_replace(&old),
         None => Ok(()),
     }
 }
 
-/// Whether a name that is no key may be set: if nobody knows it.
+/// Validates a name that is not in the key table. Only names that are stored as unknown keys are accepted.
 fn no_key(name: &str, text: &str) -> Result<(), Refusal> {
     if unread::is_unread(name) {
         return Ok(());
@@ -192,7 +192,7 @@ fn no_key(name: &str, text: &str) -> Result<(), Refusal> {
     })
 }
 
-/// Of the keys that an alteration names, those that changed nothing, and why.
+/// Returns the keys in an alteration that have no effect, each with the reason.
 pub(crate) fn idle_changes(alteration: &ConfigAlteration) -> Vec<(&str, String)> {
     let names: Vec<&String> = match &alteration.change {
         ConfigChange::Update(operations) => {
@@ -220,7 +220,7 @@ pub(crate) fn is_list(name: &str) -> bool {
     table::topic_key(name).or_else(|| table::broker_key(name)).is_some_and(|key| key.kind == Kind::List)
 }
 
-/// What a list key of a topic or a broker holds when nobody has set it.
+/// Returns the default value of a topic or broker list key.
 pub(crate) fn default_of_list(config: &BrokerConfig, name: &str) -> String {
     let of_brokers = || table::broker_key(name).and_then(|key| key.default).unwrap_or_default().to_owned();
     config.topic_values.get(name).map_or_else(of_brokers, ToString::to_string)
@@ -320,7 +320,7 @@ mod tests {
                 }
             }
         }
-        // What everybody may know is no secret, though Kafka does not show it.
+        // Certificates are public, although Kafka hides them.
         assert!(!is_secret("listener.name.x.ssl.truststore.certificates"));
     }
 
@@ -372,7 +372,7 @@ mod tests {
         assert!(check("/no/such/store").unwrap_err().contains("cannot be read"));
     }
 
-    /// As Apache Kafka does, whose plug-ins may read them.
+    /// Apache Kafka stores unknown keys too, because plug-ins may read them.
     #[test]
     fn keys_that_nobody_knows_are_kept_and_said_to_do_nothing() {
         let broker = broker(&[]);

@@ -1,4 +1,4 @@
-//! One connection: the TLS handshake, hyper's request loop, and the close.
+//! Serves one HTTP connection: the TLS handshake, hyper's request loop, and the close.
 
 use std::convert::Infallible;
 use std::io;
@@ -31,7 +31,7 @@ use crate::principal::Principal;
 const HEAD_MAX_BYTES: usize = 16 << 10;
 /// Limit for encrypted output that the client has not read.
 const TLS_BUFFER_BYTES: usize = 16 << 10;
-/// Input that is discarded after the last response.
+/// The maximum input to discard after the last response.
 const DISCARDED_MAX_BYTES: u64 = 8 << 20;
 
 /// The response to plain HTTP on a TLS port.

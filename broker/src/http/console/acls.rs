@@ -1,4 +1,4 @@
-//! `/api/acls`: who may do what, and which rule says so.
+//! `/api/acls`: lists, adds and removes ACLs, and explains authorization decisions.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -19,15 +19,15 @@ use super::{Problem, checked};
 use crate::access::{BY_HTTP, Caller, Verdict};
 use crate::principal::Principal;
 
-/// In a filter: any of them.
+/// The ANY value in ACL filters.
 const ANY: i8 = 1;
 
-/// A rule, in the words of `kafka-acls`.
+/// An ACL in a request body, using the terms of `kafka-acls`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Rule {
     resource: String,
-    /// Only the cluster needs none.
+    /// Optional only for the cluster resource.
     #[serde(default)]
     name: Option<String>,
     #[serde(default = "literal")]
@@ -52,7 +52,7 @@ fn allow() -> String {
     Permission::Allow.name().to_owned()
 }
 
-/// The one of `all` that is called so, in any case, with underscores or without.
+/// Finds the element of `all` named `text`, ignoring case, underscores and hyphens.
 fn named<T: Copy>(what: &str, text: &str, all: &[T], name: fn(T) -> &'static str) -> Result<T, Problem> {
     let plain = |text: &str| text.replace(['_', '-'], "").to_lowercase();
     all.iter().copied().find(|one| plain(name(*one)) == plain(text)).ok_or_else(|| {
@@ -143,7 +143,7 @@ pub(super) async fn add(asker: &Asker, body: &[u8]) -> Result<Value, Problem> {
     }
 }
 
-/// `DELETE /api/acls`: the rule that says exactly this.
+/// `DELETE /api/acls`: removes the ACL that matches exactly.
 pub(super) async fn remove(asker: &Asker, body: &[u8]) -> Result<Value, Problem> {
     let rule = Rule::parse(body)?;
     let filter = DeleteAclsFilter {
@@ -166,9 +166,9 @@ pub(super) async fn remove(asker: &Asker, body: &[u8]) -> Result<Value, Problem>
     }
 }
 
-/// `GET /api/acls/check`: whether a user may do something, and why.
+/// `GET /api/acls/check`: reports whether a user may perform an operation, and why.
 pub(super) fn check(asker: &Asker, query: &Query) -> Result<Value, Problem> {
-    // As for the list of rules.
+    // Requires the same permission as listing ACLs.
     asker.demand(Operation::Describe, Resource::CLUSTER)?;
     let needed =
         |name: &str| query.text(name).ok_or_else(|| Problem::invalid(format!("the parameter {name} is required")));
@@ -179,7 +179,7 @@ pub(super) fn check(asker: &Asker, query: &Query) -> Result<Value, Problem> {
         Some(text) => text
             .parse()
             .map_err(|_| Problem::invalid(format!("invalid value for host: {text} is not an IP address")))?,
-        // From anywhere: rules for single addresses do not count.
+        // Without a host, ACLs for specific addresses do not match.
         None => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
     };
     let principal = Principal::user(user.strip_prefix("User:").unwrap_or(user));
@@ -187,7 +187,7 @@ pub(super) fn check(asker: &Asker, query: &Query) -> Result<Value, Problem> {
     let access = asker.broker().access();
     let mut verdict = access.explain(caller, operation, Resource { kind, name });
     if !verdict.is_allowed && kind == ResourceType::Topic && operation == Operation::Create {
-        // Whoever may create every topic may create this one.
+        // Create on the cluster allows creating any topic.
         let of_all = access.explain(caller, operation, Resource::CLUSTER);
         verdict = if of_all.is_allowed { of_all } else { verdict };
     }

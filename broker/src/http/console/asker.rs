@@ -1,4 +1,4 @@
-//! Asks the brokers of the cluster in the name of whoever looks at a page.
+//! Sends Kafka requests to the cluster's brokers on behalf of the console user.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,25 +22,25 @@ use crate::dispatch;
 use crate::health::Health;
 use crate::http::routes::Client;
 
-/// For another broker to answer.
+/// The timeout for a request forwarded to another broker.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Asked of a partition at a time, bytes.
+/// The maximum bytes fetched from a partition per request.
 const FETCH_BYTES: i32 = 1 << 20;
-/// The first record there is, and the one that comes next, in ListOffsets.
+/// The ListOffsets timestamps for the log start offset and the log end offset.
 pub(super) const EARLIEST: i64 = -2;
 pub(super) const LATEST: i64 = -1;
 
 /// The offset for a timestamp that is later than every record of a partition.
 pub(super) const AFTER_END: i64 = i64::MAX;
 
-/// Whether what transactions have not committed is left out.
+/// Kafka's isolation levels.
 pub(super) const READ_UNCOMMITTED: i8 = 0;
 pub(super) const READ_COMMITTED: i8 = 1;
 
-/// An offset of each partition of a topic.
+/// Offsets by partition index.
 pub(super) type Offsets = BTreeMap<i32, i64>;
 
-/// The broker, and who asks it.
+/// A handle for sending requests as one console user.
 #[derive(Clone)]
 pub(super) struct Asker {
     health: Arc<Health>,
@@ -67,12 +67,13 @@ impl Asker {
         }
     }
 
-    /// Whether the visitor may know of it. Nothing is logged if not.
+    /// Returns whether the user may perform the operation, without logging a denial.
     pub(super) fn may_see(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.client.may_see(self.broker.access(), operation, resource)
     }
 
-    /// Refuses what the visitor must not do. That is logged, with the command that would allow it.
+    /// Returns an authorization error unless the user may perform the operation. A denial is logged with the command
+    /// that would allow it.
     pub(super) fn demand(&self, operation: Operation, resource: Resource<'_>) -> Result<(), Problem> {
         if self.client.may(self.broker.access(), operation, resource) {
             return Ok(());
@@ -90,12 +91,11 @@ impl Asker {
         Err(Problem::of(code, Some(why)))
     }
 
-    /// Who looks.
     pub(super) fn client(&self) -> &Client {
         &self.client
     }
 
-    /// A topic that the visitor may know of.
+    /// Looks up a topic. A topic that the user may not describe is reported as nonexistent.
     pub(super) fn topic(&self, name: &str) -> Result<Arc<Topic>, Problem> {
         let topic = self.image().topic(name).map(Arc::clone);
         let topic = topic.filter(|_| self.may_see(Operation::Describe, Resource::topic(name)));
@@ -112,12 +112,12 @@ impl Asker {
         self.broker.image()
     }
 
-    /// Asks this broker.
+    /// Sends a request to this broker.
     pub(super) async fn ask<R: Request>(&self, request: &R) -> Result<R::Response, Problem> {
         self.ask_broker(self.broker.node_id(), request).await
     }
 
-    /// Asks one of them.
+    /// Sends a request to the given broker.
     pub(super) async fn ask_broker<R: Request>(&self, broker_id: i32, request: &R) -> Result<R::Response, Problem> {
         if broker_id == NO_LEADER {
             return Err(Problem::of(ErrorCode::LEADER_NOT_AVAILABLE, None));
@@ -153,18 +153,18 @@ impl Asker {
         }
     }
 
-    /// All brokers that serve.
+    /// Returns the ids of all unfenced brokers.
     pub(super) fn brokers(&self) -> Vec<i32> {
         self.image().brokers().filter(|broker| !broker.fenced).map(|broker| broker.broker_id).collect()
     }
 
-    /// An offset of each partition of a topic, by a timestamp or one of the above; [`AFTER_END`] if it has no such record.
+    /// Returns each partition's offset for a timestamp, `EARLIEST` or `LATEST`, or [`AFTER_END`] if no record matches.
     /// Unavailable partitions are absent, and callers must not treat them as empty.
     pub(super) async fn offsets(&self, topic: &Topic, timestamp: i64) -> Result<Offsets, Problem> {
         self.offsets_as(topic, timestamp, READ_UNCOMMITTED).await
     }
 
-    /// The same as readers see them that may leave out what is not committed.
+    /// Like `offsets`, with an isolation level.
     pub(super) async fn offsets_as(
         &self,
         topic: &Topic,
@@ -175,7 +175,7 @@ impl Asker {
         Ok(found.remove(&topic.name).unwrap_or_default())
     }
 
-    /// The same of many topics, by name. Each leader is asked once.
+    /// Like `offsets`, for many topics, keyed by name. Sends one request per leader.
     pub(super) async fn offsets_of(
         &self,
         topics: &[&Topic],
@@ -227,7 +227,7 @@ impl Asker {
         Ok(found)
     }
 
-    /// Fetches from a broker. A visitor who is above a quota gets nothing for a while, and waits.
+    /// Fetches from a broker. If the user is throttled by a quota, waits for the throttle time and retries.
     pub(super) async fn fetch(&self, leader: i32, request: &FetchRequest) -> Result<FetchResponse, Problem> {
         loop {
             let answer = self.ask_broker(leader, request).await?;
@@ -238,7 +238,8 @@ impl Asker {
         }
     }
 
-    /// What there is in a partition from an offset on. The offset may be one that is gone, which the answer says.
+    /// Fetches a partition's records from `fetch_offset`. OFFSET_OUT_OF_RANGE is returned in the partition data rather
+    /// than as an error.
     pub(super) async fn records(
         &self,
         topic: &Topic,
@@ -259,7 +260,7 @@ impl Asker {
     }
 }
 
-/// The error for an operation that cannot do without these partitions.
+/// Returns the error for an operation that needs these unavailable partitions.
 pub(super) fn unavailable(topic: &str, partitions: &[i32]) -> Problem {
     const NAMED_MAX: usize = 20;
     let named: Vec<String> = partitions.iter().take(NAMED_MAX).map(i32::to_string).collect();
@@ -272,7 +273,7 @@ pub(super) fn unavailable(topic: &str, partitions: &[i32]) -> Problem {
     Problem::of(ErrorCode::LEADER_NOT_AVAILABLE, Some(message))
 }
 
-/// The partitions that each broker leads.
+/// Groups a topic's partitions by leader, omitting those without one.
 pub(super) fn by_leader(topic: &Topic) -> BTreeMap<i32, Vec<i32>> {
     let mut leaders: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
     for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, partition)| partition.leader != NO_LEADER) {

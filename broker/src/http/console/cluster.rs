@@ -1,4 +1,4 @@
-//! `GET /api/cluster`: whether all is well, and if not, why, and what to do.
+//! `GET /api/cluster`: the cluster's health, with causes and remedies for any problems.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use super::condition::{Members, findings};
 use crate::broker::Broker;
 use crate::metrics;
 
-/// For a broker to say how full its disk is. Whether one answers is what somebody wants to see here, and soon.
+/// The timeout for DescribeLogDirs. It is short because the page should show an unresponsive broker promptly.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 pub(super) async fn describe(asker: &Asker) -> Result<Value, Problem> {
@@ -68,7 +68,7 @@ fn listener(listener: &Listener) -> Value {
     })
 }
 
-/// What the brokers that serve say of their log directories. Who does not answer in time is left out.
+/// Describes the log directories of all unfenced brokers. Brokers that do not respond in time are omitted.
 async fn disks(asker: &Asker) -> BTreeMap<i32, DescribeLogDirsResponse> {
     let mut asking = JoinSet::new();
     for broker_id in asker.brokers() {
@@ -82,13 +82,13 @@ async fn disks(asker: &Asker) -> BTreeMap<i32, DescribeLogDirsResponse> {
     asking.join_all().await.into_iter().flatten().flatten().collect()
 }
 
-/// The room on a broker's volume.
+/// Returns the total and free space of a broker's volume.
 fn volume(answer: &DescribeLogDirsResponse) -> Option<Value> {
     let dir = answer.results.first().filter(|dir| dir.total_bytes > 0)?;
     Some(json!({ "total_bytes": dir.total_bytes, "free_bytes": dir.usable_bytes }))
 }
 
-/// Those of this broker, with when they expire.
+/// Returns this broker's certificates and their expiry times.
 fn certificates(broker: &Broker) -> Vec<Value> {
     let mut told = Vec::new();
     for certificates in broker.logins().certificates() {

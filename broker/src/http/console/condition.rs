@@ -1,4 +1,4 @@
-//! What is well and what is not, in the words of `ottla doctor`.
+//! Cluster health findings, with the same wording as `ottla doctor`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,19 +17,19 @@ use tokio::time::timeout;
 use super::asker::Asker;
 use crate::clock;
 
-/// For the controller to say whom it does not hear.
+/// The timeout for DescribeQuorum.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// Kafka's name of the log that the quorum keeps.
+/// Kafka's name for the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 const WAIT: &str = "wait a moment; if this persists, check the broker's log";
 const MEND: &str = "check that the broker is running, and check the network between the two";
 const MAKE_ROOM: &str = "delete topics or records, lower retention.ms, retention.bytes or ottla.log.retention.total.bytes, or \
                          enlarge the volume";
 
-/// Whoever serves and who does not, as the controller sees it.
+/// The controller's view of the cluster members.
 pub(super) struct Members {
     pub(super) controller: Option<i32>,
-    /// For how long it has not heard them, milliseconds.
+    /// The time since the controller last heard from each node, in milliseconds.
     pub(super) silences: BTreeMap<i32, i64>,
     /// Whether there is no controller to confirm the metadata that this node has.
     pub(super) is_stale: bool,
@@ -43,7 +43,7 @@ impl Members {
         let request = DescribeQuorumRequest { topics };
         let answer = timeout(PATIENCE, asker.ask(&request)).await.ok().and_then(Result::ok);
         let quorum = answer.and_then(|answer| answer.topics.into_iter().flat_map(|topic| topic.partitions).next());
-        // Who has lost the others cannot say who leads them.
+        // A node that has lost contact with the quorum does not know its leader.
         let quorum = quorum.filter(|quorum: &PartitionData| !quorum.error_code.is_error() && quorum.leader_id >= 0);
         let silences = quorum.as_ref().map(condition::silences).unwrap_or_default();
         let is_stale = quorum.is_none() || asker.is_stale();
@@ -51,7 +51,7 @@ impl Members {
     }
 }
 
-/// All findings. `disks` are the log directories of the brokers that have answered.
+/// Returns all findings. `disks` holds the log directories of the brokers that responded.
 pub(super) fn findings(
     asker: &Asker,
     members: &Members,
@@ -99,7 +99,7 @@ pub(super) fn findings(
     findings
 }
 
-/// What only this broker knows of itself.
+/// Returns the findings that only this broker can make about itself.
 fn of_this_broker(asker: &Asker) -> Vec<Finding> {
     let (broker, mut findings) = (asker.broker(), Vec::new());
     let (node_id, partitions) = (broker.node_id(), broker.partitions());
@@ -123,7 +123,7 @@ fn of_this_broker(asker: &Asker) -> Vec<Finding> {
     findings
 }
 
-/// What is wrong with partitions. Topics that the visitor must not know of have numbers for names.
+/// Returns the partition problems. Names of topics that the user may not describe are replaced with numbers.
 fn dangers(image: &Image, silences: &BTreeMap<i32, i64>, may_know: impl Fn(&str) -> bool) -> Vec<Danger> {
     let mut ill: Vec<&Topic> = image.topics().map(|topic| &**topic).filter(|topic| is_ill(image, topic)).collect();
     // A finding names only the first few partitions, and the user's topics matter most.
@@ -137,7 +137,7 @@ fn dangers(image: &Image, silences: &BTreeMap<i32, i64>, may_know: impl Fn(&str)
     condition::dangers(&metadata(image, &ill), &min_isrs, silences)
 }
 
-/// Topics by the names that are shown, as clients are told of them.
+/// Builds a Metadata response for the unhealthy topics, under their display names.
 fn metadata(image: &Image, ill: &[(String, &Topic)]) -> MetadataResponse {
     let partition = |(partition_index, state): (i32, &PartitionState)| MetadataResponsePartition {
         partition_index,

@@ -1,5 +1,6 @@
-//! `/api/connectors`: what clusters of Kafka Connect run. They are asked at the addresses in `ottla.connect.urls` and nowhere
-//! else, and only for those who may describe or alter this cluster.
+//! `/api/connectors`: views and controls Kafka Connect connectors.
+//!
+//! Requests go only to the URLs in `ottla.connect.urls`, and only for users who may describe or alter this cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,9 +16,9 @@ use super::asker::Asker;
 use crate::config::ConnectClusters;
 use crate::panics::{self, Panicked};
 
-/// An answer has the errors of all tasks, each with its stack.
+/// The size limit is generous because a response includes the stack traces of all failed tasks.
 const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(5), answer_max_bytes: 16 << 20 };
-/// Requests at a time: each keeps a thread while it waits.
+/// Limits concurrent requests, because each blocks a thread.
 static TURNS: Semaphore = Semaphore::const_new(4);
 
 /// `GET /api/connectors`
@@ -42,7 +43,7 @@ pub(super) async fn list(asker: &Asker) -> Result<Value, Problem> {
     Ok(json!({ "clusters": told }))
 }
 
-/// What Connect says of each connector: its state, and that of its tasks.
+/// Extracts the status of each connector and its tasks from Connect's response.
 fn connectors(answer: Value) -> Result<Vec<Value>, Problem> {
     let strange =
         || unreachable("unexpected response; check that the URL points to Kafka Connect 2.3 or later".to_owned());
@@ -75,7 +76,8 @@ pub(super) async fn change(asker: &Asker, cluster: &str, name: &str, what: &[&st
     Ok(json!({ "name": name }))
 }
 
-/// Asks one of them; null where it says nothing but that all is well.
+/// Sends a request to the Connect cluster at index `place`. Returns null for a successful response without a JSON
+/// body.
 async fn send(
     clusters: Arc<ConnectClusters>,
     place: usize,
@@ -88,12 +90,12 @@ async fn send(
         let place: &HttpPlace = &clusters.places[place];
         let tls = if place.is_tls { Some(clusters.tls()?) } else { None };
         let target = place.below(&target);
-        // Without a body some want to be told that it has no bytes.
+        // Some servers require `Content-Length: 0` on a request without a body.
         let body = (method != "GET").then_some(("application/json", ""));
         let request = HttpRequest { method, target: &target, authorization: clusters.authorization.as_ref(), body };
         ask_within(place, tls.as_ref().map(ClientTls::config), request, LIMITS)
     });
-    // A name may take the system longer to look up than an answer may take.
+    // DNS resolution can take longer than the request timeout.
     let asked = timeout(2 * LIMITS.timeout, asking)
         .await
         .map_err(|_| unreachable("the request to Kafka Connect timed out".to_owned()))?;
@@ -104,7 +106,7 @@ async fn send(
         status => {
             let why =
                 said["message"].as_str().map_or_else(|| format!("Kafka Connect returned HTTP {status}"), str::to_owned);
-            // Others, such as a wrong password, are no fault of whoever looks.
+            // Other errors, such as wrong credentials for Connect, are not the console user's fault.
             Err(Problem::new(if [404, 409].contains(&status) { status } else { 502 }, "CONNECT_REFUSES", why))
         }
     }

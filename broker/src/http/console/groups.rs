@@ -1,4 +1,4 @@
-//! `/api/groups`: who reads, how far, and how much is left.
+//! `/api/groups`: consumer groups, their committed offsets and their lag.
 
 mod history;
 mod lag;
@@ -24,7 +24,7 @@ pub(super) use moves::run as move_offsets;
 pub(super) use overview::{list, of_topic};
 pub(super) use slowest::tell as slowest;
 
-/// `GET /api/groups/ID`, with `behind=true` also for how long the next records have waited.
+/// `GET /api/groups/ID`. With `behind=true`, also reports the age of the next unread records.
 pub(super) async fn describe(asker: &Asker, id: &str, query: &Query) -> Result<Value, Problem> {
     let with_times = query.flag("behind")?;
     let coordinator = coordinator(asker, id).await?;
@@ -63,7 +63,7 @@ pub(super) async fn delete(asker: &Asker, id: &str) -> Result<Value, Problem> {
     }
 }
 
-/// `DELETE /api/groups/ID/offsets`: where the group is in a topic is forgotten.
+/// `DELETE /api/groups/ID/offsets`: deletes the group's committed offsets for a topic.
 pub(super) async fn delete_offsets(asker: &Asker, id: &str, query: &Query) -> Result<Value, Problem> {
     query.only(&["topic", "partition"])?;
     query.none_empty()?;
@@ -83,17 +83,17 @@ pub(super) async fn delete_offsets(asker: &Asker, id: &str, query: &Query) -> Re
     }
 }
 
-/// The broker that keeps a group. FindCoordinator would tell its address on the listener of the client, and browsers come by
-/// none of Kafka's.
+/// Returns the id of the group's coordinator. FindCoordinator is unsuitable because it returns an address on the
+/// client's Kafka listener, and a browser has none.
 async fn coordinator(asker: &Asker, id: &str) -> Result<i32, Problem> {
     asker.demand(Operation::Describe, Resource::group(id))?;
     asker.broker().groups().coordinator_of(id).await.map_err(|code| Problem::of(code, None))
 }
 
-/// What is refused because members read, with what to do.
+/// Converts a group error to a `Problem`, with a remedy if active members caused it.
 fn refused(id: &str, code: ErrorCode) -> Problem {
     let code = match code {
-        // As a commit is refused that comes from none of the members.
+        // A commit from a non-member to an active group fails with this code.
         ErrorCode::UNKNOWN_MEMBER_ID => ErrorCode::NON_EMPTY_GROUP,
         code => code,
     };

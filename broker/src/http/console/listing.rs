@@ -7,16 +7,16 @@ use super::Problem;
 use super::asker::Asker;
 use crate::http::response::Response;
 
-/// While there is much state, the routes that read all of it run one at a time.
+/// Serializes the routes that read all state, while the state is large.
 static TURN: Semaphore = Semaphore::const_new(1);
-/// State is much from this part of the work budget on.
+/// The state is large once it exceeds the work budget divided by this.
 const LARGE_PART: usize = 4;
 
-/// An object as text. As a tree of values it would take ten times the memory.
+/// A serialized JSON object. A tree of values would take ten times the memory.
 pub(super) struct Listing(Vec<u8>);
 
 impl Listing {
-    /// The fields of the object `others`, and the list `name`, whose rows are serialized one at a time.
+    /// Serializes the fields of the object `others` and the list `name`, one row at a time.
     pub(super) fn new(others: &Value, name: &str, rows: impl Iterator<Item = Value>) -> Listing {
         let mut text = String::from("{");
         for (key, value) in others.as_object().into_iter().flatten() {
@@ -37,7 +37,7 @@ impl From<Value> for Listing {
     }
 }
 
-/// Runs a route that reads state in proportion to all there is.
+/// Runs a route whose memory use is proportional to the total state.
 pub(super) async fn respond<L: Into<Listing>>(
     asker: &Asker,
     route: impl Future<Output = Result<L, Problem>>,

@@ -1,4 +1,5 @@
-//! `GET /api/topics/NAME/messages`: records, newest first or from a place on, as lines while they are found.
+//! `GET /api/topics/NAME/messages`: searches a topic's records, newest first or forward from a position, and streams
+//! the matches as lines.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -33,18 +34,18 @@ const PARAMETERS: &[&str] = &[
 ];
 const LINES: &str = "application/x-ndjson";
 const CSV: &str = "text/csv; charset=utf-8";
-/// Lines that wait for a slow reader.
+/// The number of lines buffered for a slow client.
 const LINES_MAX: usize = 16;
 const LIMIT: usize = 50;
-/// Of what is sorted or shown on a page.
+/// The maximum number of records that are sorted or shown on a page.
 const LIMIT_MAX: usize = 10_000;
-/// Of a key or a value, bytes.
+/// The default number of bytes shown of a key or value.
 const SHOWN_BYTES: usize = 4096;
 const SHOWN_MAX_BYTES: usize = 1 << 20;
-/// Of all that are sorted.
+/// The maximum total size of the records held for sorting.
 pub(super) const SORTED_MAX_BYTES: usize = 64 << 20;
 
-/// Where to begin.
+/// The start position of a search.
 #[derive(Clone, Copy)]
 enum From {
     Newest,
@@ -52,9 +53,9 @@ enum From {
     Offset(i64),
     /// Exactly the record at this offset, if it still exists.
     Record(i64),
-    /// The first record of that time, in milliseconds.
+    /// The first record at or after this timestamp, in milliseconds.
     Time(i64),
-    /// What is written from now on.
+    /// Only records written from now on.
     Now,
 }
 
@@ -105,7 +106,7 @@ pub(super) async fn read(asker: Asker, name: &str, query: &Query) -> Result<Resp
     }
     let (spans, skipped) = spans(&asker, &topic, from, query.number("partition")?, isolation_level).await?;
     let is_page = form == Form::Page;
-    // What is told as it is found may be as much as there is.
+    // Results that are streamed without sorting need no limit.
     let is_sorted = from.direction() == Direction::Back;
     let limit_max = if is_sorted || is_page { LIMIT_MAX } else { usize::MAX };
     let limit = query.number("limit")?.unwrap_or(if is_page { LIMIT } else { limit_max }).clamp(1, limit_max);
@@ -127,7 +128,7 @@ pub(super) async fn read(asker: Asker, name: &str, query: &Query) -> Result<Resp
     Ok(begin(search, spans))
 }
 
-/// The offsets to look at, by partition, and the requested partitions that are unavailable.
+/// Returns the offset range to search in each partition, and the requested partitions that are unavailable.
 async fn spans(
     asker: &Asker,
     topic: &Topic,
@@ -184,12 +185,12 @@ fn view(query: &Query) -> Result<View, Problem> {
     }
 }
 
-/// Answers while it searches.
+/// Starts the search and returns a response that streams its results.
 fn begin(search: Search, spans: BTreeMap<i32, Range<i64>>) -> Response {
     let (lines, receiver) = mpsc::channel(LINES_MAX);
     let (done, is_whole) = oneshot::channel();
     let (form, name) = (search.wanted.form, search.topic.name.to_string());
-    // Names of topics need no escape.
+    // Topic names need no escaping.
     let file = |ending: &str| format!("attachment; filename=\"{name}.{ending}\"");
     let response = match form {
         Form::Page => Response::stream(LINES, receiver),
@@ -202,13 +203,14 @@ fn begin(search: Search, spans: BTreeMap<i32, Range<i64>>) -> Response {
         }
         let searched = tokio::select! {
             searched = search.run(spans, &lines) => searched,
-            // Nobody reads any more.
+            // The client has disconnected.
             () = lines.closed() => return,
         };
         let last = match searched {
             Ok(seen) => json!({ "end": seen }),
             Err(problem) if form != Form::Page => {
-                // A file has no place for it: it breaks off, so that whoever loads it does not take it for the whole.
+                // A download has no way to carry an error. Abort it, so that the client does not mistake it for
+                // complete.
                 warn!(topic = name, reason = problem.message, "record export aborted");
                 return;
             }

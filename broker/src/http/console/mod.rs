@@ -1,7 +1,7 @@
-//! The console: pages for people, and the routes under `/api/` that they are made of. `docs/console.md` has those.
+//! The `/api/` routes behind the web console, documented in `docs/console.md`.
 //!
-//! Every route asks the brokers in Kafka's own requests and in the name of whoever looks (`asker.rs`), so that it shows and
-//! does what that user may see and do with any other client. Nothing runs while nobody looks.
+//! Every route sends ordinary Kafka requests on behalf of the console user (`asker.rs`), so the user has the same
+//! permissions as with any other client. The console does no background work.
 
 mod acls;
 mod asker;
@@ -41,11 +41,11 @@ use asker::Asker;
 use listing::respond;
 use values::{Query, address};
 
-/// What `/api/` takes.
+/// The maximum size of a request body under `/api/`.
 pub(super) const BODY_MAX_BYTES: usize = 1 << 20;
 const API: &str = "/api/";
 
-/// Why a request has no other answer.
+/// An error response of the console API.
 pub(super) struct Problem {
     status: u16,
     error: &'static str,
@@ -61,12 +61,12 @@ impl Problem {
         Problem::new(400, "INVALID_REQUEST", message)
     }
 
-    /// Whether a broker has answered this.
+    /// Whether this is the given Kafka error.
     fn is(&self, code: ErrorCode) -> bool {
         code.name() == Some(self.error)
     }
 
-    /// What a broker answered to a request of Kafka's.
+    /// Converts a Kafka error to the corresponding HTTP status and message.
     fn of(code: ErrorCode, message: Option<String>) -> Problem {
         let usual = || match code {
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED
@@ -95,13 +95,13 @@ impl Problem {
             ErrorCode::UNKNOWN_SERVER_ERROR | ErrorCode::KAFKA_STORAGE_ERROR => 500,
             _ => 400,
         };
-        // Many answers have Kafka's sentence for the code as their message.
+        // Many responses only repeat Kafka's default message for the error code.
         let message = message.filter(|text| text != code.sentence());
         Problem::new(status, code.name().unwrap_or("UNKNOWN"), message.unwrap_or_else(usual))
     }
 }
 
-/// What a broker said of something that it was asked for.
+/// Converts the error code and message of a Kafka response to a `Result`.
 fn checked(code: ErrorCode, message: Option<String>) -> Result<(), Problem> {
     if code == ErrorCode::NONE { Ok(()) } else { Err(Problem::of(code, message.filter(|text| !text.is_empty()))) }
 }
@@ -118,7 +118,7 @@ pub(super) fn has(path: &str) -> bool {
     path.starts_with(API)
 }
 
-/// The concurrency limit that applies to a request to one of them.
+/// Returns the concurrency limit that applies to a console request.
 pub(super) fn pool(method: &str, path: &str, query: &str) -> Pool {
     let Ok((path, query)) = address(path.strip_prefix(API).unwrap_or_default(), query) else { return Pool::Console };
     match &path[..] {
@@ -130,9 +130,9 @@ pub(super) fn pool(method: &str, path: &str, query: &str) -> Pool {
     }
 }
 
-/// Answers a request to one of them.
+/// Handles a console request.
 pub(super) async fn answer(health: &Arc<Health>, request: &Request) -> Response {
-    // How it starts is seen in the cluster's description.
+    // `/api/cluster` is also served during startup, to show its progress.
     let broker = if request.path() == "/api/cluster" { health.broker() } else { health.serving() };
     let Some(broker) = broker else {
         let why = health.ready().err().unwrap_or_else(|| "the broker is starting or shutting down".to_owned());
@@ -190,7 +190,7 @@ async fn route(health: &Arc<Health>, broker: &Arc<Broker>, request: &Request, pa
     }
 }
 
-/// Who may do what, and what else people need who connect something.
+/// Routes requests for users, ACLs, quotas, connectors and client snippets.
 async fn access(
     asker: &Asker,
     method: &str,
@@ -216,7 +216,7 @@ fn wrong_method() -> Problem {
     Problem::new(405, "METHOD_NOT_ALLOWED", "this route does not support this HTTP method")
 }
 
-/// The Schema Registry, here because browsers ask one host and port only.
+/// Proxies to the Schema Registry, so that the browser needs only one origin.
 async fn schemas(broker: &Arc<Broker>, request: &Request, path: &str) -> Response {
     let Ok(body) = std::str::from_utf8(&request.body) else {
         return Problem::invalid("the request body is not valid UTF-8").into();

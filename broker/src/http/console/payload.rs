@@ -1,4 +1,4 @@
-//! Keys and values as people read them.
+//! Decodes and formats record keys and values for display.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -21,13 +21,13 @@ const ERROR_MAX_BYTES: usize = 400;
 /// How bytes are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum View {
-    /// As their schema reads them, else as text, else in digits.
+    /// Decoded with the schema if there is one, or else as text, or else as hex.
     Readable,
     Text,
     Hex,
 }
 
-/// What makes something of bytes.
+/// Decodes the keys and values of one topic.
 pub(super) struct Decoder<'a> {
     coordinator: Option<Coordinator>,
     schemas: Option<ReadableSchemas<'a>>,
@@ -55,7 +55,7 @@ impl<'a> ReadableSchemas<'a> {
     }
 }
 
-/// A payload, and what was made of it.
+/// A key, value or header value, with its decoded form.
 pub(super) struct Payload<'a> {
     bytes: &'a [u8],
     decoded: Option<Decoded>,
@@ -66,20 +66,19 @@ pub(super) struct Payload<'a> {
 }
 
 struct Decoded {
-    /// What kind of schema that was, or what kind of record.
+    /// The schema type, or the type of a coordinator record.
     kind: &'static str,
     json: String,
-    /// Which Protobuf message it is; empty for the first.
+    /// The Protobuf message indexes; empty for the first message.
     message_indexes: Vec<usize>,
 }
 
 impl<'d> Decoder<'d> {
-    /// For the records of a topic.
     pub(super) fn new(topic: &str, schemas: Option<ReadableSchemas<'d>>, max_bytes: usize) -> Decoder<'d> {
         Decoder { coordinator: Coordinator::of_topic(topic), schemas, max_bytes }
     }
 
-    /// The key and the value of a record; none is null.
+    /// Decodes a record's key and value. `None` means null.
     pub(super) fn read<'a>(&self, record: &Record<'a>) -> (Option<Payload<'a>>, Option<Payload<'a>>) {
         if let Some(coordinator) = self.coordinator {
             return coordinators(coordinator, record);
@@ -90,7 +89,8 @@ impl<'d> Decoder<'d> {
         (record.key.map(|key| read(key, KEY_HEADER)), record.value.map(|value| read(value, VALUE_HEADER)))
     }
 
-    /// `header` may name the schema. Bytes that only look as if they named one are shown as they are.
+    /// Decodes with the schema named by `header` or the wire format prefix. If decoding fails, the raw bytes are
+    /// shown.
     fn by_schema<'a>(&self, bytes: &'a [u8], header: Option<&[u8]>) -> Payload<'a> {
         let mut payload = Payload::plain(bytes);
         let Some(framed) = framed(bytes, header) else { return payload };
@@ -133,7 +133,7 @@ impl<'d> Decoder<'d> {
     }
 }
 
-/// What coordinators write to their topics. What cannot be read is shown as it is.
+/// Decodes a record of a coordinator's internal topic, falling back to the raw bytes.
 fn coordinators<'a>(of: Coordinator, record: &Record<'a>) -> (Option<Payload<'a>>, Option<Payload<'a>>) {
     let (key, value) = (record.key.map(Bytes::copy_from_slice), record.value.map(Bytes::copy_from_slice));
     let read = key.and_then(|key| of.read(&key, value.as_ref(), true).ok().flatten());
@@ -147,12 +147,12 @@ fn coordinators<'a>(of: Coordinator, record: &Record<'a>) -> (Option<Payload<'a>
 }
 
 impl<'a> Payload<'a> {
-    /// Bytes with no schema, as those of headers.
+    /// Wraps bytes that have no schema, such as a header value.
     pub(super) fn plain(bytes: &'a [u8]) -> Payload<'a> {
         Payload { bytes, decoded: None, schema_id: None, decode_error: None }
     }
 
-    /// For whoever looks for something in it.
+    /// Returns the payload in the form that filters match against.
     pub(super) fn part(&self) -> Part<'_> {
         Part::new(self.bytes, self.decoded.as_ref().map(|decoded| decoded.json.as_str()))
     }
@@ -168,7 +168,7 @@ impl<'a> Payload<'a> {
             || self.bytes.utf8_chunks().any(|chunk| chunk.valid().contains(text))
     }
 
-    /// Its JSON form, cut after `max_bytes`.
+    /// Returns the JSON representation, truncated to `max_bytes`.
     pub(super) fn shown(&self, view: View, max_bytes: usize) -> Shown<'_> {
         let text = if view == View::Text { std::str::from_utf8(self.bytes).ok() } else { text(self.bytes) };
         let prefix = |text: &str| text.floor_char_boundary(max_bytes);
@@ -180,7 +180,7 @@ impl<'a> Payload<'a> {
             }
             (View::Readable | View::Text, _, Some(text)) => ("text", self.bytes, prefix(text)),
             (View::Text, _, None) => ("text", self.bytes, self.bytes.len().min(max_bytes)),
-            // Two digits a byte.
+            // Each byte takes two hex digits.
             (View::Readable | View::Hex, ..) => (HEX, self.bytes, self.bytes.len().min(max_bytes / 2)),
         };
         let details = (view == View::Readable).then_some(self);
@@ -194,7 +194,7 @@ impl<'a> Payload<'a> {
         }
     }
 
-    /// The whole of it for a spreadsheet.
+    /// Returns the whole payload as a CSV cell.
     pub(super) fn cell(&self) -> Cell<'_> {
         self.decoded.as_ref().map_or(Cell::Bytes(self.bytes), |decoded| Cell::Json(&decoded.json))
     }
@@ -205,12 +205,12 @@ const HEX: &str = "hex";
 /// A payload as a JSON object. Serializing it copies nothing, however large it is.
 pub(super) struct Shown<'a> {
     size_bytes: usize,
-    /// The name of the field that has the content.
+    /// The name of the JSON field that holds the content.
     format: &'static str,
     content: &'a [u8],
     is_cut: bool,
     schema: Option<&'static str>,
-    /// The payload, in the view that decodes it.
+    /// The source of the schema details. Set only for `View::Readable`.
     details: Option<&'a Payload<'a>>,
 }
 

@@ -1,4 +1,4 @@
-//! `POST /api/topics/NAME/messages`: one record, as people type it.
+//! `POST /api/topics/NAME/messages`: produces one record entered in the console.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use super::Problem;
 use super::asker::{Asker, unavailable};
 use crate::schema_registry::Asked;
 
-/// For all replicas to have it.
+/// The timeout for replication with acks=all.
 const TIMEOUT_MS: i32 = 30_000;
 const ACKS_ALL: i16 = -1;
 
@@ -27,15 +27,15 @@ const ACKS_ALL: i16 = -1;
 struct NewRecord {
     partition: Option<i32>,
     key: Option<String>,
-    /// Null deletes the key, in a compacted topic, and has to be said.
+    /// Required, so that a tombstone needs an explicit null.
     #[serde(deserialize_with = "Option::deserialize")]
     value: Option<String>,
     #[serde(default)]
     headers: Vec<NewHeader>,
-    /// Ids of schemas, which say how the JSON that is given is written.
+    /// The ids of the schemas with which the given JSON key and value are encoded.
     key_schema: Option<u32>,
     value_schema: Option<u32>,
-    /// Which message of a Protobuf schema; the first by default.
+    /// Selects the message of a Protobuf schema; the first by default.
     #[serde(default)]
     key_message_indexes: Vec<usize>,
     #[serde(default)]
@@ -46,7 +46,7 @@ struct NewRecord {
     value_encoding: Encoding,
 }
 
-/// How a string in the request stands for bytes.
+/// How a string in the request encodes bytes.
 #[derive(Clone, Copy, Default, Deserialize, PartialEq)]
 #[serde(rename_all = "snake_case")]
 enum Encoding {
@@ -110,7 +110,7 @@ pub(super) async fn write(asker: &Asker, name: &str, body: &[u8]) -> Result<Valu
     }
 }
 
-/// A text as bytes, or as a schema writes it.
+/// Converts `text` to bytes, encoding it with `schema` if one is given.
 async fn payload(
     asker: &Asker,
     text: Option<String>,
@@ -128,7 +128,7 @@ async fn payload(
     written.map(Some).map_err(|why| Problem::invalid(format!("the {what} does not match schema {id}: {why}")))
 }
 
-/// A schema that the visitor may read.
+/// Looks up a schema with the user's permissions.
 async fn find(asker: &Asker, id: u32) -> Result<Arc<Schema>, Problem> {
     let registry = asker.broker().schema_registry();
     let asked = Asked::get(format!("/schemas/ids/{id}"));

@@ -1,4 +1,4 @@
-//! `/api/quotas`: how much users, client ids and addresses may use.
+//! `/api/quotas`: client quotas by user, client id and IP address.
 
 use std::collections::BTreeMap;
 
@@ -28,9 +28,9 @@ pub(super) async fn list(asker: &Asker) -> Result<Listing, Problem> {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Change {
-    /// Names by `user`, `client-id` or `ip`; null is whoever has no quota of his own.
+    /// Entity names keyed by `user`, `client-id` or `ip`. Null selects the default entity.
     entity: BTreeMap<String, Option<String>>,
-    /// Null takes a limit away.
+    /// Null removes a limit.
     limits: BTreeMap<String, Option<f64>>,
 }
 

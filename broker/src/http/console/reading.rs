@@ -1,4 +1,4 @@
-//! Fetching records of a partition, and looking at each.
+//! Fetches and filters the records of one partition for a search.
 
 use std::io::Write;
 use std::ops::Range;
@@ -17,34 +17,35 @@ use super::record::{Found, Transaction};
 use super::search::{Round, Search};
 use crate::memory::{Memory, SpillBuffer};
 
-/// Searches that decompress and format records at the same time. Each needs a few times `Memory::decompress_bytes`.
+/// Limits the searches that decompress and format records concurrently. Each needs a few times
+/// `Memory::decompress_bytes`.
 static UNPACKING: Semaphore = Semaphore::const_new(2);
 /// A filter may take this many times `Memory::decompress_bytes` for one record.
 const FILTER_PARTS: usize = 4;
 
-/// How far it came.
+/// The progress made by one fetch.
 pub(super) struct Read {
-    /// Where to read on.
+    /// The next offset to read.
     pub(super) next: i64,
     pub(super) scanned: u64,
 }
 
-/// What a fetch brought.
+/// The result of a fetch.
 struct Fetched {
     chunks: Vec<Bytes>,
     aborted: Aborted,
-    /// Whether readers of committed records have to wait for it.
+    /// Whether the fetch offset is at or beyond the last stable offset.
     is_pending: bool,
-    /// Before this offset there is nothing any more.
+    /// The log start offset if the fetch offset was out of range; otherwise 0.
     begin: i64,
 }
 
-/// Looks at the records of one partition.
+/// Filters the records of one partition.
 struct Sieve<'a> {
     search: &'a Search,
     partition: i32,
     window: Range<i64>,
-    /// Whether there is no other partition, so that offsets say what comes first.
+    /// Whether this is the only partition searched, in which case results are ordered by offset.
     is_one: bool,
     decoder: Decoder<'a>,
     memory: &'a Memory,
@@ -53,7 +54,7 @@ struct Sieve<'a> {
 }
 
 impl Search {
-    /// Looks at records from the beginning of `window` on: not at all of them, if there are many.
+    /// Searches one fetch's worth of records from the start of `window`, which may not cover all of it.
     pub(super) async fn look(
         &self,
         partition: i32,
@@ -80,7 +81,7 @@ impl Search {
         let mut begin = 0;
         let end = if self.isolation_level == READ_COMMITTED { data.last_stable_offset } else { data.high_watermark };
         if data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE {
-            // Retention, or somebody, has taken it meanwhile.
+            // Retention or DeleteRecords has removed the offset since the search started.
             let first = self.asker.offsets(&topic, EARLIEST).await?;
             begin = first.get(&partition).copied().ok_or_else(|| unavailable(&topic.name, &[partition]))?;
         } else if offset >= end {
@@ -99,7 +100,7 @@ impl Search {
 
 impl Sieve<'_> {
     fn sift(mut self, mut fetched: Fetched) -> Result<Read, Problem> {
-        // What follows the last whole batch is a part of one, which comes whole next time.
+        // The response may end with a partial batch, which the next fetch returns whole.
         for batch in fetched.chunks.iter().flat_map(|chunk| batches(chunk)).map_while(Result::ok) {
             if batch.base_offset() >= self.window.end {
                 return Ok(Read { next: self.window.end, ..self.read });
@@ -118,13 +119,13 @@ impl Sieve<'_> {
             self.read.next = batch.next_offset();
         }
         if self.read.next == self.window.start {
-            // Nothing came, so nothing is there.
+            // The fetch made no progress: skip to the log start offset, or else past the window.
             self.read.next = if fetched.begin > self.window.start { fetched.begin } else { self.window.end };
         }
         Ok(self.read)
     }
 
-    /// Looks at each record. Answers whether there is room for more.
+    /// Adds the batch's matching records to the round. Returns whether the round has space for more.
     fn records(&mut self, batch: &Batch<'_>, transaction: Transaction) -> Result<bool, Problem> {
         let (wanted, control) = (&self.search.wanted, batch.control_type());
         let (topic, partition) = (&self.search.topic.name, self.partition);

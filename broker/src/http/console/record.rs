@@ -1,4 +1,4 @@
-//! A record that a search comes across: whether it is one of those that are looked for, and what is told of it.
+//! Matches a record against a search, and formats it for output.
 
 use std::borrow::Cow;
 use std::io::{self, Write};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::payload::{Decoder, Payload, Text, View};
 
-/// A page shows no more headers of one record. A download has them all.
+/// The maximum number of headers shown per record on a page. A download includes all of them.
 const PAGE_HEADERS_MAX: usize = 1000;
 /// The estimated memory that a filter needs for a header, and for each object, array and further value of a JSON text.
 const HEADER_BYTES: usize = 256;
@@ -19,14 +19,14 @@ const OBJECT_BYTES: usize = 704;
 const ARRAY_BYTES: usize = 160;
 const VALUE_BYTES: usize = 64;
 
-/// What became of what a record belongs to.
+/// The state of the transaction that a record belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Transaction {
-    /// It belongs to none.
+    /// The record is not transactional.
     None,
     Committed,
     Aborted,
-    /// It is open, or behind one that is.
+    /// The record is in or after an open transaction.
     Pending,
 }
 
@@ -41,28 +41,27 @@ impl Transaction {
     }
 }
 
-/// What a line is made for.
+/// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
-    /// For a page, with how far the search is.
+    /// JSON lines for the console page, including progress updates.
     Page,
-    /// For a program: nothing but records, as JSON.
+    /// JSON lines with records only.
     JsonLines,
-    /// For a spreadsheet.
     Csv,
 }
 
-/// Which records are told, and how.
+/// A search's match criteria and output format.
 pub(super) struct Wanted {
     pub(super) contains: Option<String>,
     pub(super) filter: Option<Filter>,
     pub(super) form: Form,
     pub(super) view: View,
-    /// Of each key and value.
+    /// The maximum bytes shown of each key and value.
     pub(super) shown_bytes: usize,
 }
 
-/// A record with what can be made of it.
+/// A record with its decoded key and value.
 pub(super) struct Found<'a> {
     pub(super) partition: i32,
     record: &'a Record<'a>,
@@ -113,7 +112,7 @@ impl<'a> Found<'a> {
 }
 
 impl Wanted {
-    /// Whether every record is.
+    /// Whether every record matches.
     pub(super) fn is_everything(&self) -> bool {
         self.contains.is_none() && self.filter.is_none()
     }
@@ -177,7 +176,7 @@ impl Wanted {
         Ok(serde_json::to_writer(out, &payload.map(|payload| payload.shown(self.view, self.shown_bytes)))?)
     }
 
-    /// The end of a transaction, which readers never see.
+    /// Formats a transaction marker, which consumers never see.
     pub(super) fn marker(&self, partition: i32, record: &Record<'_>, control: ControlType) -> Bytes {
         let marker = match control {
             ControlType::Commit => "commit",
@@ -193,7 +192,7 @@ impl Wanted {
     }
 }
 
-/// One line of JSON.
+/// Formats a value as one line of JSON.
 pub(super) fn line(value: &Value) -> Bytes {
     format!("{value}\n").into()
 }
@@ -204,7 +203,7 @@ mod tests {
 
     use super::*;
 
-    /// What is told of a record with this value, if it is wanted.
+    /// Returns the output line for a record with this value, if it matches.
     fn told(filter: Option<&str>, form: Form, value: &[u8]) -> Option<String> {
         let mut batch = BatchBuilder::new(7);
         batch.append(5, Some(b"=k"), Some(value), &[Header { key: b"h", value: None }]);

@@ -1,4 +1,4 @@
-//! Looking through the records of a topic, a few at a time.
+//! Searches the records of a topic in rounds of bounded size.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -20,26 +20,27 @@ use super::record::{Form, Wanted, line};
 use crate::health::Phase;
 use crate::memory::{Memory, SpillBuffer};
 
-/// Offsets of a partition that are looked at before the other partitions have their turn: at first, and while little is found.
+/// The number of offsets scanned per partition in a round. It starts at `WINDOW`, and grows to `WINDOW_MAX` while
+/// matches are rare.
 const WINDOW: i64 = 500;
 const WINDOW_MAX: i64 = 100_000;
-/// So much is found before it is sent, when the order allows it. One record more may be there.
+/// The bytes of matches buffered before they are sent, if the order allows sending early. One record may exceed it.
 const ROUND_MAX_BYTES: usize = 4 << 20;
 /// Lines are charged to the response budget in groups of this size.
 const UNCHARGED_MAX_BYTES: usize = 32 << 10;
-/// From one word of how far it is to the next.
+/// The interval between progress updates.
 const PROGRESS: Duration = Duration::from_millis(200);
-/// Before it is looked whether there is more.
+/// The polling interval when following a topic.
 const PAUSE: Duration = Duration::from_millis(250);
-/// A visitor who has been given a new password, or none, does not read on for ever.
+/// The maximum time to follow a topic, so that a user whose password was changed or deleted cannot read indefinitely.
 const FOLLOWED_MAX: Duration = Duration::from_secs(3600);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Direction {
     Forward,
-    /// The newest first, as well as their times tell.
+    /// Newest first, by timestamp.
     Back,
-    /// Forward, and on with what comes.
+    /// Forward, then waiting for new records.
     Follow,
 }
 
@@ -49,22 +50,22 @@ pub(super) struct Search {
     pub(super) direction: Direction,
     pub(super) limit: usize,
     pub(super) wanted: Wanted,
-    /// As in Kafka's requests: whether what is not committed is left out, or told of as what it is.
+    /// Kafka's isolation level. Uncommitted records are either omitted or labeled with their transaction state.
     pub(super) isolation_level: i8,
     /// The requested partitions that were unavailable when the search started.
     pub(super) skipped: Vec<i32>,
 }
 
-/// By time, offset and partition.
+/// The sort key of a match: timestamp, offset and partition.
 pub(super) type Place = (i64, i64, i32);
 
-/// What was found in a round: no more than is told.
+/// The matches of one round, limited to the number that can still be sent.
 pub(super) struct Round {
     found: BTreeMap<Place, Bytes>,
     bytes: usize,
     max: usize,
     direction: Direction,
-    /// Whether a record was left out for better ones.
+    /// Whether a match was dropped because of the limit.
     is_cut: bool,
     /// The lines that have not been charged yet.
     uncharged: Vec<Place>,
@@ -84,7 +85,7 @@ impl Round {
         }
     }
 
-    /// Whether a record of that place would be told. If not, one is left out.
+    /// Returns whether a match with this sort key would be kept. If not, marks the round as truncated.
     pub(super) fn takes(&mut self, place: Place) -> bool {
         let worst = match self.direction {
             Direction::Back => self.found.first_key_value().map(|(worst, _)| place > *worst),
@@ -128,19 +129,19 @@ impl Round {
         }
     }
 
-    /// Whether to stop before there is more: to send it, or to say that the newest, which are known when all have been seen, are
-    /// too large.
+    /// Whether the round must stop early. A forward search then sends its matches. A backward search cannot send
+    /// before the round is complete, so it reports that the results are too large.
     pub(super) fn is_full(&self) -> bool {
         self.bytes > if self.direction == Direction::Back { SORTED_MAX_BYTES } else { ROUND_MAX_BYTES }
     }
 }
 
-/// What is told, and to whom.
+/// The output channel and counters of a running search.
 struct Progress<'a> {
     lines: &'a mpsc::Sender<Bytes>,
     is_page: bool,
     scanned: u64,
-    /// Records that may still be told.
+    /// The number of records that may still be sent.
     left: usize,
     told: Instant,
     /// Partitions whose records may be missing from the result.
@@ -149,14 +150,14 @@ struct Progress<'a> {
 
 impl Progress<'_> {
     async fn send(&self, line: Bytes) -> Result<(), Problem> {
-        // This one is for nobody.
+        // The client is gone, so it never sees this error.
         self.lines
             .send(line)
             .await
             .map_err(|_| Problem::new(499, "CLIENT_CLOSED_REQUEST", "the client closed the connection"))
     }
 
-    /// Sends what was found, and makes room for more.
+    /// Sends the round's matches and empties it.
     async fn send_all(&mut self, round: &mut Round) -> Result<(), Problem> {
         let mut found = std::mem::take(&mut round.found).into_values();
         self.left -= found.len();
@@ -175,7 +176,7 @@ impl Progress<'_> {
         status
     }
 
-    /// Says how far it is, and how many offsets are still to be looked at. This also tells whether anybody still reads.
+    /// Sends a progress update with the number of offsets left to scan. This also detects a disconnected client.
     async fn tell(&mut self, ahead: i64) -> Result<(), Problem> {
         self.told = Instant::now();
         let told = self.with_unavailable(json!({ "scanned": self.scanned, "ahead": ahead }));
@@ -184,8 +185,8 @@ impl Progress<'_> {
 }
 
 impl Search {
-    /// Looks through these spans of offsets by partition, and sends what it finds, and how far it is. Answers how many records
-    /// it has looked at.
+    /// Searches the given offset range of each partition, sending matches and progress updates to `lines`. Returns a
+    /// summary with the number of records scanned.
     pub(super) async fn run(
         &self,
         mut spans: BTreeMap<i32, Range<i64>>,
@@ -195,17 +196,17 @@ impl Search {
         let is_page = self.wanted.form == Form::Page;
         let unavailable = self.skipped.clone();
         let mut progress = Progress { lines, is_page, scanned: 0, left: self.limit, told: begun, unavailable };
-        // Of several partitions times say what comes first; in one, offsets do.
+        // Results from several partitions are ordered by timestamp, and those from one by offset.
         let is_one = spans.len() == 1;
         let mut width = WINDOW.min(i64::try_from(self.limit).unwrap_or(WINDOW));
         if !is_page && self.direction == Direction::Back {
-            // Whole records are kept until all of a round have been seen.
+            // Whole records are buffered until the round ends, so divide the window among the partitions.
             width = (width / i64::try_from(spans.len()).unwrap_or(width).max(1)).max(1);
         }
         loop {
             let left = progress.left;
             let is_cut = self.round(&mut spans, width, is_one, &mut progress).await?;
-            // Much is looked through for little, and compaction leaves long gaps.
+            // Widen the window when matches are rare, or when compaction has left long gaps.
             let is_rare = left - progress.left <= progress.left / 4;
             width = if is_rare { width.saturating_mul(4).min(WINDOW_MAX) } else { width };
             let is_done = spans.values().all(Range::is_empty);
@@ -232,7 +233,7 @@ impl Search {
         }
     }
 
-    /// The last line of a page. `is_exhausted` says that every match in the available partitions was sent.
+    /// Returns the last line of a page. `is_exhausted` means that every match in the available partitions was sent.
     fn summary(&self, progress: &Progress<'_>, is_exhausted: bool) -> Result<Value, Problem> {
         self.check_export(&progress.unavailable)?;
         let is_stale = self.asker.is_stale();

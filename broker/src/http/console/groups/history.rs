@@ -1,5 +1,7 @@
-//! `GET /api/groups/ID/history`: how many records were left to read in the last hour. Nobody writes that down: the log of
-//! commits says where the group was, and the times of records how far their topics were.
+//! `GET /api/groups/ID/history`: a group's lag over the last hour.
+//!
+//! Lag is not recorded, so it is reconstructed: `__consumer_offsets` gives the past committed offsets, and record
+//! timestamps give the past end offsets.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,15 +22,15 @@ use crate::clock::wall_ms;
 
 const HOUR_MS: i64 = 3_600_000;
 const MOMENTS: usize = 30;
-/// A group with many partitions is looked at less often, so that no more offsets than these are looked up.
+/// The maximum number of offset lookups. A group with many partitions gets fewer samples.
 const LOOKUPS_MAX: usize = 30_000;
-/// Read of the log of commits. Where more were written in an hour, the history is shorter.
+/// The maximum number of records read from `__consumer_offsets`. If an hour has more, the history is shorter.
 const COMMITS_MAX: i64 = 300_000;
-/// The records of one batch, uncompressed, bytes.
+/// The maximum uncompressed size of one batch, in bytes.
 const BATCH_MAX_BYTES: usize = 64 << 20;
-/// For one history. Whoever has a quota may be told to wait for long, and others would wait for the turn.
+/// The timeout for one request. A throttled user could otherwise hold a permit for a long time and block others.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// For all who look.
+/// Limits concurrent history requests across all users.
 static READING: Semaphore = Semaphore::const_new(2);
 
 pub(in super::super) async fn tell(asker: &Asker, id: &str) -> Result<Value, Problem> {
@@ -66,7 +68,8 @@ async fn work_out(asker: &Asker, id: &str) -> Result<Value, Problem> {
         if !is_complete {
             break;
         }
-        // The first record that was written later is the end of that time. Now is the end itself, whatever clocks say.
+        // The first record written after a sample time gives the end offset at that time. The last sample always uses
+        // the log end offset, regardless of clocks.
         let offsets = asker.offsets_of(&topics, *moment_ms).await?;
         is_complete = has_all(&offsets);
         ends.push(offsets);
@@ -80,7 +83,7 @@ async fn work_out(asker: &Asker, id: &str) -> Result<Value, Problem> {
     Ok(json!({ "id": id, "complete": is_complete, "moments": told }))
 }
 
-/// Reads the log of commits since a moment. Answers since when all were read.
+/// Reads the commits in `__consumer_offsets` since `since_ms`. Returns the time from which the history is complete.
 async fn read(asker: &Asker, id: &str, since_ms: i64, past: &mut PastCommits) -> Result<i64, Problem> {
     let topic = asker.topic(OFFSETS_TOPIC)?;
     let partition = asker.broker().groups().partition_index_of(id).await.map_err(|code| Problem::of(code, None))?;
@@ -99,7 +102,7 @@ async fn read(asker: &Asker, id: &str, since_ms: i64, past: &mut PastCommits) ->
         let mut aborted = Aborted::new(found.aborted_transactions.unwrap_or_default());
         let before = offset;
         for batch in found.records.iter().flat_map(|records| records.chunks()).flat_map(|chunk| batches(chunk)) {
-            // What follows is a part of a batch, which comes whole next time.
+            // The response ends with a partial batch, which the next fetch returns whole.
             let Ok(batch) = batch else { break };
             offset = batch.next_offset();
             known_since_ms.get_or_insert(batch.max_timestamp());
@@ -116,7 +119,7 @@ async fn read(asker: &Asker, id: &str, since_ms: i64, past: &mut PastCommits) ->
     Ok(known_since_ms.unwrap_or(since_ms))
 }
 
-/// Takes in a batch, which may be long once it is unpacked.
+/// Adds the commits in a batch to `past`. The batch may be large once decompressed.
 fn take(batch: &Batch<'_>, past: &mut PastCommits) -> Result<(), BatchError> {
     for record in batch.records(BATCH_MAX_BYTES)?.iter().filter_map(Result::ok) {
         if let (Some(key), Some(value)) = (record.key, record.value) {

@@ -1,4 +1,4 @@
-//! A group of either protocol, and who is in it.
+//! Describes a group and its members, for both the classic and the consumer protocol.
 
 use std::collections::BTreeMap;
 
@@ -13,17 +13,17 @@ use super::super::Problem;
 use super::super::asker::Asker;
 use super::refused;
 
-/// What consumers say that they are, whichever protocol they speak.
+/// The protocol type of consumers, in both group protocols.
 const CONSUMERS: &str = "consumer";
 
-/// A group, whoever deals its partitions.
+/// A group of either protocol.
 pub(super) struct Group {
     pub(super) id: String,
     pub(super) state: String,
     /// `classic` or `consumer` (KIP-848).
     pub(super) protocol: &'static str,
     pub(super) protocol_type: String,
-    /// How partitions are dealt.
+    /// The partition assignment strategy.
     pub(super) assignor: String,
     pub(super) members: Vec<Member>,
 }
@@ -34,11 +34,11 @@ pub(super) struct Member {
     instance_id: Option<String>,
     client_id: String,
     host: String,
-    /// Partitions by the name of their topic.
+    /// The assigned partitions, by topic name.
     pub(super) assigned: BTreeMap<String, Vec<i32>>,
 }
 
-/// Asks the coordinator of a group for it.
+/// Requests a group's description from its coordinator.
 pub(super) async fn describe(asker: &Asker, coordinator: i32, id: &str) -> Result<Group, Problem> {
     let request = ConsumerGroupDescribeRequest { group_ids: vec![id.to_owned()], include_authorized_operations: false };
     let found = asker.ask_broker(coordinator, &request).await?.groups.into_iter().next().unwrap_or_default();
@@ -51,7 +51,7 @@ pub(super) async fn describe(asker: &Asker, coordinator: i32, id: &str) -> Resul
             assignor: found.assignor_name,
             members: found.members.into_iter().map(consumer).collect(),
         }),
-        // It is a classic one, or none.
+        // The group is classic or does not exist.
         ErrorCode::GROUP_ID_NOT_FOUND => describe_classic(asker, coordinator, id).await,
         code => Err(Problem::of(code, found.error_message)),
     }
@@ -85,7 +85,7 @@ fn consumer(member: ConsumerMember) -> Member {
     }
 }
 
-/// Others than consumers, as Connect's workers, say in a way of their own what they have.
+/// Decodes the assignment only for consumers. Other members, such as Connect workers, use their own formats.
 fn classic(member: DescribedGroupMember, is_consumer: bool) -> Member {
     let assignment =
         is_consumer.then(|| internal::decode_or_newer::<ConsumerProtocolAssignment>(member.member_assignment));

@@ -1,4 +1,4 @@
-//! `POST /api/groups/ID/offsets`: a group goes on to read elsewhere, or is only shown what that would mean.
+//! `POST /api/groups/ID/offsets`: resets a group's committed offsets, or previews the reset.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use super::super::Problem;
 use super::super::asker::{Asker, EARLIEST, LATEST, Offsets, unavailable};
 use super::{coordinator, members, positions, refused};
 
-/// For whoever has written something else.
+/// The hint for a malformed request body.
 const TARGETS: &str =
     r#""to" must be "earliest", "latest", {"offset": 42}, {"since_ms": 1767225600000} or {"by": -100}"#;
 
@@ -22,11 +22,11 @@ const TARGETS: &str =
 #[serde(deny_unknown_fields)]
 struct Order {
     to: Target,
-    /// All that the group has committed if none is named.
+    /// Defaults to all topics for which the group has committed offsets.
     topic: Option<String>,
-    /// All of the topic.
+    /// Defaults to all partitions.
     partition: Option<i32>,
-    /// Whether it is only to be shown.
+    /// Whether to return the plan without committing it.
     #[serde(default)]
     dry_run: bool,
 }
@@ -37,20 +37,20 @@ enum Target {
     Earliest,
     Latest,
     Offset(i64),
-    /// The first record of that time; the end, if there is none.
+    /// The first record at or after this timestamp, or the log end if there is none.
     SinceMs(i64),
-    /// So many records on, or back.
+    /// Shifts the offset forward or back by this many records.
     By(i64),
 }
 
-/// One partition's way.
+/// The offset change for one partition.
 #[derive(Serialize)]
 struct Move {
     topic: Arc<str>,
     partition: i32,
     from: Option<i64>,
     to: i64,
-    /// Records that are read again, and those that are never read. Nobody knows where the group was nowhere.
+    /// The numbers of records that will be reread and skipped. `None` if there was no committed offset.
     again: Option<i64>,
     skipped: Option<i64>,
 }
@@ -63,7 +63,7 @@ pub(in super::super) async fn run(asker: &Asker, id: &str, body: &[u8]) -> Resul
     let coordinator = coordinator(asker, id).await?;
     let members = match members::describe(asker, coordinator, id).await {
         Ok(group) => group.members.len(),
-        // Who names a topic may say where a group will begin that there is not yet.
+        // With an explicit topic, offsets can be set for a group that does not exist yet.
         Err(problem) if problem.is(ErrorCode::GROUP_ID_NOT_FOUND) && order.topic.is_some() => 0,
         Err(problem) => return Err(problem),
     };
@@ -133,7 +133,7 @@ async fn plan(asker: &Asker, coordinator: i32, id: &str, order: &Order) -> Resul
 }
 
 impl Move {
-    /// Nobody is moved to where no record is or comes next.
+    /// Clamps the target between the log start and end offsets.
     fn new(topic: &Arc<str>, partition: i32, from: Option<i64>, to: i64, (first, end): (i64, i64)) -> Move {
         let to = to.min(end).max(first);
         let forward = from.map(|from| to - from.min(end).max(first));

@@ -75,7 +75,7 @@ fn coordinators(asker: &Asker) -> Vec<i32> {
     image.topic(OFFSETS_TOPIC).iter().flat_map(|topic| &topic.partitions).map(|state| state.leader).collect()
 }
 
-/// `GET /api/groups`, with `lag=true` also the total lag of each.
+/// `GET /api/groups`. With `lag=true`, includes each group's total lag.
 pub(in super::super) async fn list(asker: &Asker, query: &Query) -> Result<Listing, Problem> {
     let (with_lag, mut rows) = (query.flag("lag")?, Vec::new());
     let add = |Entry { group, coordinator, lags }| {

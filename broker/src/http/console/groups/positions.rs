@@ -1,4 +1,4 @@
-//! How far groups are: what they have committed, what there is, and for how long the next records have waited.
+//! Computes consumer positions: committed offsets, end offsets, lag, and the age of the next unread record.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,18 +19,18 @@ use super::lag::Lag;
 use super::members::Group;
 use crate::clock::wall_ms;
 
-/// Groups whose offsets are asked for at a time: some have thousands.
+/// The maximum number of groups per OffsetFetch request. A group can have thousands of offsets.
 const GROUPS_MAX: usize = 20;
-/// Partitions of which the next record is looked for.
+/// The maximum number of partitions for which the next record's timestamp is fetched.
 const DATED_MAX: usize = 1000;
 
-/// For brokers to say when the next records were written.
+/// The timeout for fetching the timestamps of the next records.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What a group has committed, by topic.
+/// A group's committed offsets, by topic id.
 pub(super) type Committed = BTreeMap<Uuid, Offsets>;
 
-/// Where a group is in a partition that it reads, or has read.
+/// A group's position in a partition that it is assigned or has committed an offset for.
 #[derive(Serialize)]
 pub(super) struct Position {
     pub(super) topic: Arc<str>,
@@ -40,21 +40,21 @@ pub(super) struct Position {
     available: bool,
     next_offset: Option<i64>,
     pub(super) lag: Option<i64>,
-    /// The id of who reads it.
+    /// The id of the member that the partition is assigned to.
     member: Option<String>,
-    /// The age of the next record, if somebody has asked for it.
+    /// The age of the next unread record, if requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) behind_ms: Option<i64>,
 }
 
-/// What is known of a partition before its end is.
+/// A partition's committed offset and member, before its end offset is looked up.
 #[derive(Default)]
 struct Place<'a> {
     committed: Option<i64>,
     member: Option<&'a str>,
 }
 
-/// Everything that a group has committed or is reading, by topic and partition.
+/// Returns a group's position in every committed or assigned partition, sorted by topic and partition.
 pub(super) async fn of(asker: &Asker, coordinator: i32, group: &Group) -> Result<Vec<Position>, Problem> {
     let image = asker.image();
     let mut places: BTreeMap<TopicPartition, Place<'_>> = BTreeMap::new();
@@ -66,7 +66,7 @@ pub(super) async fn of(asker: &Asker, coordinator: i32, group: &Group) -> Result
     }
     for member in &group.members {
         for (name, partitions) in &member.assigned {
-            // What the visitor must not know of, the coordinator tells of classic groups all the same.
+            // For classic groups, the coordinator also returns topics that the user may not describe.
             let topic = image.topic(name).filter(|_| asker.may_see(Operation::Describe, Resource::topic(name)));
             let Some(topic) = topic else { continue };
             for index in partitions {
@@ -95,7 +95,7 @@ pub(super) async fn of(asker: &Asker, coordinator: i32, group: &Group) -> Result
     Ok(places.into_iter().map(position).collect())
 }
 
-/// What a group has committed.
+/// Fetches a group's committed offsets.
 pub(super) async fn committed(asker: &Asker, coordinator: i32, id: &str) -> Result<Committed, Problem> {
     let found = fetch(asker, coordinator, &[id]).await?.into_iter().next().unwrap_or_default();
     match found.error_code {
@@ -118,7 +118,7 @@ fn by_topic(group: OffsetFetchResponseGroup) -> Committed {
     topics.collect()
 }
 
-/// Finds out for how long the next record of each partition has waited.
+/// Fills in `behind_ms`, the age of each partition's next unread record.
 pub(super) async fn date(asker: &Asker, positions: &mut [Position]) -> Result<(), Problem> {
     let image = asker.image();
     let behind = positions.iter().filter(|position| position.lag.is_some_and(|lag| lag > 0)).take(DATED_MAX);
@@ -139,7 +139,8 @@ pub(super) async fn date(asker: &Asker, positions: &mut [Position]) -> Result<()
         }
         Ok(())
     };
-    // A visitor who is far above a quota waits for longer than anybody looks. All else is known.
+    // A heavily throttled user could wait longer than is useful. On timeout, return the positions without the missing
+    // ages.
     timeout(PATIENCE, look).await.unwrap_or(Ok(()))?;
     let now_ms = wall_ms();
     for position in positions {
@@ -152,7 +153,7 @@ pub(super) async fn date(asker: &Asker, positions: &mut [Position]) -> Result<()
     Ok(())
 }
 
-/// The next record of each, where retention may have taken some that nobody has read.
+/// Returns the offset of each partition's next unread record, allowing for records that retention has deleted.
 async fn still_there<'a>(
     asker: &Asker,
     image: &'a Image,
@@ -176,13 +177,13 @@ async fn still_there<'a>(
     Ok(next.collect())
 }
 
-/// The ends of topics, each asked for once.
+/// A cache of end offsets by topic, so that each topic is requested only once.
 #[derive(Default)]
 pub(super) struct Ends(BTreeMap<Uuid, Offsets>);
 
 impl Ends {
-    /// How many records each of a coordinator's groups has still to read, by topic. Those are left out that have gone meanwhile.
-    /// The flag is false if groups were left out because the coordinator became unavailable.
+    /// Returns the lag by topic of each of a coordinator's groups, omitting groups that were deleted meanwhile. The
+    /// flag is false if groups were omitted because the coordinator became unavailable.
     pub(super) async fn lags(
         &mut self,
         asker: &Asker,

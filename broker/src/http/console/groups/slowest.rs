@@ -1,4 +1,4 @@
-//! `GET /api/lag`: of each topic the group that has most left to read.
+//! `GET /api/lag`: the group with the highest lag on each topic.
 
 use std::collections::BTreeMap;
 
