@@ -1,4 +1,4 @@
-//! Why a tool could not do what it was asked to, and what the person can do about it.
+//! The error type of the command-line tools, and the remedies printed with errors.
 
 use std::fmt;
 use std::io;
@@ -9,32 +9,32 @@ use security::escape;
 
 use crate::schema::Refusal;
 
-/// What went wrong.
+/// The reason why a command failed.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// Between us and the cluster.
+    /// A request to the cluster failed.
     Client(ClientError),
-    /// The same, which Kafka's tool tells as the exception that Java has for it.
+    /// Like `Client`, but printed as a Java exception by the Kafka-compatible tools.
     Exception(ClientError),
-    /// Between us and the Schema Registry.
+    /// A request to the Schema Registry failed.
     Registry(Refusal),
-    /// Reading standard input or writing standard output.
+    /// Reading standard input or writing standard output failed.
     Io(io::Error),
-    /// In what we were given; the text says all.
+    /// Invalid input. The text is the complete message.
     Input(String),
-    /// In how we were called.
+    /// An invalid command line.
     Usage(String),
 
-    /// It was said already, in the tool's own way.
+    /// The tool has already reported the error in its own format.
     Said,
-    /// Of several things that were to be done, more than one went wrong. See [`keep`].
+    /// Several independent operations failed. See [`keep`].
     Several(Vec<Failure>),
 }
 
-/// What every tool answers.
+/// The result of a command.
 pub(crate) type Outcome = Result<(), Failure>;
 
-/// Notes that one of several things went wrong, beside what did before: the others are done, and each failure is told.
+/// Adds a failure to `outcome`, so that a command can continue with its other operations and report every failure.
 pub(crate) fn keep(outcome: &mut Outcome, failure: impl Into<Failure>) {
     let failure = failure.into();
     *outcome = Err(match std::mem::replace(outcome, Ok(())) {
@@ -70,18 +70,18 @@ impl Failure {
         )
     }
 
-    /// The output lacks the part that `missing` describes.
+    /// The output is incomplete. `missing` describes what is absent.
     pub(crate) fn incomplete(missing: String) -> Failure {
         let missing = escape::line(&missing);
         Failure::Input(format!("incomplete result: {missing}\n  run `ottla doctor` to see which brokers are down"))
     }
 
-    /// Whether the reader of our output went away, as `head` does: nothing that needs words.
+    /// Returns whether the reader of standard output has exited, as `head` does. This needs no error message.
     pub(crate) fn is_closed_pipe(&self) -> bool {
         matches!(self, Failure::Io(error) if error.kind() == io::ErrorKind::BrokenPipe)
     }
 
-    /// Everything that a person needs: what happened, at which broker, and what can be done.
+    /// Formats the full error message, with the broker address and the remedy.
     pub(crate) fn explain(&self, bootstrap: &str) -> String {
         if let Failure::Several(all) = self {
             return all.iter().map(|failure| failure.explain(bootstrap)).collect();
@@ -94,12 +94,12 @@ impl Failure {
         text + &self.cure_line()
     }
 
-    /// What to do about it, as the line below what happened; empty when there is nothing.
+    /// Returns the remedy as an indented line, or an empty string if there is none.
     pub(crate) fn cure_line(&self) -> String {
         self.cure().map(|cure| format!("  {cure}\n")).unwrap_or_default()
     }
 
-    /// What happened and what can be done, in one line.
+    /// Formats the error and its remedy on one line.
     pub(crate) fn with_cure(&self) -> String {
         match self.cure() {
             Some(cure) => format!("{self}; {cure}"),
@@ -107,7 +107,7 @@ impl Failure {
         }
     }
 
-    /// What to do about it, if there is something.
+    /// Returns the remedy, if one is known.
     pub(crate) fn cure(&self) -> Option<&'static str> {
         match self {
             Failure::Client(ClientError::NoBroker { reason }) if reason.contains("it closed the connection") => Some(
@@ -140,7 +140,7 @@ impl Failure {
     }
 }
 
-/// What to do when a broker refuses our login; the reason is in the words of Kafka's brokers.
+/// Returns the remedy for a SASL authentication failure, by matching the error messages of Kafka's brokers.
 pub(crate) fn login_cure(error: &ClientError) -> Option<&'static str> {
     Some(match error {
         ClientError::Login { reason, .. } if reason.contains("enabled mechanisms are []") => {

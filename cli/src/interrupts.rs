@@ -1,24 +1,23 @@
-//! Being asked to end, by whoever started the tool.
+//! Termination signal handling.
 
 use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Ctrl-C, and what a supervisor sends instead.
+/// Listens for SIGINT (Ctrl-C) and SIGTERM.
 pub(crate) struct Interrupts {
     interrupt: Signal,
     terminate: Signal,
 }
 
 impl Interrupts {
-    /// # Errors
-    /// When signals cannot be waited for.
+    /// Installs the signal handlers.
     pub(crate) fn new() -> io::Result<Interrupts> {
         let (interrupt, terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
         Ok(Interrupts { interrupt, terminate })
     }
 
-    /// Ends when somebody wants us to end.
+    /// Waits for the next signal.
     pub(crate) async fn next(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => {}

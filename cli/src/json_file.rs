@@ -1,7 +1,7 @@
-//! Unknown keys in the JSON files of Kafka's tools.
+//! Checks for unknown keys in the JSON files of Kafka's tools.
 //!
-//! Kafka ignores them, and planners add keys of their own. A misspelt or misplaced key changes the meaning of a plan,
-//! though, so it is an error; any other unknown key gets a warning.
+//! Kafka ignores unknown keys, and planning tools add their own. A misspelt or misplaced key changes the meaning of a
+//! plan, so it is an error. Any other unknown key causes a warning.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +9,10 @@ use serde_json::Value;
 
 use crate::failure::{Failure, Outcome};
 
-/// Checks `{"version": 1, LIST: [{ITEM_KEYS}]}`. Whether the text has that shape is left to its parser.
+/// Checks the keys of `{"version": 1, LIST: [{ITEM_KEYS}]}`. The caller's parser validates the structure.
 ///
 /// # Errors
-/// The first key that is misspelt or on the wrong level.
+/// Reports the first key that is misspelt or at the wrong level.
 pub(crate) fn check_keys(text: &str, list: &str, item_keys: &[&str]) -> Outcome {
     let Ok(document) = serde_json::from_str::<Value>(text) else { return Ok(()) };
     let top_keys = ["version", list];

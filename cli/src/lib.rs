@@ -1,19 +1,19 @@
-//! The command line: what the program can be asked to do, and the tools among it.
+//! Command-line parsing and the command-line tools.
 //!
-//! Starting a broker is somebody else's work: [`parse`] only says that it was asked for. The tools know the client and
-//! the protocol, and of the broker no more than any other client does.
+//! This crate does not start the broker: [`parse`] only reports that one was requested. The tools use the client and
+//! the protocol, and have no more access to a broker than any other client.
 //!
-//! Start at `arguments.rs`, the whole command line as data; each verb has a file of its own. What a tool was asked for
-//! goes to standard output, everything else to standard error.
+//! Start at `arguments.rs`, which declares the command line. Each subcommand has its own module. Results go to
+//! standard output, and everything else to standard error.
 
-/// Like the standard library's, but escapes control characters and does not panic when standard error is closed.
+/// Like `std::eprintln`, but escapes control characters and does not panic if standard error is closed.
 macro_rules! eprintln {
     ($($text:tt)*) => {
         $crate::output::complain(&(format!($($text)*) + "\n"))
     };
 }
 
-/// The same without an end of line.
+/// Like `eprintln` above, without the newline.
 macro_rules! eprint {
     ($($text:tt)*) => {
         $crate::output::complain(&format!($($text)*))
@@ -81,10 +81,10 @@ use crate::schema::{Decoder, Registry};
 use crate::topic::TopicVerb;
 use crate::user::UserVerb;
 
-/// How the tools introduce themselves to a broker.
+/// The client ID that the tools send to brokers.
 const CLIENT_ID: &str = "ottla-cli";
 
-/// Runs a tool to its end. Answers 0 when it did what it was asked to, 1 when it could not.
+/// Runs a native subcommand. Returns exit code 0 on success and 1 on failure.
 pub fn run(tool: Tool, settings: BrokerSettings) -> ExitCode {
     let (outcome, bootstrap) = match &tool.verb {
         Verb::Log(LogVerb::Dump(args)) => (log::dump(args), String::new()),
@@ -114,7 +114,7 @@ pub fn run(tool: Tool, settings: BrokerSettings) -> ExitCode {
     }
 }
 
-/// Runs a tool that talks to a cluster.
+/// Runs a subcommand that connects to a cluster.
 fn talk(verb: &Verb, target: &Target, properties: &Properties) -> Outcome {
     let mut runtime = match verb {
         Verb::Perf(verb) => {
@@ -126,16 +126,16 @@ fn talk(verb: &Verb, target: &Target, properties: &Properties) -> Outcome {
     };
     let runtime = runtime.enable_all().build()?;
     let outcome = runtime.block_on(work(verb, target, properties));
-    // A look-up of a name may still hang in the operating system, and nobody waits for it any more.
+    // Do not wait for DNS lookups that may still be blocked in the operating system.
     runtime.shutdown_background();
     outcome
 }
 
 async fn work(verb: &Verb, target: &Target, properties: &Properties) -> Outcome {
     let cluster = match verb {
-        // It is for when nothing connects.
+        // The doctor must run even when connecting fails.
         Verb::Doctor(args) => return doctor::run(target, args).await,
-        // It has connections of its own.
+        // Benchmarks open their own connections.
         Verb::Perf(verb) => return perf::run(target, verb).await,
         _ => target.connect(CLIENT_ID).await?,
     };
@@ -158,7 +158,7 @@ fn needs_controller(verb: &Verb) -> bool {
 async fn dispatch(verb: &Verb, cluster: &Cluster, target: &Target, properties: &Properties) -> Outcome {
     match verb {
         Verb::Topic(verb) => topic::run(cluster, verb).await,
-        // Whoever names no schema needs no registry, whatever the environment says of one.
+        // The registry is needed only if a schema is given, regardless of the environment.
         Verb::Produce(args) => {
             let locate = || schema::locate(args.registry.registry.as_deref(), properties, target);
             let registry = if args.schema.is_some() { locate()? } else { None };

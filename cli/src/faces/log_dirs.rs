@@ -1,4 +1,4 @@
-//! `kafka-log-dirs`.
+//! `kafka-log-dirs`: reports log directory usage by broker and partition.
 
 use serde::Serialize;
 

@@ -1,4 +1,4 @@
-//! `kafka-metadata-quorum`.
+//! `kafka-metadata-quorum`: describes the metadata quorum.
 
 use protocol::Uuid;
 
@@ -54,7 +54,8 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     }
 }
 
-/// Who takes part in the quorum is what the settings of the nodes say.
+/// Returns the error for `add-controller` and `remove-controller`, which are unsupported because quorum membership
+/// comes from the node configuration.
 fn refused(parsed: &Parsed, change: &str) -> Failure {
     if change == "remove-controller" {
         for flag in ["controller-id", "controller-directory-id"] {

@@ -1,7 +1,7 @@
-//! The faces: Kafka's own tools, by their names and with their flags, output and exit codes.
+//! The Kafka-compatible tools, which have the same names, flags, output and exit codes as Kafka's.
 //!
-//! The program looks at the name it was called by, or at its first word, and becomes that tool. A face reads flags and
-//! prints; the work is in `admin/`, `consume.rs` and `produce.rs`, the same that the native verbs use.
+//! The tool is selected by the program name or by the first argument. Each tool parses flags and formats output. The
+//! operations are in `admin/`, `consume.rs` and `produce.rs`, which the native subcommands also use.
 
 mod acls;
 mod broker_api_versions;
@@ -73,14 +73,14 @@ use crate::admin::endpoint::Endpoint;
 use crate::arguments::CONFIG_VARIABLE;
 use crate::failure::{Failure, Outcome};
 
-/// The release of Apache Kafka whose tools the faces are.
+/// The Apache Kafka release that these tools are compatible with.
 const KAFKA_VERSION: &str = "4.3.1";
 
-/// One of Kafka's tools.
+/// The declaration of a Kafka-compatible tool.
 pub(crate) struct Face {
-    /// As the program is called, without `.sh`.
+    /// The program name, without `.sh`.
     pub(crate) name: &'static str,
-    /// What it is for, in one line.
+    /// A one-line description.
     pub(crate) purpose: &'static str,
     pub(crate) flags: &'static [Flag],
     pub(crate) work: Work,
@@ -88,23 +88,23 @@ pub(crate) struct Face {
 
 type Pending<'a> = Pin<Box<dyn Future<Output = Outcome> + 'a>>;
 
-/// What a broker would be set to that has this file, or none: key by key, the strongest of its sources. The program gives it,
-/// since the tools know nothing of a broker's sources.
+/// Resolves a broker's effective settings from an optional config file and the other config sources, in order of
+/// precedence. The binary supplies this function, because this crate does not know the broker's config sources.
 pub type BrokerSettings = fn(Option<PathBuf>) -> Result<BTreeMap<String, String>, String>;
 
-/// What a tool does with its command line.
+/// How a tool runs.
 pub(crate) enum Work {
-    /// Talks to a cluster.
+    /// Connects to a cluster.
     Online(for<'a> fn(&'a Parsed) -> Pending<'a>),
-    /// Looks at this machine only.
+    /// Works on the local machine only.
     Offline(fn(&Parsed) -> Outcome),
-    /// Prepares this machine for a broker.
+    /// Prepares the local machine for a broker, using the broker's settings.
     Ahead(fn(&Parsed, BrokerSettings) -> Outcome),
     /// Runs a broker.
     Broker,
-    /// Says why there is nothing to do.
+    /// Prints why there is nothing to do, and succeeds.
     Nothing(&'static str),
-    /// Cannot be done; the text says what can be done instead.
+    /// Not implemented. The text names the alternative.
     Absent(&'static str),
 }
 
@@ -116,11 +116,11 @@ const BOOTSTRAP_CONTROLLER: Flag =
     value("bootstrap-controller", "host:port", "Controllers to connect to; for Ottla, use --bootstrap-server");
 const COMMAND_CONFIG: Flag = value("command-config", "file", "Client properties file");
 
-/// Of these Kafka's print their help, and are content, when they are given nothing.
+/// The tools that, as in Kafka, print their help and succeed when run without arguments.
 const EXPLAINED_TO_THE_SILENT: [&str; 3] =
     ["kafka-producer-perf-test", "kafka-verifiable-consumer", "kafka-verifiable-producer"];
 
-/// A face with what it was called with.
+/// An invocation of a Kafka-compatible tool.
 #[derive(Debug)]
 pub struct FaceCall {
     face: &'static Face,
@@ -133,12 +133,12 @@ impl std::fmt::Debug for Face {
     }
 }
 
-/// The names of all faces, sorted: for each the image has a link with and one without `.sh`.
+/// Returns the sorted names of all tools. The container image has a link for each, with and without `.sh`.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     FACES.iter().map(|face| face.name)
 }
 
-/// The face that this process is, by the name it was called by or by its first word.
+/// Returns the tool selected by the program name or the first argument, if any.
 pub(crate) fn asked(words: &[String]) -> Option<FaceCall> {
     let called_as = |word: &String| {
         let name = Path::new(word).file_name()?.to_str()?;
@@ -150,7 +150,7 @@ pub(crate) fn asked(words: &[String]) -> Option<FaceCall> {
     Some(FaceCall { face, arguments: words[place + 1..].to_vec() })
 }
 
-/// Runs a face to its end. Answers 0 when it did what it was asked to, 1 when it could not.
+/// Runs a Kafka-compatible tool. Returns exit code 0 on success and 1 on failure.
 pub fn run(call: &FaceCall, settings: BrokerSettings) -> ExitCode {
     match work(call, settings) {
         Ok(()) => ExitCode::SUCCESS,
@@ -162,12 +162,12 @@ pub fn run(call: &FaceCall, settings: BrokerSettings) -> ExitCode {
     }
 }
 
-/// What broker a face is to run, if that is what it does: a file of properties, and `key=value` settings. Otherwise, or
-/// when it is only asked to explain itself, nothing.
+/// Returns the properties file and `key=value` overrides if the tool starts a broker. Returns `None` for other tools,
+/// and for `--help` and `--version`.
 ///
 /// # Errors
-/// The exit code, when there is nothing more to do: the command line is wrong and that has been said, or the broker runs
-/// in the background.
+/// Returns the code to exit with: 1 after an error has been printed, or 0 after the broker has been started in the
+/// background.
 pub(crate) fn broker(call: &FaceCall) -> Result<Option<(PathBuf, Vec<String>)>, i32> {
     let explains = call.arguments.iter().any(|argument| argument == "--help" || argument == "--version");
     if explains || !matches!(call.face.work, Work::Broker) {
@@ -219,20 +219,20 @@ fn work(call: &FaceCall, settings: BrokerSettings) -> Outcome {
     }
 }
 
-/// Connects as `--bootstrap-server` and `--command-config` say, once.
+/// Like [`connect`], but without retries.
 async fn connect_at_once(parsed: &Parsed) -> Result<Cluster, Failure> {
     let mut properties = Properties::of_client(parsed.value("command-config")?)?;
     properties.set("default.api.timeout.ms", "0");
     connect_with(parsed.required("bootstrap-server")?, &mut properties).await
 }
 
-/// Connects as `--bootstrap-server` and `--command-config` say.
+/// Connects using `--bootstrap-server` and `--command-config`.
 async fn connect(parsed: &Parsed) -> Result<Cluster, Failure> {
     let mut properties = Properties::of_client(parsed.value("command-config")?)?;
     connect_with(parsed.required("bootstrap-server")?, &mut properties).await
 }
 
-/// Finds who answers for the cluster: a broker, or the controller, as `--bootstrap-server` or `--bootstrap-controller` say.
+/// Connects to a broker for `--bootstrap-server`, or to the active controller for `--bootstrap-controller`.
 async fn cluster_endpoint(parsed: &Parsed) -> Result<Endpoint, Failure> {
     let mut properties = Properties::of_client(parsed.value("command-config")?)?;
     let client_id = properties.take("client.id");
@@ -261,7 +261,7 @@ async fn cluster_endpoint(parsed: &Parsed) -> Result<Endpoint, Failure> {
     found.map_err(of_cluster)
 }
 
-/// What tools about the cluster print of an error that a node gave: Java's exception.
+/// Converts a node's error response so that it is printed as a Java exception, as Kafka's cluster tools do.
 fn of_cluster(error: ClientError) -> Failure {
     match error.code() {
         None => Failure::Client(error),
@@ -273,7 +273,7 @@ fn of_cluster(error: ClientError) -> Failure {
     }
 }
 
-/// Connects with settings from wherever.
+/// Connects using the given client properties, retrying until the timeout.
 async fn connect_with(bootstrap: &str, properties: &mut Properties) -> Result<Cluster, Failure> {
     let client_id = properties.take("client.id");
     let patience = Patience::of(properties);
@@ -283,7 +283,8 @@ async fn connect_with(bootstrap: &str, properties: &mut Properties) -> Result<Cl
     Ok(patience.until(bootstrap, connect).await?)
 }
 
-/// How to connect: as the settings of a face say, else as the environment does for all tools.
+/// Returns the security settings in `properties`. If there are none, falls back to the file named by
+/// `OTTLA_CLIENT_CONFIG`.
 fn security_of(properties: &mut Properties) -> Result<Arc<ClientSecurity>, Failure> {
     match std::env::var(CONFIG_VARIABLE) {
         Ok(path) if !path.is_empty() && !properties.has_security() => {
@@ -293,23 +294,19 @@ fn security_of(properties: &mut Properties) -> Result<Arc<ClientSecurity>, Failu
     }
 }
 
-/// `Type:name`, split at the first colon.
-///
-/// # Errors
-/// In Kafka's words, when there is none.
+/// Splits `Type:name` at the first colon. Fails with Kafka's error message if there is no colon.
 fn principal(text: &str) -> Result<(&str, &str), Failure> {
     let text = text.trim();
     let invalid = || format!("expected a string in format principalType:principalName but got {text}");
     text.split_once(':').ok_or_else(|| Failure::Input(invalid()))
 }
 
-/// Things in words, one after the other.
+/// Formats the items and joins them with a separator.
 fn joined<T: ToString>(things: impl Iterator<Item = T>, between: &str) -> String {
     things.map(|thing| thing.to_string()).collect::<Vec<_>>().join(between)
 }
 
-/// # Errors
-/// When not exactly one of `actions` was given.
+/// Returns the selected action. Fails unless exactly one of `actions` was given.
 fn one_action(parsed: &Parsed, actions: &[&'static str], listed: &str) -> Result<&'static str, Failure> {
     let mut given = actions.iter().filter(|action| parsed.has(action));
     match (given.next(), given.next()) {
@@ -318,10 +315,7 @@ fn one_action(parsed: &Parsed, actions: &[&'static str], listed: &str) -> Result
     }
 }
 
-/// The sub-command: the first word that is no flag.
-///
-/// # Errors
-/// When it is none of `commands`.
+/// Returns the first positional argument, which must be one of `commands`.
 fn sub_command(parsed: &Parsed, commands: &[&'static str]) -> Result<&'static str, Failure> {
     let choices = commands.join(", ");
     let Some(word) = parsed.words.first() else {

@@ -1,5 +1,5 @@
-//! Kafka's clients look for a broker for a minute. Scripts count on it: the first line that asks anything waits until the
-//! broker has started.
+//! Retries the initial connection. Kafka's clients retry for a minute, and scripts rely on that to wait for a broker
+//! to start.
 
 use std::time::Duration;
 
@@ -8,13 +8,13 @@ use tokio::time::{Instant, sleep};
 
 use super::properties::Properties;
 
-/// Kafka's `default.api.timeout.ms`.
+/// The default of Kafka's `default.api.timeout.ms`.
 const TIMEOUT_MS: u64 = 60_000;
 const PAUSE: Duration = Duration::from_millis(200);
-/// What somebody can do who is sent away again and again.
+/// The hint shown when the broker closes the connection.
 const HUNG_UP: &str = "; run `ottla doctor` to check whether the listener requires TLS or authentication";
 
-/// How long somebody looks for a broker.
+/// The timeout for the initial connection.
 pub(super) struct Patience(Duration);
 
 impl Patience {
@@ -23,7 +23,8 @@ impl Patience {
         Patience(Duration::from_millis(said.unwrap_or(TIMEOUT_MS)))
     }
 
-    /// Tries again while nobody answers at `bootstrap`. A name that stands for nothing is a mistake, and told at once.
+    /// Retries `connect` while no broker responds at `bootstrap`. Fails immediately if no host name resolves, because
+    /// that indicates a mistake.
     pub(super) async fn until<T>(
         &self,
         bootstrap: &str,
@@ -49,7 +50,7 @@ impl Patience {
     }
 }
 
-/// Whether any of the names has an address.
+/// Returns whether any bootstrap address resolves.
 async fn is_somewhere(bootstrap: &str) -> bool {
     for address in bootstrap.split(',').map(str::trim) {
         let address = address.split_once("://").map_or(address, |(_, address)| address);

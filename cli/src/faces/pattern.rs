@@ -1,24 +1,23 @@
-//! Names of topics chosen by regular expression, as Kafka's tools take them.
+//! Topic name patterns in the regular expression syntax of Kafka's tools.
 
 use regex_lite::{Regex, RegexBuilder};
 
 use crate::failure::Failure;
 
-/// A compiled expression may take this many bytes.
+/// The maximum size of a compiled expression.
 const SIZE_MAX_BYTES: usize = 1 << 20;
 
-/// An expression that has to match a whole name. Commas stand for alternatives.
+/// A regular expression that must match the whole name. Commas separate alternatives.
 #[derive(Clone, Debug)]
 pub(crate) struct Pattern {
     text: String,
     regex: Regex,
-    /// What names may not begin with: the look ahead that people write, `(?!__).*`.
+    /// The prefix excluded by a leading negative lookahead, as in `(?!__).*`.
     except: Option<Regex>,
 }
 
 impl Pattern {
-    /// # Errors
-    /// When it is no regular expression.
+    /// Compiles a pattern. Fails if the expression is invalid.
     pub(crate) fn new(text: &str) -> Result<Pattern, Failure> {
         let mut is_count = false;
         let alternatives = |c: char| {
@@ -39,19 +38,19 @@ impl Pattern {
         Ok(Pattern { regex, except, text })
     }
 
-    /// Whether a name matches.
     pub(crate) fn matches(&self, name: &str) -> bool {
         self.regex.is_match(name) && !self.except.as_ref().is_some_and(|except| except.is_match(name))
     }
 
-    /// Whether a name may be destroyed by it: what the cluster keeps for itself has to be written out, so that `.*` does
-    /// not delete the offsets of all groups.
+    /// Returns whether the pattern contains `name` as a literal alternative. Deleting an internal topic requires this,
+    /// so that `.*` does not delete the offsets of all groups.
     pub(crate) fn names_outright(&self, name: &str) -> bool {
         self.text.split('|').any(|alternative| alternative.replace('\\', "") == name)
     }
 }
 
-/// What `(?!…)` at the beginning excludes, and what follows it. `regex-lite` knows no look around.
+/// Splits a leading `(?!…)` into its contents and the rest of the expression. `regex-lite` does not support
+/// lookaround.
 fn look_ahead(text: &str) -> Option<(&str, &str)> {
     let inside = text.trim_start_matches('^').strip_prefix("(?!")?;
     let mut depth = 1;

@@ -1,9 +1,9 @@
-//! Latencies of many batches in little memory.
+//! A fixed-size latency histogram.
 
-/// Latencies up to this many ms are counted one by one; longer ones together.
+/// The number of 1 ms buckets. Longer latencies share one overflow bucket.
 const BUCKETS: usize = 60_000;
 
-/// How long records took, in whole milliseconds as Kafka's tool prints it.
+/// Record latencies in whole milliseconds, the resolution that Kafka's tool prints.
 pub(crate) struct Latencies {
     counts: Vec<u64>,
     pub(crate) records: u64,
@@ -23,12 +23,12 @@ impl Latencies {
         self.max_ms = self.max_ms.max(took_ms);
     }
 
-    /// Milliseconds.
+    /// Returns the mean latency in milliseconds.
     pub(crate) fn mean(&self) -> f64 {
         self.total_ms as f64 / self.records.max(1) as f64
     }
 
-    /// The latency that this share of the records, from 0 to 1, did not exceed, ms.
+    /// Returns the latency in milliseconds at the quantile `share`, from 0 to 1.
     pub(crate) fn percentile(&self, share: f64) -> u64 {
         let wanted = (self.records as f64 * share) as u64;
         let mut seen = 0;

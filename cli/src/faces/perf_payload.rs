@@ -1,4 +1,4 @@
-//! What the producer's perf test writes: random letters, rising numbers, or values from a file.
+//! Payloads for `kafka-producer-perf-test`: random letters, increasing integers, or values from a file.
 
 use bytes::Bytes;
 
@@ -6,25 +6,25 @@ use super::flags::Parsed;
 use crate::failure::{Failure, Outcome};
 use crate::output::say;
 
-/// A record may have this many bytes.
+/// The maximum record size.
 const RECORD_MAX_BYTES: usize = 64 << 20;
-/// A file of values may have this many bytes, since it is held in memory.
+/// The maximum size of a payload file, which is held in memory.
 const FILE_MAX_BYTES: u64 = 1 << 30;
 
-/// Where values come from.
+/// The source of record values.
 pub(super) enum Payload {
-    /// Letters, so many for each.
+    /// This many random letters per record.
     Random(usize),
     Monotonic,
-    /// One of these, by chance.
+    /// A random choice from these values.
     File(Vec<Bytes>),
 }
 
 impl Payload {
-    /// What the flags say; exactly one has to.
+    /// Selects the source from the options.
     ///
     /// # Errors
-    /// When they do not, or the file has nothing.
+    /// Fails unless exactly one source is given, or if the payload file is empty.
     pub(super) fn new(parsed: &Parsed) -> Result<Payload, Failure> {
         let given: Vec<&str> =
             ["record-size", "payload-file", "payload-monotonic"].into_iter().filter(|flag| parsed.has(flag)).collect();
@@ -74,7 +74,7 @@ impl Payload {
         Ok(Payload::File(values))
     }
 
-    /// The value of a record.
+    /// Returns the value of the record with this sequence number.
     pub(super) fn value(&self, number: u64) -> Bytes {
         match self {
             Payload::Random(length) => letters(number, *length),
@@ -86,7 +86,7 @@ impl Payload {
         }
     }
 
-    /// About how many bytes a record has, from which follows how many fit into a batch.
+    /// Returns the approximate record size, which determines how many records fit in a batch.
     pub(super) fn usual_bytes(&self) -> usize {
         match self {
             Payload::Random(length) => *length,
@@ -100,10 +100,7 @@ fn usage(text: &str) -> Failure {
     Failure::Usage(format!("kafka-producer-perf-test: error: {text}"))
 }
 
-/// How many records warm up, before the steady state that is reported by itself.
-///
-/// # Errors
-/// When there would be no steady state.
+/// Returns the number of warm-up records, which the steady-state results exclude. Fails if no records would remain.
 pub(super) fn warmup(parsed: &Parsed, records: u64) -> Result<u64, Failure> {
     let warmup: u64 = parsed.number("warmup-records")?.unwrap_or(0);
     if warmup > 0 && warmup >= records {
@@ -114,7 +111,7 @@ pub(super) fn warmup(parsed: &Parsed, records: u64) -> Result<u64, Failure> {
     Ok(warmup)
 }
 
-/// What Kafka's tool says before it begins.
+/// Prints the warm-up notice of Kafka's tool.
 pub(super) fn say_warmup(records: u64) -> Outcome {
     match records {
         0 => Ok(()),
@@ -128,11 +125,11 @@ fn mixed(seed: u64) -> u64 {
     seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 17
 }
 
-/// Capital letters, as Kafka's tool writes them: a different order for each record.
+/// Generates pseudo-random capital letters, as Kafka's tool does. Each seed gives a different sequence.
 fn letters(seed: u64, length: usize) -> Bytes {
     let mut state = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
     let letter = |_| {
-        // Xorshift: quick, and good enough that nothing compresses it away.
+        // Xorshift is fast, and random enough that compression finds no patterns.
         state ^= state << 13;
         state ^= state >> 7;
         state ^= state << 17;

@@ -1,4 +1,4 @@
-//! What `kafka-producer-perf-test` writes with: a producer, or one whose records are in transactions.
+//! The producer of `kafka-producer-perf-test`, with or without transactions.
 
 use std::time::Duration;
 
@@ -14,21 +14,21 @@ use crate::failure::Failure;
 const DEFAULT_DURATION_MS: u64 = 3000;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Where the records go.
+/// A plain or transactional producer.
 pub(super) enum Writer {
     Plain(Producer),
     InTransactions(Box<Transactions>),
 }
 
-/// Transactions that are committed when they have lasted for a while.
+/// A transactional producer that commits each transaction after `duration`.
 pub(super) struct Transactions {
     producer: TransactionalProducer,
     duration: Duration,
-    /// When the open one began.
+    /// The start time of the open transaction.
     begun: Option<Instant>,
 }
 
-/// The transactional id and how long a transaction lasts.
+/// The transactional ID and the duration of each transaction.
 #[derive(Debug, PartialEq)]
 struct Wanted {
     id: String,
@@ -36,7 +36,7 @@ struct Wanted {
 }
 
 impl Writer {
-    /// As the flags and the producer's settings say.
+    /// Creates the producer from the options and the producer properties.
     pub(super) async fn new(cluster: &Cluster, parsed: &Parsed, settings: &mut Properties) -> Result<Writer, Failure> {
         let codec = codec(settings)?;
         let acks = acks(settings)?;
@@ -71,7 +71,7 @@ impl Writer {
         }
     }
 
-    /// Commits what is not committed yet.
+    /// Commits the open transaction, if any.
     pub(super) async fn finish(&mut self) -> Result<(), ClientError> {
         match self {
             Writer::Plain(_) => Ok(()),
@@ -83,7 +83,7 @@ impl Writer {
     }
 }
 
-/// None when nobody asks for transactions, of whom either flag or the setting does.
+/// Returns the transaction settings, or `None` if neither transaction flag nor `transactional.id` is set.
 fn wanted(parsed: &Parsed, settings: &mut Properties) -> Result<Option<Wanted>, Failure> {
     let of_settings = settings.take("transactional.id");
     let id = parsed.value("transactional-id")?.map(str::to_owned).or(of_settings);

@@ -1,4 +1,4 @@
-//! `kafka-producer-perf-test`.
+//! `kafka-producer-perf-test`: measures producer throughput and latency.
 
 use std::time::Duration;
 
@@ -33,19 +33,19 @@ pub(crate) const FLAGS: &[Flag] = &[
     value("transaction-duration-ms", "ms", "Commit each transaction after this duration (default: 3000)"),
 ];
 
-/// Bytes and records of a batch, as Kafka's producer has them by default.
+/// The default `batch.size` of Kafka's producer.
 const BATCH_BYTES: usize = 16 << 10;
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
-/// A year.
+/// One year.
 const SECONDS_MAX: f64 = 31_536_000.0;
 
-/// What is to be written.
+/// The workload to produce.
 struct Load {
     records: u64,
     payload: Payload,
-    /// The first ones, which are not of the steady state.
+    /// The number of initial records to exclude from the steady state.
     warmup: u64,
-    /// A second; none for as many as possible.
+    /// Records per second; `None` for unlimited.
     throughput: Option<f64>,
     interval: Duration,
 }
@@ -71,7 +71,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     let mut report = Report::new(&load);
     let (mut written, mut partition) = (0, 0);
     while written < load.records {
-        // The steady state begins with a batch of its own.
+        // No batch mixes warm-up and steady-state records.
         let until = if written < load.warmup { load.warmup } else { load.records };
         let count = per_batch.min(until - written);
         if let Some(throughput) = load.throughput {
@@ -89,7 +89,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     report.total()
 }
 
-/// A moment so many seconds later. Nobody sees one that is more than a year away.
+/// Returns the instant `seconds` after `begun`, capped at one year.
 fn due(begun: Instant, seconds: f64) -> Instant {
     begun + Duration::from_secs_f64(seconds.min(SECONDS_MAX))
 }
@@ -127,16 +127,16 @@ fn records(load: &Load, first: u64, count: u64) -> Vec<OutgoingRecord> {
     (first..first + count).map(record).collect()
 }
 
-/// A batch that was acknowledged.
+/// An acknowledged batch.
 struct Sent {
     records: u64,
     bytes: u64,
     took: Duration,
-    /// Whether it came after the records that warm up.
+    /// Whether the batch was sent after the warm-up.
     is_steady: bool,
 }
 
-/// What was reached since a moment.
+/// The statistics accumulated since `begun`.
 struct Window {
     begun: Instant,
     latencies: Latencies,
@@ -153,7 +153,7 @@ impl Window {
         self.bytes += sent.bytes;
     }
 
-    /// Records and MiB a second.
+    /// Returns the records per second and MiB per second.
     fn rates(&self) -> (f64, f64) {
         let seconds = self.begun.elapsed().as_secs_f64().max(0.001);
         (self.latencies.records as f64 / seconds, self.bytes as f64 / seconds / f64::from(1 << 20))
@@ -172,7 +172,7 @@ impl Window {
     }
 }
 
-/// What was reached in all, in the steady state, and since the last line.
+/// The statistics of the whole run, the steady state and the current reporting interval.
 struct Report {
     begun: Instant,
     all: Window,

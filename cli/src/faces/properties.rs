@@ -1,4 +1,4 @@
-//! Settings of Kafka's clients: files of `key=value` lines, and the same on the command line.
+//! Kafka client properties, from properties files and `key=value` arguments.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,24 +11,22 @@ use crate::small_file;
 
 const PROTOCOL: &str = "security.protocol";
 
-/// Settings, of which each is asked for once, so that those nobody asked for can be named.
+/// A set of properties. Each is removed when it is used, so that the unused ones can be reported.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Properties(BTreeMap<String, String>);
 
 impl Properties {
-    /// The settings of a client, from the file that a flag names.
-    ///
-    /// # Errors
-    /// As [`Properties::load`] and [`Properties::resolve`].
+    /// Loads and resolves a client properties file.
     pub(crate) fn of_client(path: Option<&str>) -> Result<Properties, Failure> {
         Properties::load(path)?.resolve()
     }
 
-    /// Prepares the settings of a client as Kafka does: resolves config provider references and trims white space.
-    /// Settings that a tool sends to the cluster are not resolved.
+    /// Processes client properties as Kafka does: resolves config provider references and trims whitespace. Configs
+    /// that a tool sends to the cluster are not resolved.
     ///
     /// # Errors
-    /// A provider or a reference that does not work, and a misspelt `security.protocol`, which would mean plaintext.
+    /// Fails on an invalid provider or reference, and on a misspelt `security.protocol`, which would otherwise select
+    /// plaintext.
     pub(crate) fn resolve(self) -> Result<Properties, Failure> {
         let text = |os: std::ffi::OsString| os.to_string_lossy().into_owned();
         let environment: Vec<_> = std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect();
@@ -47,23 +45,20 @@ impl Properties {
                 Some(resolved) => resolved.value,
                 None => value.clone(),
             };
-            // This key is librdkafka's, which keeps white space.
+            // This is a librdkafka key, and librdkafka preserves whitespace.
             let value = if key == "sasl.password" { &value } else { value.trim_matches(|c| c <= ' ') };
             settings.insert(key.clone(), value.to_owned());
         }
         Ok(Properties(settings))
     }
 
-    /// The file that a flag names, if it was given, as it is written.
-    ///
-    /// # Errors
-    /// When it cannot be read.
+    /// Loads a properties file without resolving references. Returns an empty set if `path` is `None`.
     pub(crate) fn load(path: Option<&str>) -> Result<Properties, Failure> {
         let mut properties = Properties::default();
         if let Some(path) = path {
             let invalid = |reason: String| Failure::Input(format!("{path}: {reason}"));
             let read = declared::properties::parse(&small_file::read(path)?).map_err(invalid)?;
-            // Otherwise every setting of a damaged file would be an unknown one, and be ignored.
+            // Without this check, every key in a garbled file would be unknown and ignored.
             if let Some(garbled) = read.iter().find(|property| property.key.trim_matches('\0').contains('\0')) {
                 return Err(invalid(format!("line {} is not valid UTF-8: save the file as UTF-8", garbled.line)));
             }
@@ -72,10 +67,8 @@ impl Properties {
         Ok(properties)
     }
 
-    /// Adds `key=value` settings, which win over those of the file; a key alone has an empty value, as in Kafka's tools.
-    ///
-    /// # Errors
-    /// When one has no key.
+    /// Adds `key=value` settings, overriding existing ones. As in Kafka's tools, a key without `=` has an empty value.
+    /// Fails on an empty key.
     pub(crate) fn add<'a>(mut self, settings: impl Iterator<Item = &'a str>) -> Result<Properties, Failure> {
         for setting in settings {
             let (key, value) = setting.split_once('=').unwrap_or((setting, ""));
@@ -87,35 +80,35 @@ impl Properties {
         Ok(self)
     }
 
-    /// One setting, which stays.
+    /// Returns a property without removing it.
     pub(crate) fn get(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str)
     }
 
-    /// Says one thing over what was said.
+    /// Sets a property, overriding any existing value.
     pub(crate) fn set(&mut self, key: &str, value: &str) {
         self.0.insert(key.to_owned(), value.to_owned());
     }
 
-    /// Takes one setting out.
+    /// Removes and returns a property.
     pub(crate) fn take(&mut self, key: &str) -> Option<String> {
         self.0.remove(key)
     }
 
-    /// Takes one setting out; whether it says true.
+    /// Removes a property and returns whether it is `true`, ignoring case.
     pub(crate) fn take_flag(&mut self, key: &str) -> Option<bool> {
         self.take(key).map(|value| value.trim().eq_ignore_ascii_case("true"))
     }
 
-    /// Whether anything here says how to connect.
+    /// Returns whether any TLS or SASL property is set.
     pub(crate) fn has_security(&self) -> bool {
         self.0.keys().any(|key| is_about_security(key))
     }
 
-    /// Takes out what says how to connect.
+    /// Removes the TLS and SASL properties and builds the client's security settings from them.
     ///
     /// # Errors
-    /// When it is not possible as it stands: better than to send in the clear what was meant to be encrypted.
+    /// Fails if the settings are unusable, rather than falling back to plaintext.
     pub(crate) fn take_security(&mut self) -> Result<Arc<ClientSecurity>, Failure> {
         let security = ClientSecurity::read(&|key| self.0.get(key).cloned()).map_err(Failure::Input)?;
         if !self.0.contains_key(PROTOCOL) && self.has_security() {
@@ -130,7 +123,7 @@ impl Properties {
         Ok(security)
     }
 
-    /// Takes out what says where a Schema Registry is, and how it lets clients in.
+    /// Removes and returns the Schema Registry's URL, TLS and authentication properties.
     pub(crate) fn take_registry(&mut self) -> Properties {
         let is_its = |key: &String| {
             ["schema.registry.", "basic.auth.", "ssl.", "sasl."].iter().any(|start| key.starts_with(start))
@@ -140,21 +133,21 @@ impl Properties {
         Properties(its)
     }
 
-    /// Names on standard error what nobody asked for.
+    /// Prints a warning to standard error for each unused property.
     pub(crate) fn mention_unused(&self, face: &str) {
-        // Kafka's tools are told by a flag where the brokers are, whatever a file of properties says.
+        // Kafka's tools take the brokers from a flag and ignore `bootstrap.servers` in the file.
         for key in self.0.keys().filter(|key| *key != "bootstrap.servers") {
             eprintln!("{face}: the property {key} has no effect in this tool");
         }
     }
 
-    /// What is left.
+    /// Returns the remaining properties.
     pub(crate) fn into_map(self) -> BTreeMap<String, String> {
         self.0
     }
 }
 
-/// Java's settings and librdkafka's.
+/// Matches the security properties of both the Java client and librdkafka.
 fn is_about_security(key: &str) -> bool {
     ["security.", "sasl.", "ssl.", "enable.ssl.", "enable.sasl."].iter().any(|start| key.starts_with(start))
 }

@@ -1,5 +1,5 @@
-//! The part of `kafka-configs` that is about users, clients and addresses: their quotas. Of users' passwords
-//! `scram_configs.rs` knows.
+//! The quota part of `kafka-configs`, for users, client IDs and IP addresses. SCRAM credentials are handled in
+//! `scram_configs.rs`.
 
 use std::net::IpAddr;
 
@@ -16,11 +16,11 @@ const OF_CLIENTS: [&str; 4] =
     ["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"];
 const OF_ADDRESSES: [&str; 1] = ["connection_creation_rate"];
 
-/// How the tool calls a kind of entity, how the wire does, and how the tool says which one.
+/// For each entity type: its `--entity-type` name, its protocol name and its label in the output.
 const KINDS: [(&str, &str, &str); 3] =
     [("users", "user", "user-principal"), ("clients", "client-id", "client-id"), ("ips", "ip", "ip")];
 
-/// Whether quotas are what such entities have.
+/// Returns whether any selected entity is a quota entity.
 pub(super) fn are_of(chosen: &[Chosen<'_>]) -> bool {
     chosen.iter().any(|(kinds, ..)| on_wire(kinds).is_some())
 }
@@ -29,10 +29,7 @@ fn on_wire(kinds: &str) -> Option<&'static str> {
     KINDS.into_iter().find(|kind| kind.0 == kinds).map(|kind| kind.1)
 }
 
-/// Refuses what cannot be meant together.
-///
-/// # Errors
-/// In Kafka's words.
+/// Rejects invalid entity combinations, with Kafka's error messages.
 pub(super) fn check(chosen: &[Chosen<'_>], is_alter: bool) -> Result<(), Failure> {
     let input = |text: String| Err(Failure::Input(text));
     let is_pair = |one: &str, other: &str| chosen.len() == 2 && chosen[0].0 == one && chosen[1].0 == other;
@@ -127,7 +124,7 @@ fn check_keys(chosen: &[Chosen<'_>], changes: &[Change]) -> Result<(), Failure> 
     Ok(())
 }
 
-/// A number as Java prints a double: `10.0`, `1.0E7`.
+/// Formats a number as Java formats a double: `10.0`, `1.0E7`.
 fn as_java(value: f64) -> String {
     if value == 0.0 || (1e-3..1e7).contains(&value.abs()) {
         return format!("{value:?}");

@@ -1,4 +1,4 @@
-//! Records as the console consumer prints them: what `print.*` asks for, in Kafka's order.
+//! Kafka's DefaultMessageFormatter: prints the fields selected by the `print.*` properties, in Kafka's order.
 
 use std::borrow::Cow;
 use std::io::{self, Write};
@@ -10,7 +10,7 @@ use protocol::records::TimestampType;
 use super::properties::Properties;
 use crate::failure::Failure;
 
-/// How records are printed.
+/// The formatter's settings.
 pub(crate) struct RecordFormat {
     timestamp: bool,
     partition: bool,
@@ -29,7 +29,7 @@ pub(crate) struct RecordFormat {
     headers_type: Deserializer,
 }
 
-/// What bytes mean.
+/// The built-in equivalents of Kafka's deserializers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Deserializer {
     AsIs,
@@ -43,10 +43,7 @@ enum Deserializer {
 }
 
 impl RecordFormat {
-    /// What the settings of Kafka's DefaultMessageFormatter say.
-    ///
-    /// # Errors
-    /// When they name a class that is not here.
+    /// Reads the properties of Kafka's DefaultMessageFormatter. Fails if they name an unsupported deserializer class.
     pub(crate) fn new(settings: &mut Properties) -> Result<RecordFormat, Failure> {
         let mut flag = |key: &str, otherwise| settings.take_flag(key).unwrap_or(otherwise);
         let (timestamp, partition, offset) =
@@ -79,10 +76,7 @@ impl RecordFormat {
         self.key
     }
 
-    /// Writes one record.
-    ///
-    /// # Errors
-    /// When it cannot be written, or bytes are not what they are said to be.
+    /// Writes one record. Fails on a write error or if a field cannot be deserialized.
     pub(crate) fn write(&self, out: &mut dyn Write, record: &FetchedRecord) -> io::Result<()> {
         let mut columns: Vec<Cow<'_, [u8]>> = Vec::new();
         if self.timestamp {
@@ -99,7 +93,7 @@ impl RecordFormat {
         };
         column(self.partition, &|| format!("Partition:{}", record.partition));
         column(self.offset, &|| format!("Offset:{}", record.offset));
-        // Kafka's console consumer does not hand these two through either.
+        // Kafka's console consumer does not pass these two fields through either.
         column(self.delivery, &|| "Delivery:NOT_PRESENT".into());
         column(self.epoch, &|| "Epoch:NOT_PRESENT".into());
         if self.headers {

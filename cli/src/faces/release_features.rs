@@ -1,30 +1,31 @@
-//! Which levels of which features the releases of Apache Kafka have: what `version-mapping` and `feature-dependencies` of
-//! kafka-features and kafka-storage print.
+//! The feature levels of Apache Kafka releases, for the `version-mapping` and `feature-dependencies` subcommands of
+//! `kafka-features` and `kafka-storage`.
 
 use super::flags::Parsed;
 use crate::failure::{Failure, Outcome};
 use crate::output::say;
 
 pub(super) const METADATA_VERSION: &str = "metadata.version";
-/// The level of the first of [`METADATA_VERSIONS`].
+/// The level of the first entry in [`METADATA_VERSIONS`].
 const FIRST_LEVEL: i16 = 7;
-/// The level that the newest finished release has.
+/// The level of the latest stable release.
 pub(super) const LATEST_LEVEL: i16 = 30;
-/// By level, without a gap.
+/// The names of consecutive `metadata.version` levels.
 const METADATA_VERSIONS: [&str; 25] = [
     "3.3-IV3", "3.4-IV0", "3.5-IV0", "3.5-IV1", "3.5-IV2", "3.6-IV0", "3.6-IV1", "3.6-IV2", "3.7-IV0", "3.7-IV1",
     "3.7-IV2", "3.7-IV3", "3.7-IV4", "3.8-IV0", "3.9-IV0", "4.0-IV0", "4.0-IV1", "4.0-IV2", "4.0-IV3", "4.1-IV0",
     "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0", "4.4-IV0",
 ];
 
-/// A feature beside metadata.version.
+/// A feature other than `metadata.version`.
 pub(super) struct Feature {
     pub(super) name: &'static str,
     /// The highest level.
     highest: i16,
-    /// The metadata.version from which a new cluster has the highest level. Before, it has level 0.
+    /// The first `metadata.version` at which a new cluster defaults to the highest level. Earlier versions default to
+    /// level 0.
     default_from: i16,
-    /// The metadata.version that the highest level needs.
+    /// The `metadata.version` that the highest level requires.
     needs: Option<i16>,
 }
 
@@ -43,13 +44,12 @@ pub(super) const FEATURES: [Feature; 6] = [
 ];
 
 impl Feature {
-    /// The level that a new cluster of this metadata.version has.
+    /// Returns the default level for a new cluster with this `metadata.version`.
     pub(super) fn default_level(&self, metadata_level: i16) -> i16 {
         if metadata_level >= self.default_from { self.highest } else { 0 }
     }
 
-    /// # Errors
-    /// When there is no such level.
+    /// Fails if the feature has no such level.
     pub(super) fn check(&self, level: i16) -> Result<(), Failure> {
         match (0..=self.highest).contains(&level) {
             true => Ok(()),
@@ -63,10 +63,10 @@ pub(super) fn metadata_name(level: i16) -> Option<&'static str> {
     METADATA_VERSIONS.get(usize::try_from(level.checked_sub(FIRST_LEVEL)?).ok()?).copied()
 }
 
-/// The level that `release` has: `4.3-IV0` itself, or the last one of the release `4.3` or `4.3.1`.
+/// Returns the level of an exact version such as `4.3-IV0`, or the last level of a release such as `4.3` or `4.3.1`.
 ///
 /// # Errors
-/// When there is none; the levels up to `newest` are named.
+/// Fails if the release is unknown. The message lists the versions up to `newest`.
 pub(super) fn metadata_level(release: &str, newest: i16) -> Result<i16, Failure> {
     let levels = || (FIRST_LEVEL..).zip(METADATA_VERSIONS);
     let exact = levels().find(|(_, name)| *name == release);
@@ -83,13 +83,10 @@ pub(super) fn metadata_level(release: &str, newest: i16) -> Result<i16, Failure>
     })
 }
 
-/// The newest level that is known at all.
+/// The highest known level, including unreleased versions.
 pub(super) const NEWEST_LEVEL: i16 = FIRST_LEVEL + METADATA_VERSIONS.len() as i16 - 1;
 
-/// `name=level`.
-///
-/// # Errors
-/// When it is written in another way.
+/// Parses `name=level`.
 pub(super) fn name_and_level(text: &str) -> Result<(String, i16), Failure> {
     let broken = |why: String| Failure::Input(format!("Can't parse feature=level string {text}: {why}"));
     let (name, level) = text.split_once('=').ok_or_else(|| broken("equals sign not found.".into()))?;
@@ -98,7 +95,7 @@ pub(super) fn name_and_level(text: &str) -> Result<(String, i16), Failure> {
     Ok((name.trim().into(), parsed))
 }
 
-/// `version-mapping`.
+/// Runs the `version-mapping` subcommand.
 pub(super) fn print_mapping(parsed: &Parsed) -> Outcome {
     let latest = || metadata_name(LATEST_LEVEL).unwrap_or_default();
     let release = parsed.value("release-version")?.unwrap_or_else(latest);
@@ -107,7 +104,7 @@ pub(super) fn print_mapping(parsed: &Parsed) -> Outcome {
     say(&format!("{METADATA_VERSION}={level} ({release})\n{}", FEATURES.iter().map(line).collect::<String>()))
 }
 
-/// `feature-dependencies`.
+/// Runs the `feature-dependencies` subcommand.
 pub(super) fn print_dependencies(parsed: &Parsed) -> Outcome {
     if !parsed.has("feature") {
         return Err(Failure::Usage("error: argument --feature is required".into()));

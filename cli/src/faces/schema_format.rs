@@ -1,4 +1,4 @@
-//! Confluent's formatters: keys and values as JSON by their schemas, and which those are.
+//! Confluent's message formatters, which print keys and values as JSON, optionally with their schema IDs.
 
 use std::cell::RefCell;
 use std::io::{self, Write};
@@ -12,25 +12,24 @@ use super::record_format::RecordFormat;
 use crate::failure::Failure;
 use crate::schema::{Decoder, Part, Registry};
 
-/// Prints what a Schema Registry knows.
+/// A formatter that decodes records using a Schema Registry.
 pub(crate) struct SchemaFormat {
     format: RecordFormat,
     decoder: RefCell<Decoder>,
-    /// Whether keys have a deserializer of their own.
+    /// Whether keys use a non-Confluent deserializer instead of a schema.
     has_plain_keys: bool,
-    /// What stands before the id of a schema, if it is wanted.
+    /// The separator before the schema ID, if `print.schema.ids` is set.
     id_separator: Option<String>,
 }
 
 impl SchemaFormat {
-    /// # Errors
-    /// When the settings make no sense.
+    /// Creates the formatter from its properties.
     pub(crate) fn new(parsed: &Parsed, settings: &mut Properties) -> Result<SchemaFormat, Failure> {
         let registry = registry(parsed, settings)?;
         let key_class = settings.get("key.deserializer").unwrap_or_default();
         let has_plain_keys = !key_class.is_empty() && !key_class.starts_with("io.confluent.");
         for key in ["key.deserializer", "value.deserializer"] {
-            // They say again what this is.
+            // Confluent's deserializers are redundant, because this formatter already decodes by schema.
             if settings.get(key).is_some_and(|class| class.starts_with("io.confluent.")) {
                 settings.take(key);
             }
@@ -44,7 +43,7 @@ impl SchemaFormat {
     /// Writes one record.
     ///
     /// # Errors
-    /// When it cannot be written; [`io::ErrorKind::InvalidData`] when it has no schema.
+    /// [`io::ErrorKind::InvalidData`] if the record has no known schema, or any error from `out`.
     pub(crate) fn write(&self, out: &mut dyn Write, record: &FetchedRecord) -> io::Result<()> {
         let mut decoded = record.clone();
         if self.format.shows_keys() && !self.has_plain_keys {
@@ -69,10 +68,8 @@ impl SchemaFormat {
     }
 }
 
-/// The registry that the settings of a formatter or a reader name, or that beside the broker.
-///
-/// # Errors
-/// When there is none.
+/// Returns the registry named in the formatter or reader properties, or else the bootstrap broker's registry. Fails if
+/// there is neither.
 pub(super) fn registry(parsed: &Parsed, settings: &mut Properties) -> Result<Registry, Failure> {
     let own = settings.take_registry();
     let bootstrap = parsed.required("bootstrap-server")?;

@@ -1,4 +1,4 @@
-//! Confluent's readers of lines: JSON that becomes payloads of one schema.
+//! Confluent's message readers, which encode JSON input lines with a schema.
 
 use schemas::Kind;
 
@@ -9,18 +9,19 @@ use crate::failure::Failure;
 use crate::schema::Encoder;
 use crate::small_file;
 
-/// What keys and values are written with.
+/// The encoders for keys and values.
 pub(super) struct SchemaReader {
-    /// None where keys are text.
+    /// `None` if keys are plain text.
     pub(super) keys: Option<Encoder>,
     pub(super) values: Encoder,
 }
 
 impl SchemaReader {
-    /// The reader of a class such as `AvroMessageReader`; nothing if it is none of these.
+    /// Creates the reader for a class such as `AvroMessageReader`. Returns `None` if the class is not one of
+    /// Confluent's readers.
     ///
     /// # Errors
-    /// The registry's; when the settings name no schema.
+    /// Fails if the properties specify no schema or the registry returns an error.
     pub(super) fn of_class(
         class: &str,
         parsed: &Parsed,

@@ -1,4 +1,4 @@
-//! The part of `kafka-configs` that is about passwords: credentials of SCRAM, which look like settings of a user.
+//! The SCRAM part of `kafka-configs`, which presents credentials as user configs.
 
 use client::Cluster;
 use security::{Mechanism, Secret};
@@ -10,15 +10,15 @@ use crate::admin::scram::{self, ITERATIONS, Password};
 use crate::failure::{Failure, Outcome};
 use crate::output::{say, say_line};
 
-/// Whether a setting is a credential.
+/// Returns whether a config key names a SCRAM mechanism.
 pub(super) fn is_credential(key: &str) -> bool {
     scram::mechanism(key).is_some()
 }
 
-/// Gives a user passwords, or takes them away.
+/// Sets or deletes a user's SCRAM credentials.
 ///
 /// # Errors
-/// In Kafka's words, also when there are quotas among the changes, or no user is named.
+/// Fails with Kafka's error message if the changes include quotas or no user is named.
 pub(super) async fn alter(cluster: &Cluster, user: &str, changes: Vec<Change>) -> Outcome {
     let input = |text: &str| Err(Failure::Input(text.into()));
     if user.is_empty() {
@@ -43,9 +43,10 @@ pub(super) async fn alter(cluster: &Cluster, user: &str, changes: Vec<Change>) -
     scram::alter(&*cluster.any().await?, user, &passwords, &removed).await
 }
 
-/// `iterations=8192,password=secret`, the first of which may be missing. Everything after `password=` belongs to it.
+/// Parses `iterations=8192,password=secret`. `iterations` is optional, and the password is everything after
+/// `password=`.
 fn password(mechanism: Mechanism, text: &str) -> Result<Password, Failure> {
-    // The text is no part of the error, since the password may be in it.
+    // The error omits the input, because it may contain the password.
     let invalid = || {
         let name = mechanism.name();
         Failure::Input(format!("Invalid credential property {name}: write it as {name}=[iterations=8192,password=…]"))
@@ -69,7 +70,7 @@ fn password(mechanism: Mechanism, text: &str) -> Result<Password, Failure> {
     Ok(Password { mechanism, password: Secret::new(password), iterations })
 }
 
-/// Prints which credentials the chosen users have, where it is users alone who were chosen.
+/// Prints the credentials of the selected users. Does nothing unless `users` is the only entity type.
 pub(super) async fn describe(cluster: &Cluster, chosen: &[Chosen<'_>]) -> Outcome {
     let [("users", _, user)] = chosen else { return Ok(()) };
     if *user == Some("") {

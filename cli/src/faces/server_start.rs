@@ -26,13 +26,11 @@ pub(crate) const STOP_FLAGS: &[Flag] = &[
     value("node-id", "n", "Not supported: stop that node's process with kill"),
 ];
 
-/// Whoever starts Kafka by this name reads of its start on standard output.
+/// Scripts that run `kafka-server-start` wait for Kafka's startup lines on standard output.
 const READY_LINES: &str = "ottla.ready.lines=true";
 
-/// The broker's file and settings, the later of which win.
-///
-/// # Errors
-/// When no file is named.
+/// Returns the broker's config file and its overrides, of which later ones take precedence. Fails unless exactly one
+/// file is given.
 pub(crate) fn broker(parsed: &Parsed) -> Result<(PathBuf, Vec<String>), Failure> {
     match &parsed.words[..] {
         [file] => {
@@ -43,11 +41,8 @@ pub(crate) fn broker(parsed: &Parsed) -> Result<(PathBuf, Vec<String>), Failure>
     }
 }
 
-/// Runs the same broker in a process of its own, which nobody waits for. What it says goes to a file; as with Kafka's
-/// script, whether it came up is for its reader to see.
-///
-/// # Errors
-/// When the file or the process cannot be made.
+/// Starts the broker in a detached process with its output redirected to a file. Like Kafka's script, does not check
+/// that the broker started.
 pub(crate) fn start_in_background(parsed: &Parsed) -> Outcome {
     let logs = std::env::var_os("LOG_DIR").map_or_else(|| PathBuf::from("logs"), PathBuf::from);
     let path = logs.join("kafkaServer.out");
@@ -61,20 +56,20 @@ pub(crate) fn start_in_background(parsed: &Parsed) -> Outcome {
         .stdin(Stdio::null())
         .stderr(out.try_clone()?)
         .stdout(out)
-        // An interrupt at the terminal is not for it.
+        // Keep Ctrl-C in the terminal from reaching the broker.
         .process_group(0)
         .spawn()?;
     Ok(())
 }
 
-/// The command line of the process in the background: what was understood of this one, so that no way to write `--daemon`
-/// gets there, where it would start one more.
+/// Returns the arguments of the background process. They are rebuilt from the parsed options so that no spelling of
+/// `--daemon` is passed on, which would spawn another process.
 fn in_foreground(parsed: &Parsed) -> Vec<&str> {
     let settings = parsed.values("override").flat_map(|setting| ["--override", setting]);
     settings.chain(["--"]).chain(parsed.words.iter().map(String::as_str)).collect()
 }
 
-/// Asks every broker of this user on this machine to stop: in a container there is one.
+/// Sends SIGTERM to all of this user's brokers on this machine. A container has only one.
 pub(crate) fn stop(parsed: &Parsed) -> Outcome {
     if parsed.has("node-id") {
         return Err(Failure::Input("--node-id is not supported; stop that node's process with kill".into()));
@@ -83,7 +78,7 @@ pub(crate) fn stop(parsed: &Parsed) -> Outcome {
     let mut stopped = 0;
     for entry in std::fs::read_dir("/proc")?.flatten() {
         let Some(id) = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else { continue };
-        // A process may end while we look.
+        // A process may exit during the scan.
         let Ok(line) = std::fs::read(entry.path().join("cmdline")) else { continue };
         if id != own && is_broker(&line) {
             let process = i32::try_from(id).ok().and_then(Pid::from_raw);
@@ -99,7 +94,7 @@ pub(crate) fn stop(parsed: &Parsed) -> Outcome {
     }
 }
 
-/// Whether a command line, with zeros between its words, is that of a broker.
+/// Returns whether a NUL-separated command line belongs to a broker.
 fn is_broker(line: &[u8]) -> bool {
     let words: Vec<String> =
         line.split(|byte| *byte == 0).map(|word| String::from_utf8_lossy(word).into_owned()).collect();

@@ -1,8 +1,8 @@
-//! Tables as the newer ones of Kafka's tools print them.
+//! The table format of Kafka's newer tools.
 
 use security::escape;
 
-/// Columns as wide as their widest cell, a tab behind each.
+/// Pads each cell to its column's width and follows it with a tab.
 pub(crate) fn table<const N: usize>(rows: &[[String; N]]) -> String {
     let width = |column: usize| rows.iter().map(|row| escape::line(&row[column]).chars().count()).max().unwrap_or(0);
     let widths: [usize; N] = std::array::from_fn(width);

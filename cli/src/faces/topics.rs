@@ -1,4 +1,4 @@
-//! `kafka-topics`.
+//! `kafka-topics`: creates, lists, describes, alters and deletes topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -23,7 +23,7 @@ use crate::output::{commas, say};
 
 type Moves = BTreeMap<TopicPartition, OngoingPartitionReassignment>;
 
-/// Which partitions `--describe` shows.
+/// The options that filter the partitions shown by `--describe`.
 const REPORTS: [&str; 4] =
     ["under-replicated-partitions", "unavailable-partitions", "under-min-isr-partitions", "at-min-isr-partitions"];
 
@@ -68,7 +68,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
         Err(failure) => Err(failure),
     };
     match done {
-        // Kafka writes this one to standard output.
+        // Kafka's tool writes this error to standard output.
         Err(failure @ (Failure::Client(_) | Failure::Input(_))) => {
             say(&format!("Error while executing topic command : {}\n", words(&failure)))?;
             eprint!("{}", failure.cure_line());
@@ -78,7 +78,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     }
 }
 
-/// What goes with what.
+/// Validates the combination of options.
 fn check(parsed: &Parsed) -> Outcome {
     if !parsed.has("bootstrap-server") {
         return Err(Failure::Usage("--bootstrap-server must be specified".into()));
@@ -158,7 +158,7 @@ async fn create(cluster: &Cluster, parsed: &Parsed) -> Outcome {
     }
 }
 
-/// `--replica-assignment`: the brokers of each partition.
+/// Parses `--replica-assignment` into the broker IDs of each partition.
 fn assignment(parsed: &Parsed) -> Result<Option<Vec<Vec<i32>>>, Failure> {
     let Some(text) = parsed.value("replica-assignment")?.filter(|text| !text.is_empty()) else { return Ok(None) };
     let mut partitions: Vec<Vec<i32>> = Vec::new();
@@ -181,7 +181,7 @@ fn assignment(parsed: &Parsed) -> Result<Option<Vec<Vec<i32>>>, Failure> {
     Ok(Some(partitions))
 }
 
-/// The topics that `--topic` and `--exclude-internal` choose, by name.
+/// Returns the topics selected by `--topic` and `--exclude-internal`, sorted by name.
 async fn chosen(cluster: &Cluster, parsed: &Parsed) -> Result<Vec<TopicName>, Failure> {
     let pattern = parsed.value("topic")?.map(Pattern::new).transpose()?;
     let excludes_internal = parsed.has("exclude-internal");
@@ -191,8 +191,7 @@ async fn chosen(cluster: &Cluster, parsed: &Parsed) -> Result<Vec<TopicName>, Fa
     Ok(all)
 }
 
-/// # Errors
-/// When a topic was named, there is none, and nobody said that this is fine.
+/// Fails if a topic was requested and none was found, unless `--if-exists` is set.
 fn check_found<T>(found: &[T], kind: &str, asked: Option<&str>, parsed: &Parsed) -> Outcome {
     match asked.filter(|asked| !asked.is_empty() && found.is_empty() && !parsed.has("if-exists")) {
         Some(asked) => Err(Failure::Input(format!("{kind} '{asked}' does not exist as expected"))),
@@ -210,7 +209,7 @@ async fn alter(cluster: &Cluster, parsed: &Parsed) -> Outcome {
     let assignment = assignment(parsed)?;
     let found = chosen(cluster, parsed).await?;
     check_found(&found, "Topic", parsed.value("topic")?, parsed)?;
-    // One that cannot grow keeps none of the others from it.
+    // A failure for one topic does not prevent altering the others.
     let mut outcome = Ok(());
     for topic in found {
         let present = cluster.topic(&topic.name).await?.partitions.len();
@@ -276,7 +275,7 @@ async fn describe(cluster: &Cluster, parsed: &Parsed) -> Outcome {
     let mut text = String::new();
     for mut topic in described {
         if parsed_id.is_some() {
-            // Kafka's tool asks for ids in another way, in which brokers do not tell these.
+            // Kafka's tool looks up topic IDs with a different request, whose response lacks the ELR fields.
             let partitions = topic.partitions.iter_mut();
             partitions
                 .for_each(|partition| (partition.eligible_leader_replicas, partition.last_known_elr) = (None, None));
@@ -304,8 +303,8 @@ async fn describe(cluster: &Cluster, parsed: &Parsed) -> Outcome {
     say(&text)
 }
 
-/// Which of the topics' partitions are on their way to other brokers. Who may not ask, or asks a broker that does not know,
-/// is shown the rest.
+/// Lists the ongoing reassignments of the topics. Returns none if the request is unauthorized or unsupported, so that
+/// the rest of the description is still shown.
 async fn moves(cluster: &Cluster, topics: &[Topic]) -> Result<Moves, ClientError> {
     let places: Vec<TopicPartition> = topics
         .iter()
@@ -324,7 +323,7 @@ fn place(topic: &str, partition: &Partition) -> TopicPartition {
     TopicPartition::new(topic, partition.partition_index)
 }
 
-/// How many replicas are meant to be there: those that are being added do not count yet.
+/// Returns the number of replicas, excluding those that a reassignment is adding.
 fn replication_factor(partition: &Partition, moving: Option<&OngoingPartitionReassignment>) -> usize {
     partition.replica_nodes.len().saturating_sub(moving.map_or(0, |moving| moving.adding_replicas.len()))
 }

@@ -1,4 +1,4 @@
-//! `kafka-verifiable-consumer`: a member of a group that says everything that happens to it, in lines of JSON.
+//! `kafka-verifiable-consumer`: a group consumer that prints every event as a line of JSON.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,9 +32,9 @@ pub(crate) const FLAGS: &[Flag] = &[
 ];
 
 const FACE: &str = "verifiable-consumer";
-/// What Kafka's consumer gives out at a time (max.poll.records).
+/// The default `max.poll.records` of Kafka's consumer.
 const POLL_RECORDS: usize = 500;
-/// One wait for something to happen.
+/// The timeout of one poll.
 const WAIT: Duration = Duration::from_secs(60);
 
 #[derive(Serialize)]
@@ -88,11 +88,11 @@ struct CommittedOffset {
     offset: i64,
 }
 
-/// What this member does.
+/// The consumer's options and progress.
 struct Reading {
     commits_itself: bool,
     is_verbose: bool,
-    /// None for no end.
+    /// The number of records left to consume; `None` for unlimited.
     left: Option<usize>,
 }
 
@@ -131,7 +131,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     let Some(read) = read else { return Ok(()) };
     say_event("shutdown_requested", Event {})?;
     match (read, left) {
-        // As Kafka's tool: said where it belongs, and an end like any other.
+        // Like Kafka's tool, report the error on standard error and exit normally.
         (Err(Failure::Client(failure)), _) => {
             eprintln!("Error during processing, terminating consumer process: {}", failure.sentence());
             Ok(())
@@ -198,8 +198,8 @@ impl Reading {
         Ok(())
     }
 
-    /// Says what came, which counts as a whole, and of which those over the limit are left out; answers the position
-    /// behind the others.
+    /// Prints a `records_consumed` event and returns the offsets to commit. Records beyond the limit are included in
+    /// the total count, but not in the summaries or offsets.
     fn say_records(&mut self, records: &[FetchedRecord]) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
         let mut by_place: BTreeMap<TopicPartition, Vec<&FetchedRecord>> = BTreeMap::new();
         for record in records {
@@ -228,7 +228,7 @@ impl Reading {
     }
 }
 
-/// The records that are at hand, after a wait for the first, or a rebalance.
+/// Waits for the first event, then returns the buffered records and any rebalance event that follows them.
 async fn poll(consumer: &mut GroupConsumer) -> Result<(Vec<FetchedRecord>, Option<GroupEvent>), Failure> {
     let (mut records, mut wait) = (Vec::new(), WAIT);
     while records.len() < POLL_RECORDS {

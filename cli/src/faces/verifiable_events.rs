@@ -1,4 +1,4 @@
-//! What the verifiable tools have in common: a line of JSON for everything that happens, and argparse's words.
+//! Helpers shared by the verifiable tools: JSON event lines and argparse-style errors.
 
 use std::str::FromStr;
 
@@ -17,26 +17,23 @@ struct Line<'a, T: Serialize> {
     what: T,
 }
 
-/// Something that happened, of which there is no more to say.
+/// An event without additional fields.
 #[derive(Serialize)]
 pub(crate) struct Event {}
 
-/// Prints what happened, in one line, at once.
+/// Prints an event immediately as one line of JSON.
 pub(crate) fn say_event(name: &str, what: impl Serialize) -> Outcome {
     let mut line = serde_json::to_string(&Line { timestamp: now_ms(), name, what }).map_err(std::io::Error::from)?;
     line.push('\n');
     say(&line)
 }
 
-/// What Kafka's tools that read their arguments with argparse say.
+/// Builds a usage error in the format of Kafka's argparse-based tools.
 pub(crate) fn argument_error(face: &str, text: &str) -> Failure {
     Failure::Usage(format!("{face}: error: {text}"))
 }
 
-/// A number among the arguments.
-///
-/// # Errors
-/// When it is none.
+/// Parses a numeric option, with an argparse-style error.
 pub(crate) fn number<T: FromStr>(parsed: &Parsed, face: &str, flag: &str) -> Result<Option<T>, Failure> {
     let number = |text: &str| {
         let invalid = || argument_error(face, &format!("argument --{flag}: could not convert '{text}' to a number"));

@@ -1,4 +1,4 @@
-//! `kafka-verifiable-producer`: rising numbers into a topic, and a line of JSON for each that says what became of it.
+//! `kafka-verifiable-producer`: produces increasing integers and prints the result of each as a line of JSON.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,9 +34,9 @@ pub(crate) const FLAGS: &[Flag] = &[
 ];
 
 const FACE: &str = "verifiable-producer";
-/// A batch has at most so many records, so that lines appear while more are written.
+/// The maximum number of records per batch, so that results are printed while producing continues.
 const BATCH_RECORDS: u64 = 500;
-/// When slowed down, a batch has what is due in this time.
+/// With a throughput limit, a batch holds the records that are due in this interval.
 const SLOW_BATCH: Duration = Duration::from_millis(20);
 
 #[derive(Serialize)]
@@ -112,17 +112,17 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     outcome
 }
 
-/// What is to be written.
+/// The workload and its progress.
 struct Load {
     topic: String,
-    /// As many as this; none for no end.
+    /// The total number of records; `None` for unlimited.
     records: Option<u64>,
-    /// A second; negative for as many as possible.
+    /// Records per second; negative for unlimited.
     throughput: i64,
     prefix: Option<i32>,
     keys: Option<i32>,
     next_key: i32,
-    /// The next timestamp, when it is not the time of sending.
+    /// The next record's timestamp; `None` to use the current time.
     create_time_ms: Option<i64>,
     begun_ms: i64,
     /// The number of the next record.
@@ -147,7 +147,7 @@ impl Load {
         })
     }
 
-    /// How many records go together; none when all are written.
+    /// Returns the size of the next batch, or `None` when all records have been produced.
     fn due(&self) -> Option<u64> {
         let share = match u64::try_from(self.throughput) {
             Err(_) => BATCH_RECORDS,
@@ -169,7 +169,7 @@ impl Load {
             None => self.next.to_string(),
         };
         let timestamp_ms = self.create_time_ms.unwrap_or(now_ms);
-        // Kafka's tool adds the whole time since the start, each time.
+        // Like Kafka's tool, add the total elapsed time after every record.
         self.create_time_ms = self.create_time_ms.map(|moment_ms| moment_ms.saturating_add(now_ms - self.begun_ms));
         self.next += 1;
         Numbered { key, value, timestamp_ms }
@@ -188,7 +188,7 @@ impl Writer {
         let begun = Instant::now();
         while let Some(count) = load.due() {
             if load.throughput == 0 && load.next > 0 {
-                // Nothing a second: only an end from outside.
+                // With a throughput of 0, block until interrupted.
                 std::future::pending::<()>().await;
             }
             if load.throughput > 0 {
@@ -200,13 +200,13 @@ impl Writer {
         Ok(())
     }
 
-    /// Each record is tried once, as Kafka's tool does: what is not acknowledged is said to be so.
+    /// Sends each record once, as Kafka's tool does, and reports unacknowledged records as errors.
     async fn write(&mut self, topic: &str, records: Vec<Numbered>) -> Outcome {
         let partitions = match self.cluster.topic_or_create(topic).await {
             Ok(found) => found.partition_count().max(1),
             Err(failure) => return records.iter().try_for_each(|record| say_failed(topic, record, &failure)),
         };
-        // Records without a key go together, to a partition that changes from batch to batch (KIP-480).
+        // Records without a key share one partition, which varies between batches (KIP-480).
         let sticky = (now_ms() % i64::from(partitions)) as i32;
         let mut placed: BTreeMap<i32, Vec<Numbered>> = BTreeMap::new();
         for record in records {

@@ -1,21 +1,19 @@
-//! Moments and durations as ISO 8601 writes them.
+//! Parses ISO 8601 timestamps and durations.
 
 use crate::clock::{DAY_MS, now_ms, read_moment};
 use crate::failure::Failure;
 
-/// The longest duration, which is longer than all of the years that a moment may be in.
+/// Durations are clamped to this length, which exceeds the range of supported timestamps.
 const DURATION_DAYS_MAX: i64 = 4_000_000;
 
-/// `YYYY-MM-DDThh:mm:ss.sss`, with or without `Z` or `+hh:mm`, in ms since 1970-01-01 UTC, of the years 1 to 9999. What
-/// came before 1970 is told as 1970: no record is older, and negative moments mean other things.
-///
-/// # Errors
-/// When it is not written so.
+/// Parses `YYYY-MM-DDThh:mm:ss.sss`, optionally followed by `Z` or `+hh:mm`, into epoch milliseconds. Accepts the
+/// years 1 to 9999. Times before 1970 are clamped to 0, because no record is older and negative timestamps have
+/// special meanings.
 pub(super) fn moment_ms(text: &str) -> Result<i64, Failure> {
     let moment_ms = read_moment(text).map(|moment_ms| moment_ms.max(0));
     moment_ms.ok_or_else(|| {
         let (_, time) = text.split_once('T').unwrap_or_default();
-        // A moment without an offset has Java's behind it by the time that it is read.
+        // Kafka's tool appends `Z` to a timestamp without an offset before parsing it.
         let zone = if time.contains(['+', '-', 'Z']) { "" } else { "Z" };
         let words = match text.contains('T') {
             true => format!("Unparseable date: \"{text}{zone}\""),
@@ -27,18 +25,16 @@ pub(super) fn moment_ms(text: &str) -> Result<i64, Failure> {
     })
 }
 
-/// The moment so long ago, ms since 1970-01-01 UTC, but not before that; a negative duration is in the future. It is written
-/// as Java reads it: `P1DT2H3M4.5S`, each part of which may be missing or have a sign, and so may the whole.
-///
-/// # Errors
-/// When it is not written so.
+/// Returns the time a duration ago in epoch milliseconds, clamped to 0. A negative duration gives a future time. The
+/// syntax is Java's, as in `P1DT2H3M4.5S`: each part is optional and may have a sign, and the whole duration may have
+/// a sign too.
 pub(super) fn ago_ms(text: &str) -> Result<i64, Failure> {
     let invalid = || Failure::Input("Text cannot be parsed to a Duration\n  write it as P1DT2H3M4S".into());
     let duration_ms = read_duration(text).ok_or_else(invalid)?;
     Ok((now_ms() - duration_ms).max(0))
 }
 
-/// A duration in ms, or the longest one that is told apart.
+/// Parses a duration into milliseconds, clamped to [`DURATION_DAYS_MAX`].
 fn read_duration(text: &str) -> Option<i64> {
     let text = text.to_ascii_uppercase();
     let (sign, unsigned) = sign(&text);
@@ -52,7 +48,7 @@ fn read_duration(text: &str) -> Option<i64> {
     let (hours_ms, time) = part(time.unwrap_or_default(), 'H', 3_600_000)?;
     let (minutes_ms, time) = part(time, 'M', 60_000)?;
     let (seconds_ms, nothing) = match time.find(['.', ',']) {
-        // Only seconds have a fraction.
+        // Only the seconds may have a fraction.
         Some(place) => {
             let fraction = time[place + 1..].strip_suffix('S')?;
             let is_fraction = fraction.len() <= 9 && fraction.bytes().all(|digit| digit.is_ascii_digit());
@@ -67,7 +63,8 @@ fn read_duration(text: &str) -> Option<i64> {
     (rest.is_empty() && nothing.is_empty()).then_some(total_ms.clamp(-longest_ms, longest_ms) as i64)
 }
 
-/// The number before this unit, in ms, and what comes behind it; nothing and everything where the unit is not there.
+/// Parses the number before `unit` into milliseconds and returns it with the remaining text. Returns 0 and all of
+/// `text` if the unit is absent.
 fn part(text: &str, unit: char, unit_ms: i128) -> Option<(i128, &str)> {
     let Some((number, rest)) = text.split_once(unit) else { return Some((0, text)) };
     let (sign, digits) = sign(number);
@@ -108,7 +105,7 @@ mod tests {
         }
     }
 
-    /// A moment of -1 asks a broker for the end of the log, and one of -2 for its start.
+    /// In ListOffsets, a timestamp of -1 means the end of the log and -2 its start.
     #[test]
     fn a_moment_before_1970_is_not_taken_for_a_word() {
         assert_eq!(moment_ms("1969-12-31T23:59:59.999Z").unwrap(), 0);

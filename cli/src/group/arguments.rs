@@ -1,4 +1,4 @@
-//! `ottla group` as it is typed.
+//! The command-line arguments of `ottla group`.
 
 use clap::{Args, Subcommand};
 use client::StartOffset;
@@ -67,11 +67,11 @@ pub(crate) struct GroupDeleteOffsetsArgs {
     pub(crate) topics: Vec<String>,
 }
 
-/// Where a group is to go on.
+/// The target of an offset reset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Target {
     Start(StartOffset),
-    /// So many records on, or back.
+    /// A shift by this many records, forward or backward.
     By(i64),
 }
 

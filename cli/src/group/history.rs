@@ -1,5 +1,5 @@
-//! `ottla group history`: how many records a group had still to read. Nobody writes that down: the log of commits says where
-//! the group was, and the times of records how far their topics were.
+//! `ottla group history`: reconstructs a group's past lag, which is not stored anywhere. Past committed offsets come
+//! from `__consumer_offsets`, and past end offsets from record timestamps.
 
 use std::time::{Duration, Instant};
 
@@ -17,18 +17,18 @@ use crate::table::Table;
 
 const LOG_OF_COMMITS: &str = "__consumer_offsets";
 const MINUTE_MS: i64 = 60_000;
-/// Every five minutes of an hour, and now.
+/// The sample times, in minutes ago.
 const MINUTES: [i64; 13] = [60, 55, 50, 45, 40, 35, 30, 25, 20, 15, 10, 5, 0];
-/// Between two looks whether all has been read.
+/// The poll interval while checking whether the consumer has caught up.
 const PAUSE: Duration = Duration::from_millis(100);
-/// For a broker that has something to say so.
+/// The maximum time to wait for the next record.
 const WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Serialize)]
 struct Moment {
     time_ms: i64,
     minutes_ago: i64,
-    /// None: it had not committed before.
+    /// `None` if the group had not committed by then.
     lag: Option<i64>,
 }
 
@@ -42,11 +42,12 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome 
     let now_ms = now_ms();
     let moments_ms: Vec<i64> = MINUTES.iter().map(|minutes| now_ms - minutes * MINUTE_MS).collect();
     let mut past = PastCommits::new(&args.group, now, moments_ms.clone());
-    // Where it was at the first moment, a commit before that says.
+    // The position at the first sample comes from an earlier commit.
     read(cluster, &args.group, moments_ms[0] - 5 * MINUTE_MS, &mut past).await?;
     let mut ends = Vec::with_capacity(moments_ms.len());
     for moment_ms in &moments_ms {
-        // The first record that was written later is the end of that time. Now is the end itself, whatever clocks say.
+        // The end offset at a past time is that of the first later record. The present uses the actual end offset,
+        // regardless of clock skew.
         let start = if *moment_ms == now_ms { StartOffset::Latest } else { StartOffset::Time(*moment_ms) };
         ends.push(list_offsets(cluster, &places, start).await?);
     }
@@ -60,7 +61,7 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome 
     })
 }
 
-/// Reads the log of commits since a moment.
+/// Reads the group's partition of `__consumer_offsets`, starting at `since_ms`.
 async fn read(cluster: &Cluster, group: &str, since_ms: i64, past: &mut PastCommits) -> Outcome {
     let partitions = cluster.topic(LOG_OF_COMMITS).await?.partition_count();
     let place = TopicPartition::new(LOG_OF_COMMITS, partition_for_id(group, partitions));

@@ -1,4 +1,4 @@
-//! `ottla group`: consumer groups, where they are, and where they go on.
+//! `ottla group`: lists and describes consumer groups, and manages their offsets.
 
 mod arguments;
 mod delete;
@@ -22,7 +22,7 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{or_nothing, print_as};
 use crate::table::Table;
 
-/// Partitions of which the next record is looked for.
+/// The maximum number of partitions for which the time lag is looked up.
 const DATED_MAX: usize = 1000;
 
 pub(crate) async fn run(cluster: &Cluster, verb: &GroupVerb) -> Outcome {
@@ -79,14 +79,14 @@ async fn list(cluster: &Cluster, output: OutputArgs) -> Outcome {
 struct Description {
     group: String,
     state: String,
-    /// Who deals the partitions: a member (classic) or the coordinator (consumer, KIP-848).
+    /// The group protocol: `classic` (a member assigns the partitions) or `consumer` (the coordinator does, KIP-848).
     #[serde(rename = "type")]
     group_type: &'static str,
     protocol_type: String,
-    /// How partitions are dealt.
+    /// The partition assignment strategy.
     assignor: String,
     coordinator: String,
-    /// How often a consumer group has changed, and for which change its partitions are dealt.
+    /// The group epoch and the assignment epoch, for consumer protocol groups only.
     group_epoch: Option<i32>,
     assignment_epoch: Option<i32>,
     members: Vec<Member>,
@@ -102,7 +102,7 @@ struct Member {
     client_id: String,
     host: String,
     assigned: BTreeMap<String, Vec<i32>>,
-    /// Of a member of a consumer group, with what it is to have in the end.
+    /// The member epoch and the target assignment, for consumer protocol groups only.
     member_epoch: Option<i32>,
     target: Option<BTreeMap<String, Vec<i32>>>,
 }
@@ -112,11 +112,11 @@ struct Position {
     topic: String,
     partition: i32,
     committed: Option<i64>,
-    /// The offset of the next record that is written.
+    /// The offset of the next record to be written.
     end: Option<i64>,
-    /// Records that the group has still to read.
+    /// The number of records that the group has not consumed yet.
     lag: Option<i64>,
-    /// For how long the next of them has waited, ms.
+    /// The age of the oldest unconsumed record.
     behind_ms: Option<i64>,
     member_id: Option<String>,
     available: bool,
@@ -161,7 +161,7 @@ async fn describe(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
     }
 }
 
-/// Everything the group has committed or is reading.
+/// Returns the group's position in every partition that is assigned or has a committed offset.
 async fn positions(cluster: &Cluster, group: &str, members: &[Member]) -> Result<Vec<Position>, ClientError> {
     let committed = fetch_committed(cluster, group, None).await?;
     let mut owners: BTreeMap<TopicPartition, Option<&str>> =
@@ -199,7 +199,8 @@ async fn positions(cluster: &Cluster, group: &str, members: &[Member]) -> Result
     Ok(owners.iter().map(position).collect())
 }
 
-/// Where the group goes on in each: retention may have taken some that it has not read.
+/// Returns the next offset to consume in each partition. It is past the committed offset if retention has deleted
+/// unconsumed records.
 async fn next_records<'a>(
     cluster: &Cluster,
     places: impl Iterator<Item = &'a TopicPartition>,
@@ -213,7 +214,7 @@ async fn next_records<'a>(
     Ok(next)
 }
 
-/// A time in the largest unit of which there is one, without a space: it stands in a column.
+/// Formats a duration in its largest whole unit, without spaces so that it forms one table column.
 fn duration(ms: i64) -> String {
     let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m")];
     let unit = units.into_iter().find(|(unit_ms, _)| ms >= *unit_ms);

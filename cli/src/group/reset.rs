@@ -1,4 +1,4 @@
-//! `ottla group reset`: a group goes on to read elsewhere.
+//! `ottla group reset`: resets a group's committed offsets.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +13,14 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{or_nothing, print_as};
 use crate::table::Table;
 
-/// One partition's way.
+/// The offset change of one partition.
 #[derive(Serialize)]
 struct Move {
     topic: String,
     partition: i32,
     from: Option<i64>,
     to: i64,
-    /// Records that are read again, and those that are never read. Nobody knows where the group was nowhere.
+    /// The numbers of records that will be replayed and skipped; `None` if there was no committed offset.
     again: Option<i64>,
     skipped: Option<i64>,
     /// Explains why `to` differs from the requested target. Goes to stderr, so it is not part of the JSON output.
@@ -32,7 +32,7 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
     let GroupResetArgs { group, to, topics, dry_run, output } = args;
     let members = match groups::describe(cluster, group).await {
         Ok(found) => found.members.len(),
-        // Who names a topic may say where a group will begin that there is not yet.
+        // With explicit topics, the starting offsets of a group that does not exist yet can be set.
         Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) && !topics.is_empty() => 0,
         Err(error) => return Err(error.into()),
     };
@@ -109,7 +109,7 @@ async fn plan(
 
 fn out_of_range_warning(target: Target, requested: i64, start: i64, end: i64) -> Option<String> {
     match target {
-        // These are always valid, even if the log has changed between two lookups.
+        // These targets are always valid, even if the log has changed between two lookups.
         Target::Start(StartOffset::Earliest | StartOffset::Latest) => None,
         Target::Start(StartOffset::Time(_)) => {
             (requested >= end).then(|| format!("no record at or after that time; using the log end offset {end}"))

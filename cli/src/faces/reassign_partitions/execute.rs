@@ -1,4 +1,4 @@
-//! `--execute` and `--cancel`.
+//! `kafka-reassign-partitions --execute` and `--cancel`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,7 @@ const RUN_VERIFY: &str = "Warning: You must run --verify periodically, until the
 type Outcomes = BTreeMap<TopicPartition, Result<(), ClientError>>;
 
 pub(super) async fn run(parsed: &Parsed) -> Outcome {
-    // What is below 0 is no limit.
+    // A negative value means no throttle.
     let limit = |flag| Ok::<_, Failure>(parsed.number::<i64>(flag)?.filter(|limit| *limit >= 0));
     let (between_brokers, between_dirs) = (limit("throttle")?, limit("replica-alter-log-dirs-throttle")?);
     let placed = plan::read(&read_text(parsed.required("reassignment-json-file")?)?)?;
@@ -79,7 +79,8 @@ pub(super) async fn run(parsed: &Parsed) -> Outcome {
     })
 }
 
-/// A replica may be told to stay in its directory: the plan that is printed for a way back says so.
+/// Rejects moves between log directories. A plan may name a replica's current directory, because the printed rollback
+/// plan does so.
 fn check_log_dirs(placed: &[Placed], dirs: &LogDirs) -> Outcome {
     let mut chosen = placed.iter().flat_map(|placed| placed.log_dirs.iter().map(|chosen| (&placed.place, chosen)));
     let moved = chosen.find(|(place, (broker, dir))| dirs.get(&((*place).clone(), **broker)) != Some(dir));
@@ -119,7 +120,7 @@ pub(super) async fn cancel(parsed: &Parsed) -> Outcome {
         check_all(&outcomes, &format!("Error cancelling partition reassignment{s} for:"))?;
         say(&format!("Successfully cancelled partition reassignment{s} for: {}\n", joined(moving.keys(), ",")))?;
     }
-    // Nothing moves between directories, and Kafka's tool ends this line with the next.
+    // Log directory moves are never active. Kafka's tool prints no newline after this message.
     say("None of the specified partition moves are active.")?;
     match parsed.has("preserve-throttles") {
         true => Ok(()),

@@ -1,4 +1,4 @@
-//! `--generate`: a plan that spreads partitions over some brokers.
+//! `kafka-reassign-partitions --generate`: proposes a plan that spreads partitions over the given brokers.
 
 use std::collections::BTreeMap;
 
@@ -46,7 +46,8 @@ fn brokers(text: &str) -> Result<Vec<i32>, Failure> {
     }
 }
 
-/// Round robin: the leader moves on by one broker with each partition, and its followers are the brokers after it.
+/// Assigns replicas round-robin: the leader advances by one broker per partition, and the next brokers are its
+/// followers.
 fn spread(
     current: &BTreeMap<TopicPartition, Vec<i32>>,
     brokers: &[i32],

@@ -1,4 +1,4 @@
-//! `kafka-reassign-partitions`.
+//! `kafka-reassign-partitions`: option validation, `--list`, and helpers shared by the actions.
 
 mod execute;
 mod generate;
@@ -52,7 +52,7 @@ pub(crate) const FLAGS: &[Flag] = &[
 ];
 
 const ACTIONS: [&str; 5] = ["generate", "execute", "verify", "cancel", "list"];
-/// What may go with an action beside the first, without which there is none.
+/// Each action with its required and optional flags.
 const PERMITTED: [(&str, &[&str], &[&str]); 5] = [
     ("generate", &["topics-to-move-json-file", "broker-list"], &["bootstrap-server", "disable-rack-aware"]),
     (
@@ -88,7 +88,8 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
         "cancel" => execute::cancel(parsed).await,
         _ => list(parsed).await,
     };
-    // Kafka's tool says it on standard output, where nothing of ours belongs.
+    // Kafka's tool prints the error to standard output. Ottla's remedy goes to standard error to keep that output
+    // compatible.
     match done {
         Err(failure @ (Failure::Input(_) | Failure::Client(_) | Failure::Exception(_))) => {
             say(&format!("Error: {}\n", errors::words(&failure)))?;
@@ -99,7 +100,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     }
 }
 
-/// Checks what goes with what.
+/// Validates the combination of options and returns the action.
 fn check(parsed: &Parsed) -> Result<&'static str, Failure> {
     let listed = ACTIONS.map(|action| format!("--{action}")).join(", ");
     let action = super::one_action(parsed, &ACTIONS, &listed)?;
@@ -145,10 +146,7 @@ async fn list(parsed: &Parsed) -> Outcome {
     })
 }
 
-/// The replicas of all partitions of some topics.
-///
-/// # Errors
-/// When one does not exist.
+/// Returns the replicas of every partition of the given topics. Fails if a topic does not exist.
 async fn replicas_of(
     cluster: &Cluster,
     topics: &BTreeSet<&str>,
@@ -174,7 +172,7 @@ fn missing(code: ErrorCode, message: String) -> Failure {
 
 type LogDirs = BTreeMap<(TopicPartition, i32), String>;
 
-/// In which directory each replica of some partitions is, as far as its broker has it.
+/// Returns the log directory of each replica that its broker reports.
 async fn log_dirs(cluster: &Cluster, replicas: &BTreeMap<TopicPartition, Vec<i32>>) -> Result<LogDirs, Failure> {
     let topics: BTreeSet<String> = replicas.keys().map(|place| place.topic.to_string()).collect();
     let topics: Vec<String> = topics.into_iter().collect();
@@ -193,7 +191,7 @@ async fn log_dirs(cluster: &Cluster, replicas: &BTreeMap<TopicPartition, Vec<i32
     Ok(found)
 }
 
-/// Takes back what throttles the brokers, and these topics.
+/// Removes the replication throttles from all brokers and from the topics in the plan.
 async fn clear_throttles(cluster: &Cluster, placed: &[plan::Placed]) -> Outcome {
     let mut brokers: BTreeSet<i32> =
         nodes::describe(cluster).await?.brokers.iter().map(|broker| broker.broker_id).collect();

@@ -1,4 +1,4 @@
-//! Which partition goes where, as JSON.
+//! Reads, validates and writes reassignment plans in JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,15 +11,15 @@ use crate::failure::{Failure, Outcome};
 use crate::json_file;
 use crate::output::commas;
 
-/// Leaves the directory to the broker.
+/// The log directory value that lets the broker choose.
 const ANY: &str = "any";
 
-/// Where a partition is to be.
+/// The target assignment of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Placed {
     pub(super) place: TopicPartition,
     pub(super) replicas: Vec<i32>,
-    /// The directories of some of the replicas.
+    /// The explicitly chosen log directories, by broker ID.
     pub(super) log_dirs: BTreeMap<i32, String>,
 }
 
@@ -67,8 +67,7 @@ fn broken(error: &serde_json::Error) -> Failure {
     Failure::Input(format!("The input string is not a valid JSON: {error}"))
 }
 
-/// # Errors
-/// When it is no plan.
+/// Parses a reassignment plan.
 pub(super) fn read(text: &str) -> Result<Vec<Placed>, Failure> {
     json_file::check_keys(text, "partitions", &["topic", "partition", "replicas", "log_dirs"])?;
     let plan: Plan = serde_json::from_str(text).map_err(|error| broken(&error))?;
@@ -90,10 +89,7 @@ pub(super) fn read(text: &str) -> Result<Vec<Placed>, Failure> {
     plan.partitions.into_iter().map(placed).collect()
 }
 
-/// The topics of `--topics-to-move-json-file`.
-///
-/// # Errors
-/// When it names none, or one twice.
+/// Parses the topic names in `--topics-to-move-json-file`. Fails if the file is invalid or lists a topic twice.
 pub(super) fn read_topics(text: &str) -> Result<Vec<String>, Failure> {
     json_file::check_keys(text, "topics", &["topic"])?;
     let topics: Topics = serde_json::from_str(text).map_err(|error| broken(&error))?;
@@ -108,7 +104,7 @@ pub(super) fn read_topics(text: &str) -> Result<Vec<String>, Failure> {
     }
 }
 
-/// Those that are there more than once.
+/// Returns the items that occur more than once.
 pub(super) fn twice<T: Ord>(things: impl Iterator<Item = T>) -> BTreeSet<T> {
     let (mut seen, mut twice) = (BTreeSet::new(), BTreeSet::new());
     for thing in things {
@@ -121,8 +117,7 @@ pub(super) fn twice<T: Ord>(things: impl Iterator<Item = T>) -> BTreeSet<T> {
     twice
 }
 
-/// # Errors
-/// When it cannot be carried out, whatever the cluster.
+/// Rejects a plan that is invalid regardless of the cluster's state.
 pub(super) fn check(placed: &[Placed]) -> Outcome {
     let refused = |text: String| Err(Failure::Input(text));
     if placed.is_empty() {
@@ -149,10 +144,7 @@ pub(super) fn check(placed: &[Placed]) -> Outcome {
     }
 }
 
-/// A plan, from which these replicas can be had again.
-///
-/// # Errors
-/// Never in practice: text is always JSON.
+/// Formats an assignment as a reassignment plan. Serialization does not fail in practice.
 pub(super) fn to_json(replicas: &BTreeMap<TopicPartition, Vec<i32>>, dirs: &LogDirs) -> Result<String, Failure> {
     let partition = |(place, replicas): (&TopicPartition, &Vec<i32>)| {
         let dir = |id: &i32| dirs.get(&(place.clone(), *id)).cloned().unwrap_or_else(|| ANY.into());

@@ -1,4 +1,4 @@
-//! `--throttle`: what moves leaves something of the network to others.
+//! `--throttle`: limits the bandwidth of reassignments so that other traffic is not starved.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use crate::admin::configs::{self, Kind};
 use crate::failure::Outcome;
 use crate::output::say;
 
-/// Whence a partition is copied, and where to.
+/// The brokers that a partition is copied from and to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Move {
     sources: BTreeSet<i32>,
@@ -21,7 +21,7 @@ struct Move {
 
 type Moves = BTreeMap<TopicPartition, Move>;
 
-/// Sets the limit on every broker that has to do with the moves, those under way included.
+/// Sets the throttle on every broker involved in the planned or ongoing reassignments.
 pub(super) async fn set(
     cluster: &Cluster,
     bytes_per_second: i64,
@@ -44,8 +44,8 @@ pub(super) async fn set(
     say(&format!("The inter-broker throttle limit was set to {bytes_per_second} B/s\n"))
 }
 
-/// The same for replicas that are told in which directory to be. Those are there already, and the brokers keep the limit as
-/// Kafka's do.
+/// Sets the log directory throttle on brokers whose replicas have an explicit directory. Those replicas never move,
+/// but the brokers store the setting as Kafka's do.
 pub(super) async fn set_for_directories(cluster: &Cluster, bytes_per_second: i64, placed: &[Placed]) -> Outcome {
     let brokers: BTreeSet<i32> = placed.iter().flat_map(|placed| placed.log_dirs.keys()).copied().collect();
     for broker in brokers {
@@ -75,8 +75,8 @@ fn moves(
     moves
 }
 
-/// For each topic the leaders and the followers that keep to the limit, as its settings name them. Anybody that has a
-/// partition may come to lead it meanwhile.
+/// Returns each topic's throttled leader and follower replicas in config syntax. Every source replica is throttled as
+/// a leader, because any of them may become the leader during the move.
 fn replicas(moves: &Moves) -> BTreeMap<String, [String; 2]> {
     let mut topics: BTreeMap<String, [BTreeSet<String>; 2]> = BTreeMap::new();
     for (place, Move { sources, destinations }) in moves {
@@ -102,7 +102,7 @@ mod tests {
             log_dirs: BTreeMap::new(),
         });
         let current = BTreeMap::from([(place(0), vec![1, 2]), (place(1), vec![1, 3, 2])]);
-        // The second is on its way from 1 and 2 to 3 already.
+        // The second partition is already moving from brokers 1 and 2 to broker 3.
         let under_way =
             OngoingPartitionReassignment { replicas: vec![1, 3, 2], adding_replicas: vec![3], ..Default::default() };
         let moves = moves(&placed, &current, &BTreeMap::from([(place(1), under_way)]));

@@ -1,4 +1,5 @@
-//! `--verify`.
+//! `kafka-reassign-partitions --verify`: reports progress, and removes the throttles when the reassignment is
+//! complete.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +27,7 @@ pub(super) async fn run(parsed: &Parsed) -> Outcome {
                 let found = topic.partitions.iter().find(|partition| partition.index == placed.place.partition);
                 current.insert(placed.place.clone(), found.map(|found| found.replicas.clone()).unwrap_or_default());
             }
-            // Its replicas are none.
+            // A missing topic is reported with an empty replica list.
             Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {}
             Err(error) => return Err(Failure::Client(error)),
         }

@@ -1,4 +1,5 @@
-//! `kafka-storage format`: writes whose a directory is, as the broker's first start would, with an id of somebody's choice.
+//! `kafka-storage format`: writes each directory's node and cluster identity as the broker's first start would, but
+//! with a given cluster ID.
 
 use std::path::Path;
 
@@ -12,9 +13,9 @@ use crate::faces::release_features::{self, FEATURES, LATEST_LEVEL, METADATA_VERS
 use crate::failure::{Failure, Outcome};
 use crate::output::say;
 
-/// What a broker is that nothing gave a number.
+/// The node ID if none is configured.
 const DEFAULT_NODE_ID: i32 = 1;
-/// Who is in the quorum from the start: one of these, or none.
+/// The mutually exclusive options that define the initial quorum, with their short forms.
 const QUORUMS: [(&str, char); 3] = [("standalone", 's'), ("no-initial-controllers", 'N'), ("initial-controllers", 'I')];
 
 pub(super) fn run(parsed: &Parsed, settings: BrokerSettings) -> Outcome {
@@ -85,7 +86,7 @@ pub(super) fn run(parsed: &Parsed, settings: BrokerSettings) -> Outcome {
     }
 }
 
-/// The first controllers, each with the directory that it will have: all nodes are formatted with the same list.
+/// Parses the node and directory IDs in `--initial-controllers`. All nodes must be formatted with the same list.
 fn initial_controllers(parsed: &Parsed, config: &Config) -> Result<Vec<(i32, Uuid)>, Failure> {
     let Some(list) = parsed.value("initial-controllers")? else { return Ok(Vec::new()) };
     let mut controllers: Vec<(i32, Uuid)> = Vec::new();
@@ -116,7 +117,7 @@ fn controller(entry: &str) -> Option<(i32, Uuid)> {
     Some((id.parse().ok().filter(|id| *id >= 0)?, directory_id.parse().ok()?))
 }
 
-/// KIP-853: who the voters are is said in the file, or else on the command line.
+/// Checks that the voters are defined either in the config file or on the command line (KIP-853).
 fn check_quorum(parsed: &Parsed, config: &Config) -> Outcome {
     let mut chosen = QUORUMS.iter().filter(|(flag, _)| parsed.has(flag));
     let first = chosen.next();
@@ -152,7 +153,7 @@ fn check_quorum(parsed: &Parsed, config: &Config) -> Outcome {
     }
 }
 
-/// A broker that is told of one cluster does not start on a directory of another.
+/// Checks the configured cluster ID, because a broker does not start on another cluster's directory.
 fn check_cluster_id(config: &Config, cluster_id: &str) -> Outcome {
     match config.text("ottla.cluster.id").filter(|told| *told != cluster_id) {
         None => Ok(()),
@@ -170,12 +171,12 @@ fn node_id(config: &Config) -> Result<i32, Failure> {
             || Failure::Input(format!("Invalid value {text} for configuration {key}: expected a non-negative integer"));
         Some(text.parse::<i32>().ok().filter(|id| *id >= 0).ok_or_else(wrong))
     };
-    // The older name, where -1 leaves the choice to the other.
+    // `broker.id` is the older name. A value of -1 means that it is unset.
     let old = || parsed("broker.id").filter(|_| config.text("broker.id") != Some("-1"));
     parsed("node.id").or_else(old).unwrap_or(Ok(DEFAULT_NODE_ID))
 }
 
-/// A directory that is formatted must be this node's and this cluster's.
+/// Checks that a formatted directory belongs to this node and cluster.
 fn check_owner(dir: &Path, meta: &Meta, cluster_id: &str, node_id: i32) -> Outcome {
     let path = dir.join(super::META_PROPERTIES);
     let path = path.display();
@@ -192,7 +193,8 @@ fn check_owner(dir: &Path, meta: &Meta, cluster_id: &str, node_id: i32) -> Outco
     }
 }
 
-/// The metadata.version that was asked for. That and the features have no effect, but a mistake in them is one.
+/// Returns the name of the requested `metadata.version`. The version and the features have no effect, but are still
+/// validated.
 fn release(parsed: &Parsed) -> Result<&'static str, Failure> {
     let asked = parsed.value("release-version")?;
     let mut level =

@@ -1,5 +1,5 @@
-//! `kafka-storage`: directories that know whose they are before a broker has them. One that was not formatted is made
-//! ready by the broker itself.
+//! `kafka-storage`: formats and inspects log directories before a broker starts. Formatting is optional, because the
+//! broker formats a new directory itself.
 
 mod format;
 mod scram;
@@ -15,11 +15,11 @@ use super::{BrokerSettings, release_features, sub_command};
 use crate::failure::{Failure, Outcome};
 use crate::output::say;
 
-/// Where a broker keeps its data when nothing says so.
+/// The broker's default data directory.
 const DEFAULT_LOG_DIR: &str = "ottla-data";
-/// Written by a broker into each of its directories.
+/// The identity file that a broker writes to each of its directories.
 const META_PROPERTIES: &str = "meta.properties";
-/// Tries for an id that does not begin with a hyphen; each fails once in 64 times.
+/// The number of attempts to generate an ID that does not start with a hyphen. Each fails with probability 1/64.
 const TRIES: usize = 100;
 
 pub(crate) const FLAGS: &[Flag] = &[
@@ -79,7 +79,7 @@ fn given<'a>(parsed: &'a Parsed, flag: &'a str, letter: char) -> Result<&'a str,
     parsed.value(flag)?.ok_or_else(|| Failure::Usage(format!("error: argument --{flag}/-{letter} is required")))
 }
 
-/// What a broker with the file that `--config` names would be set to: its environment wins over the file.
+/// The effective broker settings for the `--config` file. Environment variables override the file.
 struct Config(BTreeMap<String, String>);
 
 impl Config {
@@ -87,7 +87,7 @@ impl Config {
         settings(Some(given(parsed, "config", 'c')?.into())).map(Config).map_err(Failure::Input)
     }
 
-    /// A setting that says something.
+    /// Returns a setting's trimmed value, or `None` if it is missing or blank.
     fn text(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(|value| value.trim()).filter(|value| !value.is_empty())
     }
@@ -101,7 +101,7 @@ impl Config {
         dirs.split(',').map(str::trim).filter(|dir| !dir.is_empty()).map(PathBuf::from).collect()
     }
 
-    /// Sorted, each once.
+    /// Returns the data and metadata directories, sorted and deduplicated.
     fn dirs(&self) -> Vec<PathBuf> {
         let mut dirs = self.data_dirs();
         dirs.extend(self.metadata_dir());
@@ -111,7 +111,7 @@ impl Config {
     }
 }
 
-/// What a broker wrote into a directory.
+/// The contents of `meta.properties`.
 struct Meta {
     cluster_id: Option<String>,
     node_id: Option<String>,

@@ -1,5 +1,5 @@
-//! `kafka-storage format --add-scram`: `SCRAM-SHA-512=[name=alice,password=secret]`, a user that the new cluster knows from
-//! its beginning. What was typed may hold a password, so no error repeats it.
+//! `kafka-storage format --add-scram`: parses a new cluster's initial users, such as
+//! `SCRAM-SHA-512=[name=alice,password=secret]`. Errors do not echo the argument, because it may contain a password.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -10,12 +10,11 @@ use security::{ScramCredential, Secret, base64};
 use crate::admin::scram::{ITERATIONS, mechanism};
 use crate::failure::Failure;
 
-/// As Kafka has them.
+/// The iteration counts that Kafka accepts.
 const ITERATIONS_RANGE: RangeInclusive<u32> = 4096..=16_384;
 const SALT_BYTES: usize = 24;
 
-/// # Errors
-/// In Kafka's words.
+/// Parses one `--add-scram` argument. Errors use Kafka's wording.
 pub(super) fn user(argument: &str) -> Result<FirstUser, Failure> {
     let input = |text: String| Failure::Input(text);
     let (name, text) = argument
@@ -67,7 +66,7 @@ pub(super) fn user(argument: &str) -> Result<FirstUser, Failure> {
         }
     };
     if !parts.is_empty() {
-        // What is unknown may be the end of a password with a comma.
+        // Do not echo the unknown keys, which may be part of a password that contains a comma.
         let known = "the valid keys are name, password, saltedpassword, salt and iterations, and a password cannot \
              contain commas";
         return Err(input(format!("Unknown SCRAM configurations: {known}")));

@@ -1,4 +1,4 @@
-//! `kafka-transactions abort`: ends in one partition what its coordinator no longer knows of.
+//! `kafka-transactions abort`: aborts a hanging transaction in one partition.
 
 use client::TopicPartition;
 
@@ -7,12 +7,12 @@ use super::{connect, failed, number, place};
 use crate::admin::transactions::{self, Open, ProducerState};
 use crate::failure::{Failure, Outcome};
 
-/// How a transaction is named.
+/// How the command line identifies the transaction.
 #[derive(Debug, PartialEq, Eq)]
 enum Named {
-    /// By where it begins in the partition; whose it is, the partition says.
+    /// By its start offset. The producer is looked up in the partition's state.
     Begins(i64),
-    /// By whose it is, for brokers that cannot say.
+    /// By producer ID and epochs, for brokers that do not support DescribeProducers.
     Is(Open),
 }
 
@@ -58,7 +58,8 @@ fn named(parsed: &Parsed) -> Result<Named, Failure> {
     }
 }
 
-/// Of a producer's first transaction a partition knows no coordinator. No marker can have come from an older one than this.
+/// Maps an unknown coordinator epoch to 0, the oldest epoch that a marker can have. The epoch is unknown during a
+/// producer's first transaction.
 fn oldest(coordinator_epoch: i32) -> i32 {
     coordinator_epoch.max(0)
 }
@@ -68,7 +69,7 @@ fn open_at(producers: &[ProducerState], offset: i64) -> Option<Open> {
     let found = producers.iter().find(open)?;
     Some(Open {
         producer_id: found.producer_id,
-        // It has the width of no other epoch, but counts no further.
+        // This field is an `i32`, but a producer epoch always fits in an `i16`.
         producer_epoch: i16::try_from(found.producer_epoch).ok()?,
         coordinator_epoch: oldest(found.coordinator_epoch),
     })

@@ -1,4 +1,5 @@
-//! `kafka-transactions find-hanging`: what partitions have open that no coordinator will end.
+//! `kafka-transactions find-hanging`: finds transactions that are open in a partition but that no coordinator will
+//! complete.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,15 +16,15 @@ use crate::failure::{Failure, Outcome};
 use crate::output::say;
 
 const MINUTE_MS: i64 = 60_000;
-/// No transaction may last longer where transaction.max.timeout.ms is what it is by default.
+/// The default of `transaction.max.timeout.ms`, in minutes.
 const DEFAULT_MAX_TIMEOUT_MIN: i32 = 15;
-/// Partitions in one request, so that a broker with many is not kept busy with one.
+/// The maximum number of partitions per request, so that one request does not tie up a large broker.
 const BATCH_PARTITIONS: usize = 500;
 
-/// A transaction as one of its partitions knows it.
+/// An open transaction as seen by one partition.
 type Candidate = (TopicPartition, ProducerState);
 
-/// Where to look.
+/// The scope of the search.
 #[derive(Debug)]
 struct Scope<'a> {
     broker: Option<i32>,
@@ -60,7 +61,7 @@ fn scope(parsed: &Parsed) -> Result<Scope<'_>, Failure> {
     }
 }
 
-/// The partitions to ask about.
+/// Returns the partitions in the scope.
 async fn searched(cluster: &Cluster, scope: &Scope<'_>) -> Result<Vec<TopicPartition>, Failure> {
     let topics = match (scope.topic, scope.partition) {
         (Some(topic), Some(partition)) => return Ok(vec![TopicPartition::new(topic, partition)]),
@@ -84,7 +85,7 @@ async fn searched(cluster: &Cluster, scope: &Scope<'_>) -> Result<Vec<TopicParti
     Ok(searched)
 }
 
-/// What is open there, and older than a transaction can be.
+/// Returns the open transactions whose last write is older than the maximum transaction timeout.
 async fn candidates(
     cluster: &Cluster,
     scope: &Scope<'_>,
@@ -110,14 +111,15 @@ fn is_old(producer: &ProducerState, max_timeout_ms: i64, now_ms: i64) -> bool {
     producer.current_txn_start_offset >= 0 && now_ms.saturating_sub(producer.last_timestamp) > max_timeout_ms
 }
 
-/// Of each producer that has a transactional id, the partitions that its coordinator will end the transaction in.
+/// For each producer with a transactional ID, returns the partitions in which its coordinator will complete the
+/// transaction.
 async fn coordinated(
     cluster: &Cluster,
     candidates: &[Candidate],
 ) -> Result<BTreeMap<i64, BTreeSet<TopicPartition>>, Failure> {
     let producer_ids: BTreeSet<i64> = candidates.iter().map(|(_, producer)| producer.producer_id).collect();
     let mut coordinated = BTreeMap::new();
-    // Without any, all would be listed.
+    // An empty filter would list all transactions.
     if producer_ids.is_empty() {
         return Ok(coordinated);
     }
@@ -135,7 +137,7 @@ async fn coordinated(
             Ok((_, described)) => {
                 coordinated.insert(transaction.producer_id, places(&described).collect());
             }
-            // It has expired since it was listed.
+            // The transactional ID expired after it was listed.
             Err(error) if error.code() == Some(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND) => {}
             Err(error) => return Err(failed(&what, error)),
         }
@@ -143,7 +145,8 @@ async fn coordinated(
     Ok(coordinated)
 }
 
-/// What is left are those that no coordinator knows, or not in this partition.
+/// Keeps the candidates whose producer is unknown to the coordinators, or whose transaction does not include the
+/// partition.
 fn hanging(mut candidates: Vec<Candidate>, coordinated: &BTreeMap<i64, BTreeSet<TopicPartition>>) -> Vec<Candidate> {
     candidates.retain(|(place, producer)| {
         !coordinated.get(&producer.producer_id).is_some_and(|places| places.contains(place))

@@ -1,4 +1,4 @@
-//! `kafka-transactions`: transactions as their coordinators know them and as partitions do, and the end of those that hang
+//! `kafka-transactions`: inspects transactions on coordinators and partitions, and aborts hanging transactions
 //! (KIP-664, KIP-1152).
 
 mod abort;
@@ -43,7 +43,7 @@ pub(crate) const FLAGS: &[Flag] = &[
     value("transactionalId", "id", "forceTerminateTransaction: the transactional ID"),
 ];
 
-/// Each sub-command, and what it takes besides the flags of all of them.
+/// Each subcommand with the flags that it accepts in addition to the common ones.
 const COMMANDS: [(&str, &[&str]); 6] = [
     ("list", &["duration-filter", "transactional-id-pattern"]),
     ("describe", &["transactional-id"]),
@@ -54,7 +54,7 @@ const COMMANDS: [(&str, &[&str]); 6] = [
 ];
 const OF_ALL: [&str; 2] = ["bootstrap-server", "command-config"];
 
-/// Where something is not.
+/// The placeholder for a missing value.
 const NONE: &str = "None";
 
 pub(crate) async fn run(parsed: &Parsed) -> Outcome {
@@ -68,7 +68,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     }
 }
 
-/// The sub-command, which nothing was given that it does not take.
+/// Returns the subcommand, rejecting any argument that it does not accept.
 fn command(parsed: &Parsed) -> Result<&'static str, Failure> {
     let command = sub_command(parsed, &COMMANDS.map(|(name, _)| name))?;
     let flags = COMMANDS.iter().filter(|(name, _)| *name == command).flat_map(|(_, flags)| *flags);
@@ -83,7 +83,7 @@ fn command(parsed: &Parsed) -> Result<&'static str, Failure> {
     Ok(command)
 }
 
-/// As [`Parsed::required`], in the words of tools with sub-commands.
+/// Like [`Parsed::required`], with the error wording of Kafka's tools that have subcommands.
 fn required<'a>(parsed: &'a Parsed, name: &'a str) -> Result<&'a str, Failure> {
     parsed.value(name)?.ok_or_else(|| missing(name))
 }
@@ -92,20 +92,20 @@ fn missing(name: &str) -> Failure {
     Failure::Usage(format!("error: argument --{name} is required"))
 }
 
-/// As [`Parsed::number`], in the words of tools with sub-commands.
+/// Like [`Parsed::number`], with the error wording of Kafka's tools that have subcommands.
 fn number<T: FromStr>(parsed: &Parsed, name: &str) -> Result<Option<T>, Failure> {
     let wrong = |text| Failure::Usage(format!("error: argument --{name}: '{text}' is not a number in the valid range"));
     parsed.value(name)?.map(|text| text.parse().map_err(|_| wrong(text))).transpose()
 }
 
-/// `--topic` and `--partition`, both of which have to be there.
+/// Returns the partition given by the required `--topic` and `--partition`.
 fn place(parsed: &Parsed) -> Result<TopicPartition, Failure> {
     let topic = required(parsed, "topic")?;
     let partition = number(parsed, "partition")?.ok_or_else(|| missing("partition"))?;
     Ok(TopicPartition::new(topic, partition))
 }
 
-/// What could not be done, and why. That nobody answers is said as by all tools.
+/// Prefixes a broker error with the failed operation. Connection errors keep the wording shared by all tools.
 fn failed(what: &str, error: impl Into<Failure>) -> Failure {
     match error.into() {
         Failure::Client(error) if error.code().is_some() => {
@@ -170,7 +170,7 @@ fn description(coordinator: i32, described: &Described, now_ms: i64) -> String {
     table(&[columns.map(str::to_owned), row])
 }
 
-/// Where its coordinator has still to write markers, or will have to.
+/// Returns the partitions that still need a transaction marker.
 fn places(described: &Described) -> impl Iterator<Item = TopicPartition> + '_ {
     described.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| TopicPartition::new(topic.topic.as_str(), *partition))
@@ -189,7 +189,7 @@ mod tests {
     use super::*;
     use protocol::messages::describe_transactions::TopicData;
 
-    /// As the face reads it.
+    /// Parses a command line with this tool's flags.
     pub(super) fn parsed(words: &str) -> Parsed {
         let words: Vec<String> = words.split_whitespace().map(str::to_owned).collect();
         Parsed::parse(&FLAGS.iter().collect::<Vec<_>>(), &words).unwrap()
