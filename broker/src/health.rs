@@ -1,4 +1,4 @@
-//! Whether the broker lives, and whether it is ready for clients; if not, why.
+//! Liveness and readiness, with the reason when the broker is not ready.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
@@ -10,7 +10,7 @@ use crate::config::Roles;
 use crate::mutex::lock;
 use crate::replication::pending_election;
 
-/// What the broker is doing, in the numbers of Kafka's BrokerState.
+/// The lifecycle phase, numbered like Kafka's BrokerState.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Phase {
@@ -24,19 +24,19 @@ pub(crate) enum Phase {
     Stopping = 6,
 }
 
-/// What probes ask for. It is there before the broker is.
+/// The state behind the health probes. It exists before the broker does.
 pub(crate) struct Health {
     phase: AtomicU8,
-    /// For what the phase takes so long, if it is not what it is called after.
+    /// What startup is currently blocked on, if anything.
     waits_for: Mutex<Option<String>>,
-    /// Whether this run has had all replicas in sync once.
+    /// Whether all local replicas have been in sync at least once since startup.
     has_caught_up: AtomicBool,
-    /// Weak, since whoever asks over HTTP must not keep the data directory open.
+    /// Weak, so that an HTTP request cannot keep the data directory open.
     broker: OnceLock<Weak<Broker>>,
 }
 
 impl Health {
-    /// Of a broker that is about to start.
+    /// Starts in the `Starting` phase.
     pub(crate) fn new() -> Arc<Health> {
         Arc::new(Health {
             phase: AtomicU8::new(Phase::Starting as u8),
@@ -46,23 +46,22 @@ impl Health {
         })
     }
 
-    /// The broker that is meant. The first one counts.
+    /// Attaches the broker. Only the first call has an effect.
     pub(crate) fn watch(&self, broker: &Arc<Broker>) {
         let _ = self.broker.set(Arc::downgrade(broker));
     }
 
-    /// What it does from now on.
+    /// Enters a phase and clears the wait reason.
     pub(crate) fn enter(&self, phase: Phase) {
         *lock(&self.waits_for) = None;
         self.phase.store(phase as u8, Ordering::Release);
     }
 
-    /// It waits for others, until it enters the next phase.
+    /// Records what the broker is waiting for, until the next phase.
     pub(crate) fn wait_for(&self, whom: String) {
         *lock(&self.waits_for) = Some(whom);
     }
 
-    /// What it does now.
     pub(crate) fn phase(&self) -> Phase {
         match self.phase.load(Ordering::Acquire) {
             1 => Phase::Starting,
@@ -77,16 +76,16 @@ impl Health {
         self.broker.get().and_then(Weak::upgrade)
     }
 
-    /// The same while it serves. Before that, whoever asks for a log that is not open yet waits until all are, and takes a
-    /// thread for it.
+    /// The broker, only while it is running. Earlier, accessing an unopened log would block a thread until all logs
+    /// are open.
     pub(crate) fn serving(&self) -> Option<Arc<Broker>> {
         self.broker().filter(|_| self.phase() == Phase::Running)
     }
 
-    /// Whether clients are served.
+    /// Checks whether the broker is ready for clients.
     ///
     /// # Errors
-    /// Why not, in one sentence.
+    /// The reason, in one sentence.
     pub(crate) fn ready(&self) -> Result<(), String> {
         let waits_for = lock(&self.waits_for).clone();
         match self.phase() {
@@ -121,8 +120,8 @@ impl Health {
         }
     }
 
-    /// Whoever restarts brokers one by one goes on when this one is ready: not before the others can spare one. Later on,
-    /// a broker that lags serves clients as well as any.
+    /// Requires all local replicas to have been in sync once, because a rolling restart stops the next broker as soon
+    /// as this one is ready. Later lag does not affect readiness, since a lagging broker still serves clients.
     fn caught_up(&self, broker: &Broker) -> Result<(), String> {
         if self.has_caught_up.load(Ordering::Relaxed) {
             return Ok(());
@@ -144,7 +143,8 @@ impl Health {
     }
 }
 
-/// Whether a broker has yet to get what a leader could give it.
+/// Whether the broker's replica is outside the ISR of a partition that has a leader. Replicas being added do not
+/// count.
 fn lags(partition: &PartitionState, broker_id: i32) -> bool {
     let is_replica = partition.replicas.contains(&broker_id) && !partition.adding.contains(&broker_id);
     is_replica && partition.leader != NO_LEADER && !partition.isr.contains(&broker_id)

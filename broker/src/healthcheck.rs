@@ -1,5 +1,5 @@
-//! `ottla healthcheck`: whether a broker answers, as an exit code. Containers ask it every few seconds, so it is one
-//! blocking connection and one request, without a runtime.
+//! `ottla healthcheck`: reports through the exit code whether a broker responds. Containers run it every few seconds,
+//! so it uses one blocking connection and no async runtime.
 
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs};
@@ -13,19 +13,19 @@ use tokio_rustls::rustls::{ClientConfig, ClientConnection, StreamOwned};
 
 use crate::config::{ConfigInput, ConfigSource};
 
-/// For connecting, and for each step of the answer. Docker and the kubelet give up by themselves after a while; this is
-/// less than their default of 30 s, and more than a stalled disk delays an answer that needs none.
+/// The connect and read timeout. It is below the 30 s default after which container health checks give up, and above
+/// any delay that a stalled disk causes for a request that needs no disk.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// ApiVersions v0, correlation id 1, no client id: the one request that every broker answers.
 const REQUEST: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
-/// The size, the correlation id and the error code.
+/// The response prefix: size, correlation id and error code.
 const ANSWER_BYTES: usize = 10;
 
-/// Where to ask, and the means where it has to be by TLS.
+/// The addresses to probe, and the TLS configuration if required.
 type Place = (Vec<SocketAddr>, Option<Arc<ClientConfig>>);
 
-/// Asks the broker at `address`, or the one that was configured like this process, whether it serves. Answers 0 if it
-/// does; otherwise says on standard error why not and answers 1. Every broker answers this before anybody logs in.
+/// Probes the broker at `address`, or the one described by this process's configuration. Returns exit code 0 if it
+/// responds; otherwise prints the reason to standard error and returns 1. No authentication is needed.
 pub fn healthcheck(address: Option<&str>, input: &ConfigInput) -> ExitCode {
     let controller = || ConfigSource::load(input).ok()?.0.controller_only_addresses();
     if let Some(addresses) = address.is_none().then(controller).flatten() {
@@ -33,7 +33,7 @@ pub fn healthcheck(address: Option<&str>, input: &ConfigInput) -> ExitCode {
     }
     let place = match address {
         Some(address) => resolve(address).map(|addresses| {
-            // It may be a listener of a broker that was configured like this process.
+            // The port may belong to a TLS listener in the local configuration.
             let port = addresses.first().map(SocketAddr::port);
             (addresses, configured(input, port).ok().and_then(|(_, tls)| tls))
         }),
@@ -46,7 +46,7 @@ fn report(outcome: Result<(), String>) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(reason) => {
-            // Nobody is left to tell if standard error is gone.
+            // There is nowhere to report a failed write to standard error.
             let _ = writeln!(io::stderr(), "unhealthy: {reason}");
             ExitCode::FAILURE
         }
@@ -73,7 +73,7 @@ fn use_loopback(addresses: &mut [SocketAddr]) {
     }
 }
 
-/// Where the broker listens that has this configuration.
+/// Finds the listener to probe in the configuration.
 fn configured(input: &ConfigInput, port: Option<u16>) -> Result<Place, String> {
     let (source, _) = ConfigSource::load(input).map_err(|error| error.to_string())?;
     let (mut addresses, security) = source.answering_listener(port)?;
@@ -88,7 +88,7 @@ fn resolve(address: &str) -> Result<Vec<SocketAddr>, String> {
     Ok(found.collect())
 }
 
-/// Asks at one address after the other, since `localhost` may be two of which the broker has one.
+/// Tries each address in turn, because `localhost` may resolve to two and the broker may listen on only one.
 fn ask_any(addresses: &[SocketAddr], tls: Option<&Arc<ClientConfig>>) -> Result<(), String> {
     let mut outcome = Err("the host name did not resolve to an address".into());
     for address in addresses {
@@ -129,7 +129,7 @@ mod tests {
 
     use super::*;
 
-    /// Asks a peer that answers with these bytes.
+    /// Probes a mock server that responds with `answer`.
     fn ask_peer(answer: &'static [u8]) -> Result<(), String> {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();

@@ -1,6 +1,6 @@
 //! DeleteTopics.
 //!
-//! v5 messages and THROTTLING_QUOTA_EXCEEDED (KIP-599). v6 by id.
+//! v5 adds error messages and THROTTLING_QUOTA_EXCEEDED (KIP-599). v6 adds deletion by topic id.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ const FIRST_THROTTLED_VERSION: i16 = 5;
 /// Below this version a client does not know TOPIC_DELETION_DISABLED.
 const FIRST_DISABLED_VERSION: i16 = 3;
 
-/// Deletes each topic that exists. When the answer leaves, it is gone for the next request.
+/// Deletes each existing topic. The deletion is visible to any request after the response.
 pub(crate) async fn handle(context: Context, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
     let wanted: Vec<DeleteTopicState> = if context.version < FIRST_ID_VERSION {
         let named = |name| DeleteTopicState { name: Some(name), ..Default::default() };
@@ -57,7 +57,7 @@ pub(crate) async fn handle(context: Context, request: DeleteTopicsRequest) -> De
             }
         }
     }
-    // Named once by its name and once by its id.
+    // These topics were listed both by name and by id.
     for id in twice {
         if let Some(place) = doomed.remove(&id) {
             results[place].error_code = ErrorCode::INVALID_REQUEST;
@@ -68,7 +68,7 @@ pub(crate) async fn handle(context: Context, request: DeleteTopicsRequest) -> De
     DeleteTopicsResponse { throttle_time_ms: mutations.throttle_ms(), responses: results }
 }
 
-/// A name that stands twice is refused once, and nothing is deleted for it.
+/// Removes duplicate names from the request and returns one error for each.
 fn without_duplicates(mut wanted: Vec<DeleteTopicState>) -> (Vec<DeleteTopicState>, Vec<DeletableTopicResult>) {
     let mut seen = BTreeSet::new();
     let twice: BTreeSet<String> =
@@ -83,13 +83,13 @@ fn without_duplicates(mut wanted: Vec<DeleteTopicState>) -> (Vec<DeleteTopicStat
     (wanted, twice.into_iter().map(refused).collect())
 }
 
-/// Who may delete in the whole cluster may delete this one.
+/// Requires `Delete` on either the cluster or the topic.
 fn may_delete(context: &Context, topic: &DeleteTopicState) -> bool {
     context.may_see(Operation::Delete, Resource::CLUSTER)
         || context.check_topic(Operation::Delete, topic.name.as_deref().unwrap_or_default(), topic.topic_id).is_ok()
 }
 
-/// The name that an id stands for is told to those who may know of the topic.
+/// Builds the authorization error. The name behind a topic id is revealed only with `Describe`.
 fn forbidden(context: &Context, image: &Image, answer: DeletableTopicResult) -> DeletableTopicResult {
     let is_seen = |name: &String| context.may_see(Operation::Describe, Resource::topic(name));
     let known = image.topic_by_id(answer.topic_id).map(|topic| topic.name.to_string()).filter(is_seen);
@@ -140,7 +140,7 @@ async fn delete(context: &Context, results: &mut [DeletableTopicResult], doomed:
                     result.error_message = Some(refusal.message);
                 }
             }
-            // Of one that somebody else deleted first, the name may be another topic's by now.
+            // Skip topics that another request deleted first, because their name may already belong to a new topic.
             let deleted = doomed.values().map(|place| &results[*place]).filter(|result| !result.error_code.is_error());
             let named = deleted.filter_map(|result| Some((result.name.clone()?, result.topic_id)));
             let topics: Vec<(String, Uuid)> = named.collect();

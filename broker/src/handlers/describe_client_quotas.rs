@@ -1,4 +1,4 @@
-//! DescribeClientQuotas: which quotas there are (KIP-546).
+//! DescribeClientQuotas: lists quotas (KIP-546).
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;
 const SPECIFIED: i8 = 2;
 
-/// What is asked of one type of an entity.
+/// The filter for one entity type.
 enum Match {
     /// A name, or none for the default.
     Name(Option<String>),

@@ -1,6 +1,6 @@
-//! DescribeCluster: brokers and the cluster id (KIP-700).
+//! DescribeCluster: the brokers and the cluster id (KIP-700).
 //!
-//! v1 endpoint types (KIP-919). v2 fenced brokers (KIP-1073).
+//! v1 adds endpoint types (KIP-919) and v2 fenced brokers (KIP-1073).
 
 use protocol::ErrorCode;
 use protocol::messages::DescribeClusterRequest;
@@ -13,7 +13,6 @@ use crate::context::Context;
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-/// Describes the brokers.
 pub(crate) async fn handle(context: Context, request: DescribeClusterRequest) -> DescribeClusterResponse {
     let refused = match request.endpoint_type {
         BROKERS => None,

@@ -1,6 +1,6 @@
-//! DescribeConfigs: what is set, by whom, and what it means.
+//! DescribeConfigs: config values with their sources and documentation.
 //!
-//! v1 sources and synonyms (KIP-226). v3 types and documentation (KIP-569).
+//! v1 adds sources and synonyms (KIP-226), and v3 types and documentation (KIP-569).
 
 use protocol::ErrorCode;
 use protocol::messages::DescribeConfigsRequest;
@@ -13,12 +13,11 @@ use super::config_resources::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPI
 use crate::config::{self, DescribedConfig};
 use crate::context::Context;
 
-/// The type of a key that is not known.
+/// The config type of an unknown key.
 const UNKNOWN_TYPE: i8 = 0;
 
 type Described = Result<Vec<DescribedConfig>, (ErrorCode, String)>;
 
-/// Describes each resource.
 pub(crate) async fn handle(context: Context, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let (with_synonyms, with_docs) = (request.include_synonyms, request.include_documentation);
     let results = request.resources.into_iter().map(|resource| {
@@ -41,7 +40,7 @@ pub(crate) async fn handle(context: Context, request: DescribeConfigsRequest) ->
             Err((code, message)) => (code, Some(message), Vec::new()),
         };
         let wanted = |row: &DescribedConfig| {
-            // No key at all is no choice, as null is.
+            // An empty key list selects all keys, like null.
             let keys = resource.configuration_keys.as_deref().filter(|keys| !keys.is_empty());
             keys.is_none_or(|keys| keys.iter().any(|key| *key == row.name))
         };
@@ -67,7 +66,7 @@ fn refused(resource: &DescribeConfigsResource, refusal: Refusal) -> DescribeConf
 }
 
 fn loggers(context: &Context, resource: &DescribeConfigsResource) -> DescribeConfigsResult {
-    // No key at all is no choice, as null is.
+    // An empty key list selects all keys, like null.
     let keys = resource.configuration_keys.as_deref().filter(|keys| !keys.is_empty());
     let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
     match broker_loggers::describe(context, &resource.resource_name, keys) {
@@ -104,7 +103,7 @@ fn broker(context: &Context, name: &str) -> Described {
     }
 }
 
-/// Also of a subscription that is not there: it has the defaults.
+/// Returns the defaults if the subscription does not exist.
 fn client_metrics(context: &Context, name: &str) -> Described {
     if name.is_empty() {
         return Err((ErrorCode::INVALID_REQUEST, "Client metrics subscription name must not be empty".to_owned()));
@@ -114,7 +113,7 @@ fn client_metrics(context: &Context, name: &str) -> Described {
     Ok(config::describe_client_metrics(&overrides.map(|configs| (**configs).clone()).unwrap_or_default()))
 }
 
-/// Also of a group that is not there: it has the defaults.
+/// Returns the defaults if the group does not exist.
 fn group(context: &Context, name: &str) -> Described {
     if name.is_empty() {
         return Err((ErrorCode::INVALID_REQUEST, "Group name must not be empty".to_owned()));

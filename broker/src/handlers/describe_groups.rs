@@ -1,6 +1,6 @@
 //! DescribeGroups: state, members and assignments.
 //!
-//! v3 authorized operations. v4 static members. v6 GROUP_ID_NOT_FOUND for a group that does not exist (KIP-1043).
+//! v3 adds authorized operations, v4 static members, and v6 GROUP_ID_NOT_FOUND for an unknown group (KIP-1043).
 
 use protocol::ErrorCode;
 use protocol::messages::DescribeGroupsRequest;
@@ -13,7 +13,7 @@ use crate::coordinator::expected;
 
 const FIRST_NOT_FOUND_VERSION: i16 = 6;
 
-/// Describes each group; one that does not exist is Dead.
+/// Describes each group. An unknown group has the state Dead.
 pub(crate) async fn handle(context: Context, request: DescribeGroupsRequest) -> Later<DescribeGroupsResponse> {
     let mut asked = Vec::with_capacity(request.groups.len());
     for group_id in request.groups {

@@ -1,10 +1,9 @@
-//! DescribeLogDirs: what each partition occupies on disk.
+//! DescribeLogDirs: the disk usage of each partition.
 //!
-//! A directory that takes no more writes has an error of its own (KIP-112); what is in it is told all the same, because
-//! it can be read.
+//! An offline directory reports an error (KIP-112), but its partitions are still listed because they remain readable.
 //!
-//! v4 total and usable bytes of the volume (KIP-827). v5 whether the directory takes no new partitions (KIP-1066), which no
-//! setting here can say.
+//! v4 adds the volume's total and usable bytes (KIP-827). v5 adds cordoned directories (KIP-1066), which Ottla has no
+//! setting for.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +14,7 @@ use state::acl::{Operation, Resource};
 
 use crate::context::Context;
 
-/// Describes the one log directory.
+/// Describes the broker's single log directory.
 pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     if let Err(error_code) = context.check(Operation::Describe, Resource::CLUSTER) {
         return DescribeLogDirsResponse { error_code, ..Default::default() };
@@ -64,9 +63,9 @@ pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) ->
     DescribeLogDirsResponse { results: vec![result], ..Default::default() }
 }
 
-/// The log directory, as clients are told it and as they tell it.
+/// The log directory's absolute path, as used in requests and responses.
 pub(super) fn log_dir_name(context: &Context) -> String {
     let path = context.broker.partitions().log_dir().path();
-    // Only the empty path has no absolute form, and no log is kept there.
+    // This fails only for an empty path, which is never a log directory.
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).display().to_string()
 }

@@ -1,4 +1,4 @@
-//! DescribeProducers: what partitions remember of their producers, and which of them have a transaction open (KIP-664).
+//! DescribeProducers: each partition's producer state and open transactions (KIP-664).
 
 use protocol::ErrorCode;
 use protocol::messages::DescribeProducersRequest;
@@ -7,7 +7,6 @@ use state::acl::{Operation, Resource};
 
 use crate::context::Context;
 
-/// Describes the producers of each partition.
 pub(crate) async fn handle(context: Context, request: DescribeProducersRequest) -> DescribeProducersResponse {
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
@@ -31,7 +30,7 @@ pub(crate) async fn handle(context: Context, request: DescribeProducersRequest) 
 
 async fn producers(context: &Context, topic: &str, index: i32) -> Result<Vec<ProducerState>, ErrorCode> {
     let partition = context.broker.partitions().leader_by_name(topic, index)?;
-    // Whoever appends holds what is asked for.
+    // May block, because appends hold the lock on the producer state.
     let known = tokio::task::spawn_blocking(move || partition.log().producers()).await;
     let known = known.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
     let state = |known: storage::ProducerState| ProducerState {

@@ -1,8 +1,8 @@
-//! DescribeQuorum: how far the members of the metadata quorum are (KIP-595).
+//! DescribeQuorum: the replication progress of the metadata quorum's members (KIP-595).
 //!
-//! v1 timestamps (KIP-836). v2 directory ids, messages, and the listeners of controllers (KIP-853).
+//! v1 adds timestamps (KIP-836). v2 adds directory ids, error messages and controller listeners (KIP-853).
 //!
-//! Kafka's name of the metadata log is `__cluster_metadata`, with partition 0 only: that is what clients ask for.
+//! Clients request the metadata log by its Kafka name, partition 0 of `__cluster_metadata`.
 
 use protocol::messages::DescribeQuorumRequest;
 use protocol::messages::describe_quorum::*;
@@ -18,12 +18,12 @@ use crate::context::Context;
 const METADATA_TOPIC: &str = "__cluster_metadata";
 const METADATA_PARTITION: i32 = 0;
 const LISTENER_NAME: &str = "CONTROLLER";
-/// Answered where nothing is known.
+/// The value of an unknown offset or timestamp.
 const UNKNOWN: i64 = -1;
 
-/// Describes the quorum. Its leader knows how far the others are, so another node asks it.
+/// Describes the quorum. Only its leader knows the members' progress, so other nodes forward the request.
 pub(crate) async fn handle(context: Context, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
-    // Another broker asks for a client that may know.
+    // A forwarding broker has already authorized its client.
     if !context.is_from_broker()
         && let Err(Refusal { error: error_code, message }) = context.check_cluster(Operation::Describe)
     {
@@ -34,7 +34,7 @@ pub(crate) async fn handle(context: Context, request: DescribeQuorumRequest) -> 
     }
     let quorum = context.broker.cluster().quorum();
     let status = quorum.status();
-    // A leader that is a broker is asked in Kafka's protocol, which every release understands.
+    // If the leader is a broker, use the Kafka protocol, which every release understands.
     let is_other_broker = |id: &i32| *id != status.node_id && context.broker.image().is_active(*id);
     let answer = match status.leader_id.filter(is_other_broker) {
         Some(_) if context.is_from_broker() => None,
@@ -89,8 +89,8 @@ fn refused(topics: Vec<RequestedTopicData>, error_code: ErrorCode) -> DescribeQu
 
 fn describe(description: &QuorumDescription, now_ms: i64) -> PartitionData {
     let replica = |member: &MemberDescription| {
-        // The leader has what it has now. Followers ask for nothing, entries are sent to them: what counts is when they
-        // were heard. Who is heard is caught up within a moment.
+        // Followers do not fetch; the leader pushes entries to them. Both timestamps are therefore the time of last
+        // contact, since a reachable member catches up almost immediately.
         let silence_ms = member.silence.and_then(|silence| i64::try_from(silence.as_millis()).ok());
         let timestamp = silence_ms.map_or(UNKNOWN, |silence_ms| now_ms - silence_ms);
         ReplicaState {
@@ -112,7 +112,7 @@ fn describe(description: &QuorumDescription, now_ms: i64) -> PartitionData {
     }
 }
 
-/// An index says which entry is the last; Kafka's offsets say where the next one goes.
+/// Converts the index of the last entry to a Kafka end offset, which is exclusive.
 fn offset_after(index: Option<u64>) -> i64 {
     index.map_or(UNKNOWN, |index| i64::try_from(index + 1).unwrap_or(i64::MAX))
 }

@@ -1,4 +1,4 @@
-//! DescribeTopicPartitions: topics page by page (KIP-966).
+//! DescribeTopicPartitions: paginated topic metadata (KIP-966).
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ use state::cluster::Topic;
 use super::reachable::Reachable;
 use crate::context::Context;
 
-/// Partitions in one answer at most (`max.request.partition.size.limit`).
+/// The maximum number of partitions per response (`max.request.partition.size.limit`).
 const PARTITIONS_MAX: usize = 2000;
 
-/// Describes the topics asked for in order of their names, or all, from the cursor on.
+/// Describes the requested topics, or all topics, in name order starting at the cursor.
 pub(crate) async fn handle(
     context: Context,
     request: DescribeTopicPartitionsRequest,

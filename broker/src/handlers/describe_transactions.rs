@@ -1,4 +1,4 @@
-//! DescribeTransactions: where transactional ids stand (KIP-664).
+//! DescribeTransactions: the state of transactional ids (KIP-664).
 
 use protocol::ErrorCode;
 use protocol::messages::DescribeTransactionsRequest;
@@ -9,7 +9,6 @@ use state::transaction::{DescribedTransaction, TransactionRequest, TransactionRe
 use crate::context::{Context, Later};
 use crate::coordinator::expected;
 
-/// Describes each id.
 pub(crate) async fn handle(
     context: Context,
     request: DescribeTransactionsRequest,
@@ -39,7 +38,7 @@ async fn describe(context: &Context, transactional_id: String) -> TransactionSta
     TransactionState { error_code, transactional_id, ..Default::default() }
 }
 
-/// Names the topics that the client may know of.
+/// Includes only the topics that the client may describe.
 fn state(context: &Context, described: DescribedTransaction) -> TransactionState {
     let DescribedTransaction { error: error_code, transactional_id, transaction } = described;
     let Some(known) = transaction else {

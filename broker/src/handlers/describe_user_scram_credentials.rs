@@ -1,5 +1,5 @@
-//! DescribeUserScramCredentials: which users have credentials, never what they are (KIP-554). Kafka's tool asks it
-//! whenever it shows the quotas of users.
+//! DescribeUserScramCredentials: lists users' SCRAM mechanisms, never their secrets (KIP-554). Kafka's tool also sends
+//! it whenever it shows user quotas.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use state::cluster::{Image, Refusal};
 
 use crate::context::Context;
 
-/// Lists the mechanisms of those who were named, or of everybody. Nobody needs to be able to log in with them.
+/// Lists the mechanisms of the named users, or of all users, whether or not any listener enables them.
 pub(crate) async fn handle(
     context: Context,
     request: DescribeUserScramCredentialsRequest,
@@ -21,7 +21,7 @@ pub(crate) async fn handle(
         return DescribeUserScramCredentialsResponse { error_code, error_message, ..Default::default() };
     }
     let image = context.broker.image();
-    // How often each was named.
+    // The number of times that each user is listed.
     let mut users = BTreeMap::new();
     for UserName { name } in request.users.unwrap_or_default() {
         *users.entry(name).or_insert(0) += 1;
@@ -48,7 +48,7 @@ fn describe(image: &Image, user: String, is_twice: bool) -> DescribeUserScramCre
     };
     let info = |(mechanism, credential): (&i8, &state::cluster::StoredScram)| CredentialInfo {
         mechanism: *mechanism,
-        // There are a few thousand.
+        // Iteration counts are in the thousands, so this does not saturate.
         iterations: i32::try_from(credential.iterations).unwrap_or(i32::MAX),
     };
     let credential_infos = credentials.iter().map(info).collect();

@@ -1,6 +1,6 @@
-//! ElectLeaders: leaders are elected on an operator's word (KIP-183).
+//! ElectLeaders: operator-triggered leader elections (KIP-183).
 //!
-//! v1 unclean elections, and an error of the whole request (KIP-460). v2 flexible.
+//! v1 adds unclean elections and a top-level error (KIP-460). v2 is flexible.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,22 +15,22 @@ use crate::context::Context;
 
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
-/// Partitions that one command concerns, as many as Kafka's controller moves at a time.
+/// The partitions per metadata command, matching the batch size of Kafka's controller.
 const PARTITIONS_PER_COMMAND: usize = 1000;
 
-/// Whether a leader was elected, or why not.
+/// The result of one partition's election.
 type Outcome = Result<(), (ErrorCode, String)>;
 
-/// Elects where the leader is not right. When all partitions are asked for, the others are left out.
+/// Elects leaders where needed. If all partitions are requested, the response omits those that needed no election.
 pub(crate) async fn handle(context: Context, request: ElectLeadersRequest) -> ElectLeadersResponse {
     if let Err(refusal) = context.check_cluster(Operation::Alter) {
         return refuse_all(request.topic_partitions, &refusal);
     }
-    // Before version 1 there was one kind.
+    // v0 has only preferred elections.
     let kind = match if context.version == 0 { PREFERRED } else { request.election_type } {
         PREFERRED => ElectionKind::Preferred,
         UNCLEAN => ElectionKind::Unclean,
-        // Nothing is asked for, so nothing is wrong with how.
+        // An empty request succeeds regardless of its election type.
         _ if request.topic_partitions.as_ref().is_some_and(Vec::is_empty) => return ElectLeadersResponse::default(),
         unknown => {
             let refusal = Refusal::new(ErrorCode::INVALID_REQUEST, format!("Unknown election type {unknown}"));
@@ -78,7 +78,7 @@ fn all(image: &Image) -> Vec<TopicPartitions> {
     every.collect()
 }
 
-/// The partition, if its leader is not right.
+/// Returns the partition's id if it needs an election.
 fn needs_one(image: &Image, name: &str, index: i32, kind: ElectionKind) -> Result<PartitionId, (ErrorCode, String)> {
     let unknown = |message| (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message);
     let topic = image.topic(name).ok_or_else(|| unknown(format!("No such topic as {name}")))?;

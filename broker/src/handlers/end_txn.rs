@@ -1,8 +1,9 @@
-//! EndTxn: a producer commits or aborts its transaction.
+//! EndTxn: commits or aborts a transaction.
 //!
-//! v2 PRODUCER_FENCED (KIP-588). v4 TRANSACTION_ABORTABLE, v5 each end gives the producer its next epoch (KIP-890).
+//! v2 adds PRODUCER_FENCED (KIP-588) and v4 TRANSACTION_ABORTABLE. From v5, every transaction end bumps the producer
+//! epoch (KIP-890).
 //!
-//! The answer leaves when the decision is durable; partitions are told behind it.
+//! The response is sent once the decision is durable. Markers are written afterwards.
 
 use protocol::messages::EndTxnRequest;
 use protocol::messages::end_txn::*;
@@ -15,7 +16,7 @@ use crate::coordinator::expected;
 const FIRST_FENCED_VERSION: i16 = 2;
 const FIRST_BUMPING_VERSION: i16 = 5;
 
-/// Ends it, and answers what the producer goes on with.
+/// Ends the transaction and returns the producer id and epoch to use next.
 pub(crate) async fn handle(context: Context, request: EndTxnRequest) -> Later<EndTxnResponse> {
     if let Err(error_code) = context.check(Operation::Write, Resource::transactional_id(&request.transactional_id)) {
         return Later::Now(response(ProducerResponse::failed(error_code)));

@@ -1,6 +1,6 @@
-//! Envelope: another broker hands on what a client has asked it, because this one has the answer (KIP-590).
+//! Envelope: a client request forwarded by another broker (KIP-590).
 //!
-//! What is in it is a request of this protocol, which `dispatch/inside.rs` gives its way, or one of the Schema Registry.
+//! It contains either a Kafka request, which `dispatch/inside.rs` dispatches, or a Schema Registry request.
 
 use std::net::IpAddr;
 
@@ -13,16 +13,16 @@ use crate::panics::contained;
 use crate::principal::Principal;
 use crate::schema_registry::{Asked, internal_error, response_data};
 
-/// Whether it is a request of the Schema Registry: an object of JSON, as which no request of Kafka begins.
+/// Whether the envelope holds a Schema Registry request. Those are JSON objects, and no Kafka request starts with `{`.
 pub(crate) fn is_for_registry(envelope: &EnvelopeRequest) -> bool {
     envelope.request_data.first() == Some(&b'{')
 }
 
-/// Who asked, and from where.
+/// The original client's principal and address.
 pub(crate) fn sender(envelope: &EnvelopeRequest) -> Option<(Principal, IpAddr)> {
     let principal = match envelope.request_principal.as_deref() {
         Some(name) => Principal::user(std::str::from_utf8(name).ok()?),
-        // Whoever hands something on has shown that it is one.
+        // The forwarder's own request; it has already been authorized as a broker.
         None => Principal::broker(),
     };
     let host = &envelope.client_host_address[..];
@@ -31,7 +31,7 @@ pub(crate) fn sender(envelope: &EnvelopeRequest) -> Option<(Principal, IpAddr)> 
     Some((principal, host))
 }
 
-/// Answers for the Schema Registry as if the client had asked here.
+/// Handles a forwarded Schema Registry request as the original client.
 pub(crate) fn handle(context: Context, envelope: &EnvelopeRequest) -> Later<EnvelopeResponse> {
     let refused = |error_code| EnvelopeResponse { error_code, response_data: None };
     let Some((asked, (principal, host))) = Asked::read(&envelope.request_data).zip(sender(envelope)) else {

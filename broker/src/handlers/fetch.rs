@@ -1,8 +1,8 @@
-//! Fetch: read record batches, and wait for them.
+//! Fetch: reads record batches, with long polling.
 //!
-//! v7 incremental sessions (KIP-227). v9 leader epochs (KIP-320). v10 zstd. v11 preferred replica (KIP-392).
-//! v12 diverging epochs (KIP-595). v13 topic ids (KIP-516). v16 current leader (KIP-951). Below v4 batches become
-//! message sets (`conversion/`).
+//! v7 adds incremental sessions (KIP-227), v9 leader epochs (KIP-320), v10 zstd, v11 the preferred read replica
+//! (KIP-392), v12 diverging epochs (KIP-595), v13 topic ids (KIP-516), and v16 the current leader (KIP-951). Before
+//! v4, batches are down-converted to message sets (`conversion/`).
 
 mod follower;
 mod nearby;
@@ -30,21 +30,21 @@ use crate::partition::{
 };
 use crate::quota::Fetched;
 
-/// Topic ids instead of names.
+/// The first version that identifies topics by id.
 const FIRST_ID_VERSION: i16 = 13;
-/// Before this version clients know no KAFKA_STORAGE_ERROR and are told NOT_LEADER_OR_FOLLOWER instead.
+/// Older versions get NOT_LEADER_OR_FOLLOWER instead of KAFKA_STORAGE_ERROR.
 const FIRST_STORAGE_ERROR_VERSION: i16 = 6;
 const FIRST_SESSION_VERSION: i16 = 7;
 /// Below this version a consumer cannot read zstd.
 const FIRST_ZSTD_VERSION: i16 = 10;
-/// From this version on a client is told who leads a partition when it is mistaken about that.
+/// The first version whose leader errors include the current leader.
 const FIRST_LEADER_VERSION: i16 = 16;
-/// From this version on a replica names its run.
+/// The first version in which a replica sends its broker epoch.
 const FIRST_STATE_VERSION: i16 = 15;
 const READ_COMMITTED: i8 = 1;
 
-/// Readers are answered right away with so many bytes of memory at most; what is longer is gathered when its turn to be
-/// sent has come, so that a connection holds one long answer at a time.
+/// The memory limit for a response built immediately. A larger one is read only when it is next to be sent, so a
+/// connection holds at most one large response.
 const AT_ONCE_MAX_BYTES: usize = 128 * 1024;
 
 /// Records up to this size are sent without being charged to a budget.
@@ -52,7 +52,7 @@ const UNCHARGED_BYTES: usize = 8 * 1024;
 /// How long a fetch waits when there is no memory for a long poll. Without any wait the consumer would spin.
 const SHORT_WAIT: Duration = Duration::from_millis(20);
 
-/// A fetch whose answer may have to wait.
+/// A fetch that may have to wait for data.
 enum Fetching {
     Reader(Fetch),
     Follower(Pin<Box<dyn Future<Output = FetchResponse> + Send>>),
@@ -83,8 +83,8 @@ fn refusal(error_code: ErrorCode) -> FetchResponse {
     FetchResponse { error_code, ..Default::default() }
 }
 
-/// The replica that asks, if it is none of the consumers, who have negative numbers. Before version 15 it says nothing of
-/// its run, and is taken for the one that is known.
+/// Identifies the fetching replica; `None` for consumers, whose replica id is negative. Before v15 the request has no
+/// broker epoch, so the registered one is assumed.
 fn follower_of(context: &Context, request: &FetchRequest) -> Option<BrokerRun> {
     let state = &request.replica_state;
     let (broker_id, broker_epoch) = if context.version < FIRST_STATE_VERSION {
@@ -99,7 +99,7 @@ fn follower_of(context: &Context, request: &FetchRequest) -> Option<BrokerRun> {
     Some(BrokerRun { broker_id, broker_epoch: if broker_epoch < 0 { known() } else { broker_epoch } })
 }
 
-/// The answer to a consumer, if it is known already, is the error.
+/// Starts a consumer fetch. `Err` carries a response that is ready immediately, successful or not.
 fn begin(context: Context, request: FetchRequest) -> Result<Fetching, FetchResponse> {
     let (min_bytes, max_bytes, rack) = (request.min_bytes, request.max_bytes, request.rack_id.clone());
     let read_committed = request.isolation_level == READ_COMMITTED;
@@ -108,7 +108,7 @@ fn begin(context: Context, request: FetchRequest) -> Result<Fetching, FetchRespo
     if let Some(account) = context.account() {
         limit = limit.min(account.fetch_max_bytes());
     }
-    // More than it may have it need not wait for.
+    // Do not wait for more bytes than the response may contain.
     let min_bytes = usize::try_from(min_bytes).unwrap_or(0).min(limit);
     let elsewhere = nearby::replicas(&context, &plan.wanted, &rack);
     let has_rack = !rack.is_empty();
@@ -138,7 +138,7 @@ fn plan(context: &Context, request: FetchRequest) -> Result<FetchPlan, ErrorCode
             topic: topic_key.clone(),
             partition: partition.partition,
             fetch_offset: partition.fetch_offset,
-            // Here, unlike elsewhere, any negative number is no belief.
+            // In Fetch, unlike other APIs, any negative epoch means unknown.
             current_leader_epoch: partition.current_leader_epoch.max(-1),
             last_fetched_epoch: partition.last_fetched_epoch,
             max_bytes: partition.partition_max_bytes,
@@ -160,15 +160,16 @@ struct Fetch {
     limit: usize,
     min_bytes: usize,
     read_committed: bool,
-    /// Whether it may have been sent here by a leader in another rack. Others come to a follower by mistake.
+    /// Whether the consumer sent a rack, and so may have been redirected here. Other consumers reach a follower only
+    /// by mistake.
     has_rack: bool,
-    /// Where each partition is to be read instead, if any is; then nobody waits.
+    /// The preferred read replica per partition, or empty if there is none. A redirected fetch does not wait.
     elsewhere: Vec<i32>,
 }
 
 impl Fetch {
-    /// The answer, if it is known without waiting for anybody: most readers are at the end, where memory has it, or go on
-    /// where they left off, with what the page cache has.
+    /// Returns the response if it needs neither waiting nor disk I/O. Most consumers read either the in-memory tail or
+    /// sequentially from the page cache.
     fn at_once(&self) -> Option<FetchResponse> {
         if fetched_format(self.context.version).is_some() {
             return None;
@@ -203,13 +204,13 @@ impl Fetch {
             waiter.progress(bytes);
             drop(found);
             if timeout_at(deadline, waiter.wait()).await.is_err() {
-                // Out of patience: answer with what is there, in one more round.
+                // Timed out: read once more and respond with whatever is available.
                 continue;
             }
         }
     }
 
-    /// Rights are looked at each time: sessions last, and fetches wait, longer than they may.
+    /// Looks up the partitions. Authorizes on every call, because sessions and long polls can outlast a permission.
     fn resolve(&self) -> Vec<Found> {
         let mut last: Option<(&TopicKey, Result<(), ErrorCode>)> = None;
         let found = self.plan.wanted.iter().map(|wanted| {
@@ -252,7 +253,7 @@ impl Fetch {
         }
     }
 
-    /// What there is, and how much of it counts towards the minimum.
+    /// Reads the partitions. Also returns the bytes that count towards `min_bytes`.
     async fn read(&self, resolved: Vec<Found>) -> (Vec<Found>, usize) {
         let (wanted, version) = (&self.plan.wanted, self.context.version);
         if let Some(format) = fetched_format(version) {
@@ -308,15 +309,15 @@ impl Fetch {
         }
     }
 
-    /// An answer without partitions, which changes nothing in the session. One that would have begun is none: the client
-    /// has learned nothing of it, and begins again.
+    /// Builds an empty throttled response, which leaves the session unchanged. A newly created session is discarded,
+    /// and the client starts over.
     fn withheld(&self, throttle_time_ms: i32) -> FetchResponse {
         let session_id = self.context.broker.sessions().withhold(&self.plan);
         FetchResponse { throttle_time_ms, session_id, ..Default::default() }
     }
 
-    /// Readers of committed records get the list with the records. What is not there at all is answered with an empty
-    /// one, as null is more than some clients expect.
+    /// Whether the aborted transaction list is non-null. `read_committed` consumers get it with their records. Unknown
+    /// or unauthorized topics get an empty list, because some clients do not expect null.
     fn has_aborted_list(&self, error_code: ErrorCode, is_diverging: bool) -> bool {
         match error_code {
             ErrorCode::NONE => self.read_committed && !is_diverging,
@@ -354,8 +355,8 @@ impl Fetch {
     }
 }
 
-/// Reads, and answers how much of it counts towards the minimum. `resolved` is what `resolve` gives, which may be asked
-/// again.
+/// Reads within the fetch budget, and also returns the bytes that count towards `min_bytes`. `resolved` is a result of
+/// `resolve`, which is called again if the read is retried.
 async fn read_within_budget(
     context: &Context,
     wanted: &[Wanted],
@@ -386,7 +387,7 @@ fn held_bytes(found: &[Found]) -> usize {
     found.iter().map(|found| found.slice.held_bytes).sum()
 }
 
-/// A reader that believes in another leader, or in an older epoch, need not ask for metadata to go on.
+/// Adds the current leader for a client with a stale leader or epoch, which saves it a metadata request.
 fn name_leader(context: &Context, topic: &TopicKey, answer: &mut PartitionData, endpoints: &mut Vec<NodeEndpoint>) {
     let leader_of = match answer.error_code {
         _ if context.version < FIRST_LEADER_VERSION => return,
@@ -407,7 +408,7 @@ fn name_leader(context: &Context, topic: &TopicKey, answer: &mut PartitionData, 
     }
 }
 
-/// What counts towards the minimum that a reader waits for.
+/// The bytes that count towards `min_bytes`.
 fn readable_bytes(found: &[Found]) -> usize {
     found.iter().map(|found| found.slice.readable_bytes).sum()
 }
@@ -416,7 +417,7 @@ fn aborted_transaction(aborted: &storage::AbortedTransaction) -> AbortedTransact
     AbortedTransaction { producer_id: aborted.producer_id, first_offset: aborted.first_offset }
 }
 
-/// Counts what is about to leave.
+/// Records metrics for a partition in the response.
 fn count(found: &Found) {
     let Some(partition) = &found.partition else {
         Traffic::count_lost(Flow::FetchRequests);
@@ -432,9 +433,10 @@ fn count(found: &Found) {
     }
 }
 
-/// Whether somebody has to be told now, however little there is. A consumer goes on asking for a topic that is gone until
-/// it believes it, seconds later. If that cut every wait short it would ask without a pause; a fetch of nothing else has
-/// nothing to wait for.
+/// Whether to respond now, regardless of `min_bytes`.
+///
+/// A consumer keeps fetching a deleted topic for several seconds. Responding at once would make it spin, so partitions
+/// that were absent from the start end the wait only if the fetch has no others.
 fn is_hurry(found: &[Found], absent_from_the_start: Option<&[bool]>) -> bool {
     let was_absent = |place: usize| absent_from_the_start.map_or(found[place].is_absent(), |absent| absent[place]);
     let is_news = |(place, found): (usize, &Found)| {

@@ -1,7 +1,7 @@
-//! FindCoordinator: which broker keeps a group, or a transactional id.
+//! FindCoordinator: finds the coordinator of a group or transactional id.
 //!
-//! v1 coordinator types. v4 several keys at once (KIP-699). The topic that keeps it is created here, before the answer, so
-//! that a client never has to wait and ask again.
+//! v1 adds coordinator types and v4 batching (KIP-699). The internal topic is created before responding, so the client
+//! does not have to retry.
 
 use protocol::ErrorCode;
 use protocol::messages::FindCoordinatorRequest;
@@ -28,7 +28,6 @@ impl Found {
     }
 }
 
-/// Finds the coordinator of each key.
 pub(crate) async fn handle(context: Context, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
     if context.version < FIRST_BATCHED_VERSION {
         let found = find(&context, request.key_type, &request.key).await;
@@ -80,7 +79,7 @@ async fn find(context: &Context, key_type: i8, key: &str) -> Found {
                 Found::error(ErrorCode::COORDINATOR_NOT_AVAILABLE, "the coordinator has no listener with this name")
             }
         },
-        // The only one that every client takes for "ask again".
+        // COORDINATOR_NOT_AVAILABLE is the only code that every client retries.
         Err(ErrorCode::REQUEST_TIMED_OUT | ErrorCode::NOT_CONTROLLER | ErrorCode::INVALID_REPLICATION_FACTOR) => {
             Found::error(
                 ErrorCode::COORDINATOR_NOT_AVAILABLE,

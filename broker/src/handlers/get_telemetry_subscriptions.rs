@@ -1,4 +1,4 @@
-//! GetTelemetrySubscriptions: which of its own metrics a client shall push, and how often (KIP-714).
+//! GetTelemetrySubscriptions: tells a client which metrics to push, and how often (KIP-714).
 
 use protocol::messages::get_telemetry_subscriptions::*;
 
@@ -6,7 +6,7 @@ use crate::cluster::new_id;
 use crate::context::Context;
 use crate::telemetry::ACCEPTED_CODECS;
 
-/// Answers with what all subscriptions that are about the client want together; nothing, mostly.
+/// Returns the union of the subscriptions that match the client, which is usually empty.
 pub(crate) async fn handle(
     context: Context,
     request: GetTelemetrySubscriptionsRequest,

@@ -1,6 +1,6 @@
-//! Heartbeat: keeps a member's session alive and tells it when its group is rebalancing.
+//! Heartbeat: keeps a member's session alive and reports rebalances.
 //!
-//! v3 static members (KIP-345).
+//! v3 adds static members (KIP-345).
 
 use protocol::ErrorCode;
 use protocol::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
@@ -10,7 +10,7 @@ use state::group::{GroupRequest, GroupResponse};
 use crate::context::{Context, Later};
 use crate::coordinator::expected;
 
-/// Answers at once.
+/// Responds without waiting for a commit.
 pub(crate) async fn handle(context: Context, request: HeartbeatRequest) -> Later<HeartbeatResponse> {
     if let Err(code) = context.check(Operation::Read, Resource::group(&request.group_id)) {
         return Later::Now(response(code));

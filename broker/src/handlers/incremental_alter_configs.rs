@@ -1,4 +1,5 @@
-//! IncrementalAlterConfigs: change overrides key by key (KIP-339). What is answered with success is in force.
+//! IncrementalAlterConfigs: changes individual config overrides (KIP-339). A change is in effect by the time it is
+//! acknowledged.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,7 @@ use super::config_resources::{
 use crate::config;
 use crate::context::Context;
 
-/// Changes each resource, or only says whether it would.
+/// Alters each resource, or only validates the change.
 pub(crate) async fn handle(
     context: Context,
     request: IncrementalAlterConfigsRequest,
@@ -36,7 +37,7 @@ fn alteration(
     validate_only: bool,
 ) -> Result<Option<ConfigAlteration>, Refusal> {
     if wanted.resource_type == BROKER_LOGGER {
-        // Its levels are this process's, and no business of the cluster.
+        // Log levels are local to this process and are not stored in the metadata log.
         return broker_loggers::alter(context, wanted, validate_only).map(|()| None);
     }
     let resource = resource(context, wanted.resource_type, &wanted.resource_name)?;

@@ -1,8 +1,8 @@
-//! InitProducerId: an id for an idempotent producer, or the next epoch of a transactional one.
+//! InitProducerId: allocates an id for an idempotent producer, or bumps a transactional producer's epoch.
 //!
-//! Without a transactional id any broker may answer, because ids come in blocks from the metadata log. v3 lets a producer
-//! keep its id and bump its epoch (KIP-360); without transactions a new id serves the same purpose. v4 PRODUCER_FENCED
-//! (KIP-588). v5 TRANSACTION_ABORTABLE (KIP-890), which is never answered here.
+//! Any broker can serve a non-transactional request, because ids come in blocks from the metadata log. v3 lets a
+//! producer keep its id and bump its epoch (KIP-360); without transactions, a new id serves the same purpose. v4 adds
+//! PRODUCER_FENCED (KIP-588). v5 adds TRANSACTION_ABORTABLE (KIP-890), which this handler never returns.
 
 use std::time::Duration;
 
@@ -16,12 +16,12 @@ use crate::context::{Context, Later};
 use crate::coordinator::expected;
 
 const FIRST_FENCED_VERSION: i16 = 4;
-/// How often it is looked, and for how long at most, whether the transaction before is over. Most are in a few
-/// milliseconds; a producer that is told to come again takes a tenth of a second.
+/// The backoff and timeout for waiting on the previous transaction. Most complete within milliseconds, whereas a
+/// client retry takes 100 ms.
 const ENDING: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
 
-/// Gives a fresh id with epoch 0, or what the coordinator of the transactional id says. If the transaction before has
-/// still to end everywhere, that is waited for.
+/// Returns a new id with epoch 0, or the transaction coordinator's response. Waits for the previous transaction to
+/// complete.
 pub(crate) async fn handle(context: Context, request: InitProducerIdRequest) -> Later<InitProducerIdResponse> {
     if let Err(code) = check(&context, request.transactional_id.as_deref()) {
         return Later::Now(response(ProducerResponse::failed(code)));
@@ -54,7 +54,7 @@ pub(crate) async fn handle(context: Context, request: InitProducerIdRequest) -> 
     })
 }
 
-/// Whether the client may write as that id; without one, whether it may write anywhere at all.
+/// Requires `Write` on the transactional id. Without an id, requires `Write` on any topic or `IdempotentWrite`.
 fn check(context: &Context, transactional_id: Option<&str>) -> Result<(), ErrorCode> {
     match transactional_id {
         Some(id) => context.check(Operation::Write, Resource::transactional_id(id)),
@@ -64,13 +64,13 @@ fn check(context: &Context, transactional_id: Option<&str>) -> Result<(), ErrorC
 }
 
 async fn idempotent(context: &Context, request: &InitProducerIdRequest) -> ProducerResponse {
-    // An id and its epoch come together or not at all.
+    // The producer id and epoch must be both set or both unset.
     if (request.producer_id == -1) != (request.producer_epoch == -1) {
         return ProducerResponse::failed(ErrorCode::INVALID_REQUEST);
     }
     match context.broker.cluster().next_producer_id().await {
         Ok(producer_id) => ProducerResponse { error: ErrorCode::NONE, producer_id, producer_epoch: 0 },
-        // It has no coordinator that it could look up again, but asks again while one is loading.
+        // An idempotent producer has no coordinator to rediscover, but it retries on this code.
         Err(ErrorCode::COORDINATOR_NOT_AVAILABLE) => ProducerResponse::failed(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
         Err(error_code) => ProducerResponse::failed(error_code),
     }

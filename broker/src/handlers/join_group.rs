@@ -1,7 +1,7 @@
-//! JoinGroup: become a member, and wait for the generation to form.
+//! JoinGroup: joins a group and waits for the next generation.
 //!
-//! v1 rebalance time-out (KIP-62). v4 known member ids (KIP-394). v5 static members (KIP-345). v7 protocol type.
-//! v8 reason (KIP-800). v9 skip_assignment (KIP-814).
+//! v1 adds the rebalance timeout (KIP-62), v4 required member ids (KIP-394), v5 static members (KIP-345), v7 the
+//! protocol type, v8 the reason (KIP-800), and v9 `skip_assignment` (KIP-814).
 
 use protocol::ErrorCode;
 use protocol::messages::JoinGroupRequest;
@@ -14,11 +14,11 @@ use crate::coordinator::expected;
 
 const FIRST_REBALANCE_TIMEOUT_VERSION: i16 = 1;
 const FIRST_KNOWN_MEMBER_VERSION: i16 = 4;
-/// From here on the chosen strategy may be null.
+/// The first version in which the protocol name is nullable.
 const FIRST_NULL_PROTOCOL_VERSION: i16 = 7;
 const FIRST_SKIP_ASSIGNMENT_VERSION: i16 = 9;
 
-/// Joins; the answer leaves when the rebalance completes.
+/// Responds when the rebalance completes.
 pub(crate) async fn handle(context: Context, request: JoinGroupRequest) -> Later<JoinGroupResponse> {
     let version = context.version;
     if let Err(code) = context.check(Operation::Read, Resource::group(&request.group_id)) {

@@ -1,6 +1,6 @@
-//! LeaveGroup: members go, by themselves or removed by an administrator.
+//! LeaveGroup: removes members at their own or an administrator's request.
 //!
-//! v3 several members at once, static ones by instance id (KIP-345). v5 reason (KIP-800).
+//! v3 adds batching and removal by instance id (KIP-345). v5 adds the reason (KIP-800).
 
 use protocol::ErrorCode;
 use protocol::messages::LeaveGroupRequest;
@@ -11,10 +11,10 @@ use state::group::{GroupRequest, GroupResponse, LeaveRequest, LeaveResponse, Lea
 use crate::context::{Context, Later};
 use crate::coordinator::expected;
 
-/// Below this version one member leaves, and its error is the answer's.
+/// Older versions remove one member and report its error at the top level.
 const FIRST_BATCHED_VERSION: i16 = 3;
 
-/// Removes the members; the answer leaves when that is durable.
+/// Responds once the removal is durable.
 pub(crate) async fn handle(context: Context, request: LeaveGroupRequest) -> Later<LeaveGroupResponse> {
     if let Err(code) = context.check(Operation::Read, Resource::group(&request.group_id)) {
         return Later::Now(failed(code));

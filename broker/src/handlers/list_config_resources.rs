@@ -1,6 +1,6 @@
-//! ListConfigResources: what has configuration.
+//! ListConfigResources: lists configurable resources.
 //!
-//! v0 only subscriptions to clients' metrics (KIP-1000). v1 resources of any type (KIP-1142).
+//! v0 lists only client metrics subscriptions (KIP-1000). v1 supports all resource types (KIP-1142).
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,8 @@ use crate::context::Context;
 
 const ALL: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 
-/// Lists, in Kafka's order of types, every topic and broker, and the groups that have settings of their own; of all types when none is named.
+/// Lists resources of the requested types, or of all types, in Kafka's type order. Groups are listed only if they have
+/// overrides.
 pub(crate) async fn handle(context: Context, request: ListConfigResourcesRequest) -> ListConfigResourcesResponse {
     if let Err(error_code) = context.check(Operation::DescribeConfigs, Resource::CLUSTER) {
         return ListConfigResourcesResponse { error_code, ..Default::default() };

@@ -1,6 +1,6 @@
-//! ListGroups: the groups this broker coordinates.
+//! ListGroups: the groups that this broker coordinates.
 //!
-//! v4 states (KIP-518). v5 types (KIP-848).
+//! v4 adds states (KIP-518) and v5 types (KIP-848).
 
 use protocol::ErrorCode;
 use protocol::messages::ListGroupsRequest;
@@ -11,7 +11,7 @@ use state::group::{GroupRequest, GroupResponse, ListRequest};
 use crate::context::{Context, Later};
 use crate::coordinator::expected;
 
-/// Lists the groups of every coordinator here, of those that the client may see.
+/// Lists the groups of all local coordinators that the client may describe.
 pub(crate) async fn handle(context: Context, request: ListGroupsRequest) -> Later<ListGroupsResponse> {
     let list = ListRequest { states_filter: request.states_filter, types_filter: request.types_filter };
     let groups = context.broker.groups();
@@ -31,7 +31,7 @@ pub(crate) async fn handle(context: Context, request: ListGroupsRequest) -> Late
                         group_type: group.group_type.to_owned(),
                     }));
                 }
-                // Another broker keeps those by now, and lists them.
+                // These groups have moved to another broker, which lists them.
                 Err(ErrorCode::NOT_COORDINATOR) => {}
                 Err(code) => response.error_code = code,
             }

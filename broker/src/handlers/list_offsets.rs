@@ -1,8 +1,9 @@
-//! ListOffsets: the offset of a moment.
+//! ListOffsets: looks up offsets by timestamp.
 //!
-//! v0 answers a list of segment starts. v1 one offset and its timestamp. v2 committed records only (KIP-98). v4 leader
-//! epochs (KIP-320). v5 OFFSET_NOT_AVAILABLE (KIP-207). v7 the record with the largest timestamp (KIP-734). v8 local log start (KIP-405). v9 last tiered,
-//! v10 a time-out, v11 earliest pending upload: without tiered storage these are unknown offsets.
+//! v0 returns segment base offsets, and v1 one offset with its timestamp. v2 adds `read_committed` (KIP-98), v4 leader
+//! epochs (KIP-320), v5 OFFSET_NOT_AVAILABLE (KIP-207), v7 the maximum timestamp (KIP-734), v8 the local log start
+//! (KIP-405), and v10 a timeout. The latest tiered offset (v9) and earliest pending upload (v11) are always unknown,
+//! because there is no tiered storage.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use crate::error::read_code;
 use crate::partition::Partition;
 
 const READ_COMMITTED: i8 = 1;
-/// Others are replicas and tools that look into them.
+/// A consumer's replica id. Other values identify followers and debugging tools.
 const CONSUMER: i32 = -1;
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -25,23 +26,23 @@ const MAX_TIMESTAMP: i64 = -3;
 const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
-/// The first version that knows OFFSET_NOT_AVAILABLE, and each special timestamp.
+/// The first versions that support OFFSET_NOT_AVAILABLE and each special timestamp.
 const FIRST_NOT_AVAILABLE_VERSION: i16 = 5;
 const FIRST_MAX_TIMESTAMP_VERSION: i16 = 7;
 const FIRST_EARLIEST_LOCAL_VERSION: i16 = 8;
 const FIRST_LATEST_TIERED_VERSION: i16 = 9;
 const FIRST_EARLIEST_PENDING_VERSION: i16 = 11;
 
-/// Up to where an asker sees records.
+/// How much of the log is visible to the requester.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Sight {
     Everything,
     Committed,
-    /// Not behind the first transaction that is open.
+    /// Up to the last stable offset.
     Stable,
 }
 
-/// What one lookup found: offset and timestamp are −1 when there is none.
+/// A lookup result. The offset and timestamp are −1 if nothing matched.
 struct Found {
     offset: i64,
     timestamp: i64,
@@ -50,7 +51,6 @@ struct Found {
 
 const NOTHING: Found = Found { offset: -1, timestamp: -1, leader_epoch: -1 };
 
-/// Looks up each partition.
 pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let mut topics = Vec::with_capacity(request.topics.len());
     let sight = match (request.replica_id, request.isolation_level) {
@@ -58,7 +58,7 @@ pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> Lis
         (CONSUMER, _) => Sight::Committed,
         _ => Sight::Everything,
     };
-    // Followers ask where the leader's logs begin and end.
+    // Followers query the start and end of the leader's logs.
     let is_follower = request.replica_id > CONSUMER && context.may_act_as_broker();
     for topic in request.topics {
         let permitted = match is_follower {
@@ -70,7 +70,7 @@ pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> Lis
         topic.partitions.iter().for_each(|wanted| *counts.entry(wanted.partition_index).or_default() += 1);
         for wanted in &topic.partitions {
             let Some(count) = counts.remove(&wanted.partition_index) else { continue };
-            // The same partition twice has no answer that a client could tell apart.
+            // Reject duplicate partitions, because the client could not tell their results apart.
             let again = count > 1;
             partitions.push(match permitted {
                 Err(code) => failed(wanted.partition_index, code),
@@ -99,7 +99,7 @@ async fn partition_response(
     }
     let partitions = context.broker.partitions();
     let found = match sight {
-        // A follower truncates by the answer, so it needs a leader that holds its lease.
+        // A follower truncates based on the response, so the leader must hold its lease.
         Sight::Everything => partitions.leader_by_name(topic, index),
         Sight::Committed | Sight::Stable => partitions.last_leader_by_name(topic, index),
     };
@@ -153,7 +153,7 @@ async fn find(partition: &Arc<Partition>, timestamp: i64, sight: Sight) -> Resul
     }
 }
 
-/// Whether a version has this special timestamp; every moment since 1970 is in all of them.
+/// Whether `version` supports this special timestamp. Non-negative timestamps are valid in all versions.
 fn is_known(version: i16, timestamp: i64) -> bool {
     match timestamp {
         LATEST | EARLIEST | 0.. => true,

@@ -1,4 +1,4 @@
-//! ListPartitionReassignments: which partitions are on the move (KIP-455).
+//! ListPartitionReassignments: lists ongoing reassignments (KIP-455).
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use state::cluster::{PartitionState, Refusal, Topic};
 
 use crate::context::Context;
 
-/// Lists those asked for, or all. What is not on the move is left out, as what does not exist.
+/// Covers the requested partitions, or all. Omits partitions that are unknown or not being reassigned.
 pub(crate) async fn handle(
     context: Context,
     request: ListPartitionReassignmentsRequest,

@@ -1,6 +1,6 @@
 //! ListTransactions: the transactional ids that this broker coordinates (KIP-664).
 //!
-//! v1 by how long they have run (KIP-994). v2 by a pattern of their ids (KIP-1152).
+//! v1 adds a duration filter (KIP-994) and v2 an id pattern (KIP-1152).
 
 use protocol::ErrorCode;
 use protocol::messages::ListTransactionsRequest;
@@ -12,7 +12,7 @@ use state::transaction::{ListRequest, TransactionRequest, TransactionResponse};
 use crate::context::{Context, Later};
 use crate::coordinator::expected;
 
-/// Lists what passes all filters, of what the client may see.
+/// Lists the transactions that match all filters and that the client may describe.
 pub(crate) async fn handle(context: Context, request: ListTransactionsRequest) -> Later<ListTransactionsResponse> {
     let Ok(pattern) = pattern(request.transactional_id_pattern.as_deref()) else {
         let error_code = ErrorCode::INVALID_REGULAR_EXPRESSION;
@@ -46,9 +46,9 @@ pub(crate) async fn handle(context: Context, request: ListTransactionsRequest) -
                         transaction_state: one.state.name().to_owned(),
                     }));
                 }
-                // Another broker keeps those by now, and lists them.
+                // These transactions have moved to another broker, which lists them.
                 Err(ErrorCode::NOT_COORDINATOR) => {}
-                // Part of the answer would look like all of it.
+                // Fail the request, because a partial list would look complete.
                 Err(code) => return ListTransactionsResponse { error_code: code, ..Default::default() },
             }
         }
@@ -56,7 +56,7 @@ pub(crate) async fn handle(context: Context, request: ListTransactionsRequest) -
     })
 }
 
-/// A pattern fits a whole id. None, and an empty one, fit all.
+/// Compiles a pattern that must match the whole id. A null or empty pattern matches everything.
 fn pattern(text: Option<&str>) -> Result<Option<Pattern>, String> {
     text.filter(|text| !text.is_empty()).map(Pattern::new).transpose()
 }

@@ -1,9 +1,10 @@
-//! Metadata: brokers, topics, leaders; and the creation of topics on first use.
+//! Metadata: brokers, topics and leaders, and topic auto-creation.
 //!
-//! v0 an empty list means all topics, later null does. v4 allow_auto_topic_creation. v8-10 authorized operations.
-//! v10 topic ids, v12 requests by id (KIP-516). v13 top-level error (KIP-1102).
+//! All topics are requested with an empty list in v0 and with null afterwards. v4 adds `allow_auto_topic_creation`, v8
+//! to v10 have cluster authorized operations, v10 adds topic ids, v12 lookup by id (KIP-516), and v13 a top-level
+//! error (KIP-1102).
 //!
-//! A topic that is created here is in the same answer, with its leaders: clients need not ask again.
+//! An auto-created topic is returned with its leaders in the same response, so clients need not retry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,10 +25,10 @@ const FIRST_FLAG_VERSION: i16 = 4;
 const FIRST_ID_VERSION: i16 = 12;
 /// Below this version a client does not know LISTENER_NOT_FOUND.
 const FIRST_LISTENER_VERSION: i16 = 6;
-/// How long what exists may wait for what does not, while there is no controller: clients give up a broker after 30 s.
+/// How long auto-creation may delay the response when there is no controller. Clients give up on a broker after 30 s.
 const CREATION_PATIENCE: Duration = Duration::from_secs(5);
 
-/// Describes the cluster and the topics asked for.
+/// Describes the cluster and the requested topics.
 pub(crate) async fn handle(context: Context, request: MetadataRequest) -> MetadataResponse {
     if context.version < FIRST_ID_VERSION
         && let Some(topics) =
@@ -93,7 +94,7 @@ fn brokers(context: &Context, image: &Image, reachable: &Reachable) -> Vec<Metad
         .collect()
 }
 
-/// Versions 10 and 11 have the field, but no meaning for it: nothing of such a request is answered.
+/// Rejects the whole request: v10 and v11 have the topic id field but do not support it.
 fn by_id_too_early(topics: &[MetadataRequestTopic]) -> MetadataResponse {
     let refused = |topic: &MetadataRequestTopic| MetadataResponseTopic {
         error_code: ErrorCode::INVALID_REQUEST,
@@ -111,8 +112,8 @@ fn without_duplicates(mut topics: Vec<MetadataRequestTopic>) -> Vec<MetadataRequ
     topics
 }
 
-/// Takes out what the client must not know of, and answers it: the same whether there is such a topic or not, and without
-/// a name if it was asked for by its id.
+/// Removes unauthorized topics from `wanted` and returns their errors. The errors do not reveal whether a topic
+/// exists, or the name behind an id.
 fn split_off_hidden(context: &Context, wanted: &mut Vec<MetadataRequestTopic>) -> Vec<MetadataResponseTopic> {
     let mut hidden = Vec::new();
     wanted.retain(|topic| {
@@ -125,7 +126,7 @@ fn split_off_hidden(context: &Context, wanted: &mut Vec<MetadataRequestTopic>) -
     hidden
 }
 
-/// Creates those that are not there yet. Answers the code of each that could not be created, or not by this client.
+/// Creates the missing topics. Returns an error code for each that failed or was not authorized.
 async fn create(context: &Context, wanted: &[MetadataRequestTopic]) -> BTreeMap<String, ErrorCode> {
     let image = context.broker.image();
     let (mut names, mut forbidden) = (BTreeSet::new(), BTreeMap::new());
@@ -148,11 +149,11 @@ async fn create(context: &Context, wanted: &[MetadataRequestTopic]) -> BTreeMap<
     let cluster = context.broker.cluster();
     let creating = cluster.auto_create(&names);
     let mut refused = match cluster.quorum().is_alone() {
-        // It has to follow its own changes, so nobody may interrupt it.
+        // A single node applies its own changes, so creation must not be cancelled.
         true => creating.await,
         false => timeout(CREATION_PATIENCE, creating).await.unwrap_or_default(),
     };
-    // Then they do not exist yet, and clients ask again; of the controller they would take it for final.
+    // Report these as unknown topics, which clients retry. They would treat a controller error as fatal.
     refused.retain(|_, code| !matches!(*code, ErrorCode::REQUEST_TIMED_OUT | ErrorCode::NOT_CONTROLLER));
     refused.append(&mut forbidden);
     refused
@@ -177,7 +178,7 @@ fn unknown(wanted: &MetadataRequestTopic, error_code: ErrorCode, operations: i32
         name: if by_id { None } else { wanted.name.clone() },
         topic_id: if by_id { wanted.topic_id } else { Uuid::ZERO },
         is_internal: wanted.name.as_deref().is_some_and(state::cluster::is_internal),
-        // What a client may do with a name does not depend on whether there is such a topic; an id names nothing.
+        // Authorized operations depend on the name, not on whether the topic exists. An unknown id has no name.
         topic_authorized_operations: if by_id { i32::MIN } else { operations },
         ..Default::default()
     }
@@ -215,7 +216,7 @@ fn describe_partition(
     let offline_replicas = reachable.offline(partition);
     let (mut replica_nodes, mut isr_nodes) = (partition.replicas.clone(), partition.isr.clone());
     if version == 0 && !offline_replicas.is_empty() {
-        // The first clients take every broker that is named for one that the answer describes.
+        // v0 clients assume that every replica appears in the response's broker list.
         replica_nodes.retain(|id| reachable.contains(*id));
         isr_nodes.retain(|id| reachable.contains(*id));
         if error_code == ErrorCode::NONE {

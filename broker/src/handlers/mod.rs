@@ -1,4 +1,4 @@
-//! One file per API: from a request to a response, never seeing a socket.
+//! Request handlers, one file per API. Handlers map requests to responses and never touch sockets.
 
 pub(crate) mod acls;
 pub(crate) mod add_offsets_to_txn;

@@ -1,8 +1,10 @@
-//! OffsetCommit: a group remembers how far it has read.
+//! OffsetCommit: stores a group's consumed offsets.
 //!
-//! v0 and v1 too are kept in the offsets topic; Dapr's older releases commit with v1 whatever they are configured to.
-//! v1 generation and a timestamp. v2-4 retention time. v6 leader epochs (KIP-320). v7 static members (KIP-345).
-//! v9 member epochs (KIP-848). v10 topic ids (KIP-848).
+//! All versions, including v0 and v1, use the offsets topic. Older Dapr releases commit with v1 regardless of their
+//! configuration.
+//!
+//! v1 has the generation and a timestamp, and v2 to v4 a retention time. v6 adds leader epochs (KIP-320), v7 static
+//! members (KIP-345), v9 member epochs and v10 topic ids (KIP-848).
 
 use protocol::messages::OffsetCommitRequest;
 use protocol::messages::offset_commit::*;
@@ -16,10 +18,10 @@ use crate::coordinator::expected;
 
 const FIRST_GROUP_ID_NOT_FOUND_VERSION: i16 = 9;
 const FIRST_ID_VERSION: i16 = 10;
-/// The one version in which a client dates its commits.
+/// The only version in which the client sends a commit timestamp.
 const TIMESTAMP_VERSION: i16 = 1;
 
-/// Commits what names an existing partition; the answer leaves when that is durable.
+/// Commits the offsets of existing partitions and responds once they are durable.
 pub(crate) async fn handle(context: Context, request: OffsetCommitRequest) -> Later<OffsetCommitResponse> {
     if let Err(code) = context.check(Operation::Read, Resource::group(&request.group_id)) {
         let refused = |topic: OffsetCommitRequestTopic| {
@@ -53,7 +55,7 @@ pub(crate) async fn handle(context: Context, request: OffsetCommitRequest) -> La
     }
 }
 
-/// Splits what can be committed from what names no partition, or one that the client may not read.
+/// Separates committable partitions from unknown and unauthorized ones.
 fn resolve(context: &Context, topics: Vec<OffsetCommitRequestTopic>) -> (Vec<CommitTopic>, Vec<CommitTopicResult>) {
     let image = context.broker.image();
     let (mut known, mut unknown) = (Vec::new(), Vec::new());
@@ -97,13 +99,13 @@ fn commit_topic(version: i16, name: String, id: Uuid, partitions: Vec<OffsetComm
     CommitTopic { name, topic_id: id, partitions: partitions.collect() }
 }
 
-/// The same answer for all partitions of a topic.
+/// Returns `code` for every partition of a topic.
 pub(super) fn results(topic: &CommitTopic, code: ErrorCode) -> CommitTopicResult {
     let partitions = topic.partitions.iter().map(|partition| (partition.partition_index, code)).collect();
     CommitTopicResult { name: topic.name.clone(), topic_id: topic.topic_id, partitions }
 }
 
-/// The same partitions, each with this answer.
+/// Sets every partition's result to `code`.
 pub(super) fn with_code(mut topics: Vec<CommitTopicResult>, code: ErrorCode) -> Vec<CommitTopicResult> {
     for (_, result) in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
         *result = code;
@@ -111,7 +113,7 @@ pub(super) fn with_code(mut topics: Vec<CommitTopicResult>, code: ErrorCode) -> 
     topics
 }
 
-/// One entry per topic, as in the request, whatever part of it was unknown.
+/// Merges committed and rejected partitions into one entry per topic.
 fn response(committed: Vec<CommitTopicResult>, unknown: Vec<CommitTopicResult>) -> OffsetCommitResponse {
     let mut topics: Vec<OffsetCommitResponseTopic> = Vec::new();
     for topic in committed.into_iter().chain(unknown) {
@@ -131,7 +133,7 @@ fn response(committed: Vec<CommitTopicResult>, unknown: Vec<CommitTopicResult>) 
     OffsetCommitResponse { topics, ..Default::default() }
 }
 
-/// The id of a topic by name, zero when there is none (any more).
+/// Returns a topic's id, or zero if the topic does not exist.
 pub(crate) fn topic_id(image: &Image, name: &str) -> Uuid {
     image.topic(name).map_or(Uuid::ZERO, |topic| topic.id)
 }

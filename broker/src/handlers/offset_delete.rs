@@ -1,4 +1,4 @@
-//! OffsetDelete: a group forgets offsets of topics that it does not read (KIP-496).
+//! OffsetDelete: deletes a group's offsets for topics that it is not subscribed to (KIP-496).
 
 use protocol::ErrorCode;
 use protocol::messages::OffsetDeleteRequest;
@@ -9,10 +9,10 @@ use state::group::{GroupRequest, GroupResponse, PartitionsOfTopic};
 use crate::context::{Context, Later};
 use crate::coordinator::expected;
 
-/// A topic, and what became of each partition's offset.
+/// A topic and the result for each partition.
 type Deleted = (String, Vec<(i32, ErrorCode)>);
 
-/// Deletes; the answer leaves when that is durable.
+/// Responds once the deletion is durable.
 pub(crate) async fn handle(context: Context, request: OffsetDeleteRequest) -> Later<OffsetDeleteResponse> {
     if let Err(error_code) = context.check(Operation::Delete, Resource::group(&request.group_id)) {
         return Later::Now(OffsetDeleteResponse { error_code, ..Default::default() });
@@ -53,7 +53,7 @@ pub(crate) async fn handle(context: Context, request: OffsetDeleteRequest) -> La
     }
 }
 
-/// One answer for each topic, of the partitions that were looked at and of those that were refused.
+/// Merges processed and rejected partitions into one entry per topic.
 fn merge(deleted: Vec<Deleted>, refused: Vec<Deleted>) -> Vec<OffsetDeleteResponseTopic> {
     let mut topics: Vec<_> = deleted.into_iter().map(|(name, partitions)| answer(name, partitions)).collect();
     for (name, partitions) in refused {

@@ -1,7 +1,7 @@
-//! OffsetFetch: how far a group has read.
+//! OffsetFetch: returns a group's committed offsets.
 //!
-//! v2 all topics by null. v5 leader epochs. v7 require_stable (KIP-447). v8 several groups (KIP-709).
-//! v9 member epochs, v10 topic ids (KIP-848).
+//! From v2, null selects all topics. v5 adds leader epochs, v7 `require_stable` (KIP-447), v8 multiple groups
+//! (KIP-709), v9 member epochs and v10 topic ids (KIP-848).
 
 use protocol::messages::OffsetFetchRequest;
 use protocol::messages::offset_fetch::*;
@@ -17,18 +17,18 @@ use crate::coordinator::{Awaited, expected};
 
 const FIRST_BATCHED_VERSION: i16 = 8;
 const FIRST_ID_VERSION: i16 = 10;
-/// Below this version there is no top-level error: it stands with each partition.
+/// Older versions have no top-level error and report it on each partition.
 const FIRST_TOP_LEVEL_ERROR_VERSION: i16 = 2;
 
-/// Topics that the coordinator is not asked about, and what is said of each.
+/// Topics rejected before reaching the coordinator, with their errors.
 type Refused = Vec<(PartitionsOfTopic, ErrorCode)>;
 
-/// A group on its way to its answer, and the topics of the request that do not exist, or are not the client's to see.
+/// One group's pending result, with the requested topics that are unknown or unauthorized.
 struct Asked {
     group_id: String,
     receiver: Result<Awaited<GroupResponse>, ErrorCode>,
     refused: Refused,
-    /// What was asked for by name, to put an error with each partition.
+    /// The explicitly requested topics, kept so that an error can be reported per partition.
     topics: Option<Vec<PartitionsOfTopic>>,
 }
 
@@ -40,7 +40,7 @@ pub(crate) async fn handle(context: Context, request: OffsetFetchRequest) -> Lat
     for mut group in groups(context.version, request) {
         let group_id = group.group_id.clone();
         let permitted = context.check(Operation::Describe, Resource::group(&group_id));
-        // Of a group that is not the client's to see its topics say nothing either.
+        // If the group is unauthorized, reveal nothing about its topics either.
         let refused = match &mut group.topics {
             Some(topics) if permitted.is_ok() => split_off_refused(&context, topics),
             _ => Refused::new(),
@@ -86,7 +86,7 @@ fn groups(version: i16, request: OffsetFetchRequest) -> Vec<OffsetFetchGroup> {
     request.groups.into_iter().map(group).collect()
 }
 
-/// Takes out what the coordinator cannot be asked about, and names what has only an id.
+/// Removes unknown and unauthorized topics, and resolves topic ids to names.
 fn split_off_refused(context: &Context, topics: &mut Vec<PartitionsOfTopic>) -> Refused {
     let image = context.broker.image();
     let mut refused = Refused::new();
@@ -127,7 +127,7 @@ async fn fetched(context: &Context, asked: Asked) -> FetchedGroup {
         for topic in group.topics.iter_mut().filter(|topic| topic.topic_id.is_zero()) {
             topic.topic_id = topic_id(&image, &topic.name);
         }
-        // A topic that is gone has no id to be named by.
+        // A deleted topic has no id to report.
         group.topics.retain(|topic| !topic.topic_id.is_zero());
     }
     group.topics.extend(asked.refused.into_iter().map(|(topic, code)| without_offsets(topic, code)));
@@ -154,7 +154,7 @@ fn response(version: i16, groups: Vec<FetchedGroup>) -> OffsetFetchResponse {
     }
     let Some(group) = groups.into_iter().next() else { return OffsetFetchResponse::default() };
     let everywhere = if version < FIRST_TOP_LEVEL_ERROR_VERSION { group.error } else { ErrorCode::NONE };
-    // With an error of the group as a whole there is nothing to say of its partitions.
+    // Omit the partitions when the error is reported at the top level.
     let topics = if group.error == everywhere { group.topics } else { Vec::new() };
     let topics = topics.into_iter().map(|topic| OffsetFetchResponseTopic {
         name: topic.name,

@@ -1,6 +1,7 @@
-//! OffsetForLeaderEpoch: where a leader's records end, so that a client can tell whether its own were cut away.
+//! OffsetForLeaderEpoch: returns the end offset of a leader epoch, so that clients can detect truncation (KIP-101,
+//! KIP-279).
 //!
-//! KIP-101, KIP-279. v2 carries the epoch the client believes in (KIP-320). v3 the replica id.
+//! v2 adds the client's current leader epoch (KIP-320) and v3 the replica id.
 
 use protocol::ErrorCode;
 use protocol::messages::OffsetForLeaderEpochRequest;
@@ -9,7 +10,7 @@ use state::acl::{Operation, Resource};
 
 use crate::context::Context;
 
-/// Answers for each partition the largest known epoch not above the one asked for, and its end offset; −1 and −1 when
+/// For each partition, returns the largest known epoch not above the requested one and its end offset. Both are −1 if
 /// there is none.
 pub(crate) async fn handle(context: Context, request: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
     let is_broker = context.may_act_as_broker();

@@ -1,8 +1,8 @@
-//! Produce: append record batches.
+//! Produce: appends record batches.
 //!
-//! v0-2 carry message sets, which become batches first (`conversion/`). v7 zstd. v8 record errors (KIP-467). v10
-//! current leader (KIP-951). v11 TRANSACTION_ABORTABLE, v12 records begin a transaction by themselves (KIP-890).
-//! v13 topic ids (KIP-516).
+//! v0 to v2 carry message sets, which are up-converted (`conversion/`). v7 adds zstd, v8 record errors (KIP-467), v10
+//! the current leader (KIP-951), and v11 TRANSACTION_ABORTABLE. From v12, writing adds the partition to the
+//! transaction (KIP-890). v13 adds topic ids (KIP-516).
 
 mod new_leaders;
 mod producers;
@@ -34,7 +34,7 @@ use new_leaders::name_leaders;
 use producers::admit_producer;
 use schemas::check_schemas;
 
-/// Below this version a client cannot know zstd.
+/// The first version that supports zstd.
 const FIRST_ZSTD_VERSION: i16 = 7;
 
 /// From this version on a client knows TRANSACTION_ABORTABLE.
@@ -46,16 +46,16 @@ const ACKS_ALL: i16 = -1;
 const ACKS_NONE: i16 = 0;
 const ACKS_LEADER: i16 = 1;
 
-/// What has to be safe before the answer leaves.
+/// An append that must be committed before the response is sent.
 struct Wait {
-    /// Which answer that is.
+    /// The topic and partition positions in the response.
     place: (usize, usize),
     safe: oneshot::Receiver<Durable>,
-    /// Whether other brokers have a say in it, who may take for ever.
+    /// Whether the commit depends on followers, which may take indefinitely.
     is_replicated: bool,
 }
 
-/// Appends every partition's batch, in order, and answers as `acks` asks.
+/// Appends each partition's batch in order and responds according to `acks`.
 pub(crate) fn handle(
     context: Context,
     mut request: ProduceRequest,
@@ -86,7 +86,7 @@ pub(crate) fn handle(
     })
 }
 
-/// What came of the jobs, once it is safe if it has to be. Nobody waits for other brokers longer than `timeout_ms`.
+/// Builds the response, waiting for commits if `acks` requires it. Waits at most `timeout_ms` for followers.
 fn answer(
     context: &Context,
     mut response: ProduceResponse,
@@ -133,7 +133,7 @@ fn at(response: &mut ProduceResponse, (topic, partition): (usize, usize)) -> &mu
 }
 
 fn settle(answer: &mut PartitionProduceResponse, job: AppendJob, version: i16) -> Option<Wait> {
-    // Only a stopping runtime leaves one untried.
+    // A job is left untried only when the runtime shuts down.
     match job.result.unwrap_or(Err(AppendRefusal::Log(AppendError::Closed))) {
         Ok((appended, durable)) => {
             answer.base_offset = appended.base_offset;
@@ -152,13 +152,13 @@ fn settle(answer: &mut PartitionProduceResponse, job: AppendJob, version: i16) -
     }
 }
 
-/// Whether a marker came after the coordinator was asked. Where each transaction has an epoch of its own it was that of
-/// the one before, which ended meanwhile: what waits is worth another try. A late batch is told of its epoch then.
+/// Whether a marker was written after verification. With an epoch per transaction, the marker ended the previous
+/// transaction, so the batch can be retried. A stale batch then gets an epoch error.
 fn has_lost_its_guard(check: TransactionCheck, refusal: &AppendRefusal) -> bool {
     matches!(check, TransactionCheck::Verified(_)) && refusal.is_invalid_txn_state()
 }
 
-/// Without a partition that was written to, its log start offset is -1.
+/// Replaces a partition's response with an error. `log_start_offset` is -1 if no log was involved.
 fn fail(answer: &mut PartitionProduceResponse, failure: AppendFailure, log_start_offset: i64) {
     let indexes = failure.records.into_iter();
     *answer = PartitionProduceResponse {
@@ -177,7 +177,7 @@ fn fail(answer: &mut PartitionProduceResponse, failure: AppendFailure, log_start
     };
 }
 
-/// An answer for every partition, and a job for each whose answer is no refusal yet, in the same order.
+/// Returns a response entry for every partition, and an append job for each that is not rejected, in request order.
 fn resolve(
     context: &Context,
     request: ProduceRequest,
@@ -214,12 +214,12 @@ fn resolve(
     (ProduceResponse { responses, ..Default::default() }, jobs)
 }
 
-/// Errors that hit every partition alike.
+/// Checks for errors that apply to every partition.
 fn refuse_whole(context: &Context, request: &ProduceRequest, transactional_id: Option<&str>) -> Option<AppendFailure> {
     if ![ACKS_ALL, ACKS_NONE, ACKS_LEADER].contains(&request.acks) {
         return Some(AppendFailure::code(ErrorCode::INVALID_REQUIRED_ACKS));
     }
-    // Records that are transactional without an id are found one by one, by what the batches say.
+    // Transactional batches without a transactional id are rejected individually in `resolve_one`.
     let id = Resource::transactional_id(transactional_id?);
     context.check(Operation::Write, id).err().map(AppendFailure::code)
 }
@@ -235,7 +235,7 @@ fn resolve_one(
     let batch = records.map(protocol::wire::Records::into_bytes).unwrap_or_default();
     let is_set = may_produce_sets(context.version);
     let malformed = if is_set { None } else { not_one_batch(&batch) };
-    // Kafka finds out about these while it still reads the request.
+    // Kafka detects these while parsing the request, so they take precedence.
     if let Some(failure) = malformed.as_ref().filter(|failure| failure.code == ErrorCode::CORRUPT_MESSAGE) {
         return Err(failure.clone());
     }
@@ -270,8 +270,8 @@ fn resolve_one(
     Ok((partition, batch))
 }
 
-/// What is wrong with bytes that are not one batch of the one format. Kafka looks for a batch first, and into it second,
-/// so that one cut off is no batch, and one of a format that never was a corrupt one.
+/// Validates that `bytes` is exactly one v2 batch. The codes follow Kafka, which locates a batch before inspecting it:
+/// a truncated batch counts as missing, and an unknown magic as corrupt.
 fn not_one_batch(bytes: &[u8]) -> Option<AppendFailure> {
     let mut found = batches(bytes);
     let code = match (found.next()?, found.next()) {
@@ -287,7 +287,7 @@ fn not_one_batch(bytes: &[u8]) -> Option<AppendFailure> {
     ))
 }
 
-/// Sees to it that transactional batches may be appended: their partitions are in the transaction, or become part of it.
+/// Verifies or adds the partitions of transactional batches, and removes the jobs that are rejected.
 async fn admit_transactions(
     context: &Context,
     transactional_id: String,
@@ -332,12 +332,12 @@ async fn admit_transactions(
     });
 }
 
-/// The header of a batch that belongs to a transaction.
+/// Returns the batch's header if it is transactional.
 fn transactional(batch: &[u8]) -> Option<Batch<'_>> {
     Batch::parse(batch).ok().filter(|header| header.is_transactional() && header.has_producer_id())
 }
 
-/// Makes batches of the message sets of old producers. One without messages is answered as stored, nowhere.
+/// Up-converts old producers' message sets. An empty set succeeds without an offset.
 async fn convert_all(context: &Context, response: &mut ProduceResponse, jobs: &mut Vec<AppendJob>) {
     if jobs.is_empty() {
         return;
@@ -359,8 +359,8 @@ async fn convert_all(context: &Context, response: &mut ProduceResponse, jobs: &m
     });
 }
 
-/// What a producer is told. Older ones do not retry all of these codes as they should: NOT_ENOUGH_REPLICAS makes them,
-/// and without asking for metadata.
+/// Maps a verification error to the producer's error. Older clients do not retry all coordinator errors, but they
+/// retry NOT_ENOUGH_REPLICAS without refreshing metadata.
 fn not_admitted(code: ErrorCode, understanding: Understanding) -> AppendFailure {
     match code {
         ErrorCode::INVALID_TXN_STATE => AppendFailure::new(code, "Partition was not added to the transaction"),
@@ -378,8 +378,8 @@ fn not_admitted(code: ErrorCode, understanding: Understanding) -> AppendFailure 
     }
 }
 
-/// A refusal tells where the log starts, so that an idempotent producer can see whether its records were deleted; not
-/// one of bytes that were never compared with the log.
+/// Reports a rejected append. Includes the log start offset, so that an idempotent producer can tell whether its
+/// records were deleted, unless the batch was never checked against the log.
 fn refuse(answer: &mut PartitionProduceResponse, partition: &Partition, failure: AppendFailure) {
     let log_start_offset = match failure.code {
         ErrorCode::CORRUPT_MESSAGE
@@ -392,11 +392,11 @@ fn refuse(answer: &mut PartitionProduceResponse, partition: &Partition, failure:
     fail(answer, failure, log_start_offset);
 }
 
-/// What somebody is told who waits until records are safe.
+/// The result of waiting for a commit.
 type Told = Result<Durable, oneshot::error::RecvError>;
 
-/// Waits for other brokers, but not if this one is cut off from them: by then they follow somebody else, whom the producer
-/// finds if it is told. `None` after the deadline.
+/// Waits for replication, or returns `None` at the deadline. Fails early if this broker loses its lease, so that the
+/// producer looks for the new leader.
 async fn others_have(mut safe: oneshot::Receiver<Durable>, partitions: &Partitions, deadline: Instant) -> Option<Told> {
     loop {
         let lease_end = partitions.lease_end().filter(|end| *end < deadline);
@@ -404,7 +404,7 @@ async fn others_have(mut safe: oneshot::Receiver<Durable>, partitions: &Partitio
             _ if !partitions.is_in_service() => return Some(Ok(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))),
             Ok(told) => return Some(told),
             Err(_) if lease_end.is_none() => return None,
-            // The controller was heard meanwhile.
+            // The wait ended at the old lease end, but the lease has been renewed.
             Err(_) => {}
         }
     }
@@ -413,15 +413,15 @@ async fn others_have(mut safe: oneshot::Receiver<Durable>, partitions: &Partitio
 fn why_unsafe(told: Option<Told>) -> Option<ErrorCode> {
     match told {
         Some(Ok(durable)) => durable.err(),
-        // The partition was dropped under us: deleted, or the broker stops.
+        // The partition was dropped: it was deleted, or the broker is stopping.
         Some(Err(_)) => Some(ErrorCode::NOT_LEADER_OR_FOLLOWER),
-        // Others may have it all the same, now or later.
+        // The records may still be replicated, now or later.
         None => Some(ErrorCode::REQUEST_TIMED_OUT),
     }
 }
 
-/// acks=0 gets no answer, so a failure can only be told by closing the connection: the client then asks for metadata
-/// again. It is logged, because the client never learns which records were lost.
+/// With acks=0 there is no response, so a failure closes the connection, which makes the client refresh its metadata.
+/// The failure is logged because the client never learns which records were lost.
 fn answer_none(context: &Context, response: &ProduceResponse) -> Later<ProduceResponse> {
     let topics = response.responses.iter();
     let all = topics.flat_map(|topic| topic.partition_responses.iter().map(move |answer| (&topic.name, answer)));
@@ -483,7 +483,7 @@ mod tests {
         rig.partition.append_marker(end, 0).await.unwrap().await.unwrap().unwrap();
         let later = FIRST_ADDING_VERSION;
         assert_eq!(write(&rig, 1, early, later).await, ErrorCode::CONCURRENT_TRANSACTIONS);
-        // Older clients have added the partition before: the marker was this transaction's.
+        // Older clients add the partition beforehand, so the marker belongs to this transaction.
         assert_eq!(write(&rig, 1, early, later - 1).await, ErrorCode::INVALID_TXN_STATE);
         let again = begin(&rig, 1).await;
         assert_eq!(write(&rig, 1, again, later).await, ErrorCode::NONE);

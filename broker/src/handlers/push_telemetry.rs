@@ -1,4 +1,4 @@
-//! PushTelemetry: a client tells what it measured, as it was asked to (KIP-714).
+//! PushTelemetry: receives a client's subscribed metrics (KIP-714).
 
 use protocol::ErrorCode;
 use protocol::messages::push_telemetry::*;
@@ -7,10 +7,10 @@ use tracing::{debug, warn};
 
 use crate::context::Context;
 
-/// Pushes that are decompressed and read at a time; more wait, and their connections with them.
+/// Limits concurrent decompression and decoding. Further pushes wait, which blocks their connections.
 static READING: Semaphore = Semaphore::const_new(2);
 
-/// Keeps what was pushed, for /metrics.
+/// Stores the pushed metrics for `/metrics`.
 pub(crate) async fn handle(context: Context, request: PushTelemetryRequest) -> PushTelemetryResponse {
     let error_code = push(&context, request).await.err().unwrap_or(ErrorCode::NONE);
     PushTelemetryResponse { error_code, ..Default::default() }
@@ -35,11 +35,11 @@ async fn push(context: &Context, request: PushTelemetryRequest) -> Result<(), Er
     let reading = READING.acquire().await.expect("it is never closed");
     let (broker, own_client_id) = (context.broker.clone(), context.client_id.clone());
     let kept = tokio::task::spawn_blocking(move || {
-        // Until it is read, whether or not its connection is there still.
+        // Hold the permit until decoding ends, even if the connection closes.
         let _reading = reading;
         broker.telemetry().keep(&push, &own_client_id, max_bytes, now_ms)
     });
-    // A panic in it was reported by the panic hook already.
+    // The panic hook has already reported any panic.
     kept.await.unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR)).inspect_err(|error| {
         warn!(
             client_id, %id, %error, max_bytes,

@@ -1,4 +1,4 @@
-//! Which brokers a client can reach, and what that makes of partitions.
+//! Determines which brokers a client can reach, and the resulting leaders and offline replicas.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use state::cluster::{Image, NO_LEADER, PartitionState};
 
 use crate::context::Context;
 
-/// The brokers that serve, and have a listener of the name by which the client came.
+/// The unfenced brokers that have the listener on which the client connected.
 pub(super) struct Reachable(BTreeSet<i32>);
 
 impl Reachable {
@@ -20,7 +20,7 @@ impl Reachable {
         self.0.contains(&broker_id)
     }
 
-    /// The leader that the client can go to, or what it is told instead.
+    /// Returns the leader if it is reachable, and otherwise `NO_LEADER` with an error code.
     pub(super) fn leader(&self, partition: &PartitionState) -> (i32, ErrorCode) {
         match partition.leader {
             NO_LEADER => (NO_LEADER, ErrorCode::LEADER_NOT_AVAILABLE),
@@ -29,12 +29,12 @@ impl Reachable {
         }
     }
 
-    /// Replicas that are away, or out of the client's reach.
+    /// The replicas that are fenced or unreachable for the client.
     pub(super) fn offline(&self, partition: &PartitionState) -> Vec<i32> {
         partition.replicas.iter().copied().filter(|id| !self.contains(*id)).collect()
     }
 
-    /// The broker that changes the cluster, if the client can reach it: every other one hands changes on to it.
+    /// Returns the controller if it is reachable, and otherwise this broker, since any broker forwards changes.
     pub(super) fn controller(&self, context: &Context, image: &Image) -> i32 {
         image.controller_id().filter(|id| self.contains(*id)).unwrap_or_else(|| context.broker.node_id())
     }

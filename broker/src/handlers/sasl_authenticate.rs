@@ -1,6 +1,6 @@
-//! SaslAuthenticate: what a mechanism has to say, until the client is known or has to go (KIP-152).
+//! SaslAuthenticate: carries the SASL exchange until it succeeds or fails (KIP-152).
 //!
-//! v1 how long the session lasts (KIP-368).
+//! v1 adds the session lifetime (KIP-368).
 
 use std::sync::Arc;
 
@@ -12,10 +12,10 @@ use tokio::time::sleep;
 use crate::context::{ConnectionInfo, Context, Later};
 use crate::login::Reply;
 
-/// From this version on a client is told how long its session lasts.
+/// The first version that returns the session lifetime.
 const FIRST_LIFETIME_VERSION: i16 = 1;
 
-/// Hands a message to the mechanism that was chosen.
+/// Passes a message to the negotiated mechanism.
 pub(crate) async fn handle(context: Context, request: SaslAuthenticateRequest) -> Later<SaslAuthenticateResponse> {
     let connection = &context.connection;
     let Some(session) = &connection.session else { return Later::Now(illegal()) };
@@ -46,8 +46,8 @@ fn refusal(error_code: ErrorCode, message: String) -> SaslAuthenticateResponse {
     SaslAuthenticateResponse { error_code, error_message: Some(message), ..Default::default() }
 }
 
-/// The same for a client from before KIP-152, whose frames have nothing but the message, and the answers nothing but
-/// theirs. It is not told why it has to go.
+/// Handles a raw SASL frame from a client that predates KIP-152. On failure the connection closes without an error
+/// message.
 pub(crate) async fn handle_bare(connection: Arc<ConnectionInfo>, message: Bytes) -> Later<Vec<Bytes>> {
     let Some(session) = &connection.session else { return Later::Close };
     let answer = match session.hear(message, false).await {

@@ -1,6 +1,6 @@
-//! SaslHandshake: a client names the mechanism by which it logs in, or logs in again (KIP-43, KIP-368).
+//! SaslHandshake: selects the mechanism for authentication or re-authentication (KIP-43, KIP-368).
 //!
-//! v1 the mechanism's messages come in SaslAuthenticate (KIP-152); before, they come in frames that have nothing else.
+//! After v1, SASL messages travel in SaslAuthenticate (KIP-152). After v0 they are raw frames.
 
 use protocol::ErrorCode;
 use protocol::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
@@ -10,7 +10,7 @@ use crate::cluster::PEER_CLIENT_ID;
 use crate::context::{Context, Later};
 use crate::login::Choice;
 
-/// Says which mechanisms there are. Without one of them the connection ends.
+/// Returns the enabled mechanisms. Closes the connection if the requested one is not among them.
 pub(crate) async fn handle(context: Context, request: SaslHandshakeRequest) -> Later<SaslHandshakeResponse> {
     let Some(session) = &context.connection.session else {
         let reason = "the client requested SASL, but this listener has no SASL: set security.protocol to PLAINTEXT \

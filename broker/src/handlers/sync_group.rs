@@ -1,6 +1,6 @@
-//! SyncGroup: the leader hands out assignments, and everybody gets theirs.
+//! SyncGroup: distributes the group leader's assignments to the members.
 //!
-//! v3 static members (KIP-345). v5 protocol type and name (KIP-559).
+//! v3 adds static members (KIP-345), and v5 the protocol type and name (KIP-559).
 
 use protocol::ErrorCode;
 use protocol::messages::SyncGroupRequest;
@@ -13,9 +13,9 @@ use crate::coordinator::expected;
 
 const FIRST_PROTOCOL_VERSION: i16 = 5;
 
-/// Syncs; a follower's answer leaves when the leader has synced.
+/// Responds to other members once the group leader has sent the assignments.
 pub(crate) async fn handle(context: Context, request: SyncGroupRequest) -> Later<SyncGroupResponse> {
-    // Version 5 made the protocol mandatory, so that a member of another protocol is found out.
+    // v5 requires the protocol fields, so that a member with a different protocol is detected.
     let missing = request.protocol_type.is_none() || request.protocol_name.is_none();
     if context.version >= FIRST_PROTOCOL_VERSION && missing {
         return Later::Now(failed(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));

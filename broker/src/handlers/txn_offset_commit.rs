@@ -1,7 +1,7 @@
-//! TxnOffsetCommit: how far a group has read, once the transaction commits.
+//! TxnOffsetCommit: stores offsets that take effect when the transaction commits.
 //!
-//! v2 leader epochs. v3 members (KIP-447). v4 TRANSACTION_ABORTABLE, v5 committing makes the group part of the
-//! transaction (KIP-890).
+//! v2 adds leader epochs, v3 member information (KIP-447), and v4 TRANSACTION_ABORTABLE. From v5, committing adds the
+//! group to the transaction (KIP-890).
 
 use std::sync::Arc;
 
@@ -21,10 +21,10 @@ const FIRST_ABORTABLE_VERSION: i16 = 4;
 const FIRST_ADDING_VERSION: i16 = 5;
 /// Below this version COORDINATOR_LOAD_IN_PROGRESS is not known.
 const FIRST_LOAD_IN_PROGRESS_VERSION: i16 = 2;
-/// What coordinators write has no sequence.
+/// Coordinator records have no sequence number.
 const NO_SEQUENCE: i32 = -1;
 
-/// Commits what names an existing partition; the answer leaves when that is durable.
+/// Commits the offsets of existing partitions and responds once they are durable.
 pub(crate) async fn handle(context: Context, request: TxnOffsetCommitRequest) -> Later<TxnOffsetCommitResponse> {
     let permitted = context
         .check(Operation::Write, Resource::transactional_id(&request.transactional_id))
@@ -96,7 +96,7 @@ async fn commit(
     expected!(receiver.await, GroupResponse::TxnOffsetCommit)
 }
 
-/// What the log or the transaction's coordinator said, as it is said of a group.
+/// Maps a log or transaction coordinator error to a group coordinator error.
 fn known(code: ErrorCode, version: i16) -> ErrorCode {
     let code = match code {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::NOT_ENOUGH_REPLICAS => ErrorCode::COORDINATOR_NOT_AVAILABLE,
@@ -111,7 +111,7 @@ fn known(code: ErrorCode, version: i16) -> ErrorCode {
     }
 }
 
-/// Splits what can be committed from what names no partition, or one that the client may not read.
+/// Separates committable partitions from unknown and unauthorized ones.
 fn resolve(context: &Context, topics: &[TxnOffsetCommitRequestTopic]) -> (Vec<CommitTopic>, Vec<CommitTopicResult>) {
     let image = context.broker.image();
     let (mut known, mut unknown) = (Vec::new(), Vec::new());
@@ -134,7 +134,7 @@ fn resolve(context: &Context, topics: &[TxnOffsetCommitRequestTopic]) -> (Vec<Co
     (known, unknown)
 }
 
-/// The same answer for all that is named of a topic.
+/// Returns `code` for every requested partition of a topic.
 fn refused(topic: &TxnOffsetCommitRequestTopic, code: ErrorCode) -> CommitTopicResult {
     let partitions = topic.partitions.iter().map(|partition| (partition.partition_index, code)).collect();
     CommitTopicResult { name: topic.name.clone(), topic_id: Uuid::ZERO, partitions }
@@ -155,7 +155,7 @@ fn commit_topic(
     CommitTopic { name: topic.name.clone(), topic_id, partitions: partitions.collect() }
 }
 
-/// One entry per topic, whatever part of it was unknown.
+/// Merges committed and rejected partitions into one entry per topic.
 fn response(committed: Vec<CommitTopicResult>, unknown: Vec<CommitTopicResult>) -> TxnOffsetCommitResponse {
     let mut topics: Vec<TxnOffsetCommitResponseTopic> = Vec::new();
     for topic in committed.into_iter().chain(unknown) {

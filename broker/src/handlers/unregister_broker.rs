@@ -1,4 +1,4 @@
-//! UnregisterBroker: the cluster forgets a broker that is not coming back (KIP-631).
+//! UnregisterBroker: permanently removes a broker's registration (KIP-631).
 
 use protocol::ErrorCode;
 use protocol::messages::UnregisterBrokerRequest;
@@ -9,7 +9,7 @@ use tracing::{info, warn};
 
 use crate::context::Context;
 
-/// Forgets one that is away. A living one is refused: Kafka lets go of it, and its clients then find nobody.
+/// Unregisters an offline broker. Unlike Kafka, rejects a live broker, whose clients would otherwise be stranded.
 pub(crate) async fn handle(context: Context, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
     let (broker_id, client_id) = (request.broker_id, &*context.client_id);
     match unregister(&context, broker_id).await {

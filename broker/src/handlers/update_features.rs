@@ -1,9 +1,9 @@
-//! UpdateFeatures: raises or lowers the levels of features of the whole cluster (KIP-584).
+//! UpdateFeatures: changes cluster-wide feature levels (KIP-584).
 //!
-//! v1 kinds of upgrade, and validation only. v2 one result for all features (KIP-1022).
+//! v1 adds upgrade types and `validate_only`. v2 has one result for all features (KIP-1022).
 //!
-//! A feature has the one level that this release works with (`features.rs`). Asking for it changes nothing; every other
-//! update is refused, in Kafka's words where Kafka would refuse it too.
+//! Each feature has a single fixed level (`features.rs`). Requesting it is a no-op. Any other update is rejected, with
+//! Kafka's message where Kafka would also reject it.
 
 use protocol::ErrorCode;
 use protocol::messages::UpdateFeaturesRequest;
@@ -15,10 +15,10 @@ use tracing::info;
 use crate::context::Context;
 use crate::features::feature;
 
-/// The kinds of upgrade: up, down if nothing is lost, down.
+/// The upgrade types: upgrade, safe downgrade and unsafe downgrade.
 const UPGRADE_TYPES: std::ops::RangeInclusive<i8> = 1..=3;
 
-/// Changes all features or none.
+/// Accepts all updates or none.
 pub(crate) async fn handle(context: Context, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
     if let Err(Refusal { error: error_code, message }) = context.check_cluster(Operation::Alter) {
         return UpdateFeaturesResponse { error_code, error_message: Some(message), ..Default::default() };
@@ -43,7 +43,7 @@ pub(crate) async fn handle(context: Context, request: UpdateFeaturesRequest) -> 
     }
 }
 
-/// Why an update is refused, or `None` when it asks for what is so.
+/// Returns the reason for rejecting an update, or `None` if it requests the current level.
 fn refusal(update: &FeatureUpdateKey, node_id: i32) -> Option<String> {
     let level = update.max_version_level;
     if !UPGRADE_TYPES.contains(&update.upgrade_type) {

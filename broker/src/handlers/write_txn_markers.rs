@@ -1,7 +1,8 @@
-//! WriteTxnMarkers: ends transactions in partitions. Coordinators send it, and operators who abort a transaction that
-//! hangs (`kafka-transactions abort`).
+//! WriteTxnMarkers: writes transaction markers. Sent by coordinators, and by operators to abort a hanging transaction
+//! (`kafka-transactions abort`).
 //!
-//! v1 flexible. v2 the version of the transaction (KIP-1228): with version 2 a marker has a newer epoch than the records.
+//! v1 is flexible. v2 adds the transaction version (KIP-1228); with transaction version 2, a marker has a newer epoch
+//! than the records.
 
 use protocol::ErrorCode;
 use protocol::messages::WriteTxnMarkersRequest;
@@ -12,15 +13,16 @@ use storage::TxnMarker;
 
 use crate::context::{Context, Later};
 
-/// Writes all of them, and answers when they are committed. Operators may do it as those who alter the cluster.
+/// Writes the markers and responds once they are committed. Requires `ClusterAction`, or `Alter` on the cluster for
+/// operators.
 pub(crate) async fn handle(context: Context, request: WriteTxnMarkersRequest) -> Later<WriteTxnMarkersResponse> {
     if !context.may_see(Operation::Alter, Resource::CLUSTER)
         && let Err(code) = context.check(Operation::ClusterAction, Resource::CLUSTER)
     {
         return Later::Now(refused(request, code));
     }
-    // Begun now: a coordinator sends those of all its transactions over one connection, and one that cannot end must not
-    // keep the others waiting for their turn.
+    // Start immediately: a coordinator sends all its markers over one connection, and a stalled transaction must not
+    // block the others.
     Later::begin(async move {
         let mut markers = Vec::with_capacity(request.markers.len());
         for marker in request.markers {
@@ -67,7 +69,7 @@ async fn write(context: &Context, wanted: WritableTxnMarker) -> WritableTxnMarke
     WritableTxnMarkerResult { producer_id: wanted.producer_id, topics }
 }
 
-/// A partition's leader is asked here, and not a coordinator.
+/// Maps coordinator errors to leader errors, because this request addresses a partition leader.
 fn known(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE => ErrorCode::NOT_LEADER_OR_FOLLOWER,

@@ -1,5 +1,5 @@
-//! The Fetch of a replica. What it has is noted when the request arrives, because others wait for that; what it gets is
-//! read when its turn to be answered has come.
+//! Follower fetches. The follower's position is recorded when the request arrives, because commits wait on it. Records
+//! are read only when the response is next to be sent.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -17,24 +17,24 @@ use crate::instruments::REPLICATED_OUT_BYTES;
 use crate::partition::{Found, PartitionKey, ReadLimits, TopicKey, Wanted};
 use crate::replication::{End, FollowerFetching, FollowerRequest, Throttled, Told};
 
-/// A replica's fetch that waits for its answer.
+/// A pending follower fetch.
 pub(super) struct FollowerRead {
     context: Context,
     fetching: FollowerFetching,
-    /// The broker that it is.
+    /// The follower's broker id.
     follower: i32,
     min_bytes: usize,
     max_bytes: usize,
-    /// Those to look at.
+    /// The partitions to read.
     partitions: HashSet<PartitionKey>,
-    /// Those that it cannot read from where it stands, with what it is told.
+    /// Error or divergence responses for the partitions that cannot be read.
     refused: Vec<(Uuid, PartitionData)>,
 }
 
-/// Learns from a request how far the follower is.
+/// Records the follower's positions and updates its session.
 ///
 /// # Errors
-/// The session's: the follower then begins another one.
+/// A fetch session error; the follower then starts a new session.
 pub(super) fn begin(context: Context, request: FetchRequest, run: BrokerRun) -> Result<FollowerRead, ErrorCode> {
     let image = context.broker.image();
     let id_of = |name: &str, id: Uuid| match context.version {
@@ -83,7 +83,7 @@ pub(super) fn begin(context: Context, request: FetchRequest, run: BrokerRun) -> 
             }
         }
     }
-    // Nobody but a broker comes again, and so nobody else has a session.
+    // Only registered brokers fetch repeatedly, so only they get a session.
     let epoch = if context.version < FIRST_SESSION_VERSION || image.broker(run.broker_id).is_none() {
         -1
     } else {
@@ -93,7 +93,7 @@ pub(super) fn begin(context: Context, request: FetchRequest, run: BrokerRun) -> 
     let request_of_session =
         FollowerRequest { broker_id: run.broker_id, session_id: request.session_id, epoch, wanted, forgotten };
     let fetching = context.broker.followers().begin(request_of_session)?;
-    // Before anything is read, so that nothing is missed that comes meanwhile.
+    // Subscribe before reading, so that no append is missed.
     let feed = Arc::downgrade(fetching.session.feed());
     here.iter().for_each(|partition| partition.tell_of_news(&feed));
     let positive = |bytes: i32| usize::try_from(bytes).unwrap_or(0);
@@ -101,7 +101,7 @@ pub(super) fn begin(context: Context, request: FetchRequest, run: BrokerRun) -> 
     Ok(FollowerRead { context, fetching, follower: run.broker_id, min_bytes, max_bytes, partitions, refused })
 }
 
-/// Whether a follower is to come again later, because the copies that are throttled have taken all that they may.
+/// Whether the follower must retry later because throttled replication has used up its quota.
 fn has_to_wait(context: &Context, partition: PartitionKey, follower: i32) -> bool {
     let throttled = Throttled::find(context.broker.cluster(), End::Leader, partition, follower);
     throttled.is_some_and(|throttled| throttled.wait().is_some())
@@ -135,7 +135,7 @@ fn refusal(context: &Context, partition_index: i32, verdict: FetchVerdict) -> Pa
 }
 
 impl FollowerRead {
-    /// Answers when there is something new, or at the deadline.
+    /// Responds when there is new data, or at the deadline.
     pub(super) async fn run(mut self, deadline: Instant) -> FetchResponse {
         loop {
             self.fetching.session.feed().take(&mut self.partitions);
@@ -154,7 +154,7 @@ impl FollowerRead {
                 return self.response(&wanted, found);
             }
             drop(found);
-            // Out of patience: it is answered with what is there, in one more round.
+            // On timeout, read once more and respond with whatever is available.
             let _ = timeout_at(deadline, self.fetching.session.feed().woken()).await;
         }
     }

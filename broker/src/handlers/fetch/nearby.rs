@@ -1,15 +1,15 @@
-//! Where a consumer is to read that says in which rack it is: at a replica in that rack, if the leader is elsewhere
-//! (KIP-392).
+//! Fetch from follower (KIP-392): redirects a consumer to a replica in its own rack if the leader is in another.
 
 use std::collections::BTreeSet;
 
 use crate::context::Context;
 use crate::partition::{Found, Slice, TopicKey, Wanted};
 
-/// It is served here.
+/// No preferred read replica; this broker serves the partition.
 pub(super) const NOWHERE_ELSE: i32 = -1;
 
-/// The broker for each partition, or [`NOWHERE_ELSE`]; nothing at all where that is so of every one.
+/// Returns each partition's preferred read replica or [`NOWHERE_ELSE`]. Returns an empty list if no partition is
+/// redirected.
 pub(super) fn replicas(context: &Context, wanted: &[Wanted], rack: &str) -> Vec<i32> {
     let config = context.broker.config();
     if rack.is_empty() || !config.selects_by_rack || config.rack.as_deref() == Some(rack) {
@@ -29,20 +29,20 @@ pub(super) fn replicas(context: &Context, wanted: &[Wanted], rack: &str) -> Vec<
         };
         let holders = partition.map(|partition| partition.holders(wanted.fetch_offset)).unwrap_or_default();
         let holders = holders.into_iter().filter(|(id, _)| in_rack.contains(id));
-        // Who has the most is the least behind.
+        // Pick the most caught-up replica.
         holders.max_by_key(|(id, end)| (*end, *id)).map_or(NOWHERE_ELSE, |(id, _)| id)
     };
     let replicas: Vec<i32> = wanted.iter().map(nearest).collect();
     if replicas.iter().all(|id| *id == NOWHERE_ELSE) { Vec::new() } else { replicas }
 }
 
-/// What an answer says of the partition in this place. Whoever reads with a wrong idea of the log is told that first.
+/// The preferred read replica of the partition at `place`. An error or a diverging epoch takes precedence.
 pub(super) fn replica(elsewhere: &[i32], place: usize, found: &Found) -> i32 {
     let is_told_else = found.error_code.is_error() || found.slice.diverging.is_some();
     elsewhere.get(place).copied().filter(|_| !is_told_else).unwrap_or(NOWHERE_ELSE)
 }
 
-/// Takes the records out of what is to be read elsewhere.
+/// Removes the records of redirected partitions.
 pub(super) fn leave_out(elsewhere: &[i32], found: &mut [Found]) {
     for (place, found) in found.iter_mut().enumerate().take(elsewhere.len()) {
         if replica(elsewhere, place, found) != NOWHERE_ELSE {

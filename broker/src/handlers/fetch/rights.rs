@@ -1,4 +1,4 @@
-//! What a reader may read, and who may call itself a replica.
+//! Authorization of consumer and follower fetches.
 
 use protocol::ErrorCode;
 use protocol::messages::FetchRequest;
@@ -9,10 +9,10 @@ use state::acl::{Operation, Resource};
 use crate::context::Context;
 use crate::partition::TopicKey;
 
-/// Whether the client may read a topic.
+/// Requires `Read` on the topic.
 ///
 /// # Errors
-/// `TOPIC_AUTHORIZATION_FAILED`, whether there is such a topic or not.
+/// `TOPIC_AUTHORIZATION_FAILED`, whether or not the topic exists.
 pub(super) fn check(context: &Context, topic: &TopicKey) -> Result<(), ErrorCode> {
     match topic {
         TopicKey::Name(name) => context.check(Operation::Read, Resource::topic(name)),
@@ -20,7 +20,7 @@ pub(super) fn check(context: &Context, topic: &TopicKey) -> Result<(), ErrorCode
     }
 }
 
-/// The answer to whoever says that it is a replica, and may not do what brokers do.
+/// The response to a client that claims to be a replica without `ClusterAction`.
 pub(super) fn forbidden(request: FetchRequest) -> FetchResponse {
     let partition = |asked: FetchPartition| PartitionData {
         partition_index: asked.partition,

@@ -1,4 +1,4 @@
-//! Tells producers that ask in the wrong place who leads now, so that they need not look for it (KIP-951).
+//! Adds the current leader to NOT_LEADER_OR_FOLLOWER errors, which saves producers a metadata request (KIP-951).
 
 use protocol::ErrorCode;
 use protocol::messages::ProduceResponse;
@@ -6,7 +6,7 @@ use protocol::messages::produce::*;
 
 use crate::context::Context;
 
-/// From this version on a client reads it.
+/// The first version with the current leader field.
 const FIRST_LEADER_VERSION: i16 = 10;
 
 /// Names the leader of each partition that this broker does not lead.

@@ -13,7 +13,7 @@ use crate::partition::Partition;
 /// When memory is short, producers expire after this long instead of `producer.id.expiration.ms`. It is above the default
 /// `delivery.timeout.ms` of the Java client (2 minutes) and of librdkafka (5), so they no longer retry anything.
 const EARLY_EXPIRATION_MS: u64 = 6 * 60 * 1000;
-/// How often all partitions are searched for such producers.
+/// The minimum interval between sweeps of all partitions for such producers.
 const SWEEP_INTERVAL_MS: u64 = 10_000;
 
 static NEXT_SWEEP_MS: AtomicU64 = AtomicU64::new(0);

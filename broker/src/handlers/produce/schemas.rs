@@ -21,7 +21,7 @@ pub(super) async fn check_schemas(context: &Context, response: &mut ProduceRespo
             let topic = job.partition.topic();
             let wanted = context.broker.partitions().topic_config(topic).schema_validation;
             if is_lost {
-                // Nobody waits for the registry more than once.
+                // Wait for an unavailable registry at most once per request.
                 fail(at(response, job.place), AppendFailure::code(ErrorCode::NOT_LEADER_OR_FOLLOWER), -1);
                 continue;
             }
