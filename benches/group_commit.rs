@@ -1,7 +1,7 @@
-//! What durability costs: `cargo bench --bench group_commit`.
+//! Measures the throughput cost of durability: `cargo bench --bench group_commit`.
 //!
-//! Sixteen producers send as fast as they are answered, some requests of each on the way, as real producers do; rounds
-//! of acks=1 (the page cache has it) and acks=all (the disk has it) alternate on one broker. `-- WORDS` picks shapes.
+//! Sixteen producers send at full speed, each with several requests in flight. Rounds of acks=1 (page cache) and
+//! acks=all (flushed to disk) alternate on one broker. `-- WORDS` selects workloads by name.
 
 #[allow(dead_code, reason = "tests use the rest of it")]
 #[path = "../tests/system/broker_process.rs"]
@@ -20,7 +20,7 @@ use protocol::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use protocol::records::{BatchBuilder, Codec};
 
 const PRODUCERS: usize = 16;
-/// Requests of one producer that are on the way at once: `max.in.flight.requests.per.connection` of most clients.
+/// In-flight requests per producer: the `max.in.flight.requests.per.connection` of most clients.
 const IN_FLIGHT: usize = 5;
 const ROUNDS: usize = 7;
 const ROUND: Duration = Duration::from_secs(3);
@@ -52,7 +52,7 @@ fn main() {
 async fn measure(shape: &Shape) {
     let broker = BrokerProcess::start(&["log.segment.bytes=67108864"]);
     let batch = batch(shape.batch_bytes);
-    // The first touch of memory and disk costs more than every later one.
+    // Warm-up round: the first access to memory and disk is slower than later ones.
     round(&broker, shape, &batch, Acks::Leader).await;
     let (mut cached, mut durable, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
     for turn in 0..ROUNDS {
@@ -85,7 +85,7 @@ fn batch(bytes: usize) -> Bytes {
     builder.build().freeze()
 }
 
-/// Bytes a second that were acknowledged, in a topic of the round's own.
+/// Runs one round on a new topic and returns the acknowledged throughput in MB/s.
 async fn round(broker: &BrokerProcess, shape: &Shape, batch: &Bytes, acks: Acks) -> f64 {
     const TOPIC: &str = "measured";
     let admin = Cluster::connect(&broker.address, "bench").await.expect("it listens");

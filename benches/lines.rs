@@ -1,8 +1,8 @@
-//! What is printed: a line for each measurement, and which of them somebody wants.
+//! Benchmark selection from the command line, and one-line result output.
 
 use std::time::Duration;
 
-/// Words of the command line that pick measurements.
+/// Command-line filters that select benchmarks by name.
 pub(crate) struct Words(Vec<String>);
 
 impl Words {
@@ -10,13 +10,13 @@ impl Words {
         Words(std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect())
     }
 
-    /// Whether a measurement is wanted: without words all are.
+    /// Whether the benchmark is selected. An empty filter selects all benchmarks.
     pub(crate) fn pick(&self, name: &str) -> bool {
         self.0.is_empty() || self.0.iter().any(|word| name.contains(word.as_str()))
     }
 }
 
-/// Prints the median of some values, how far they are apart, and the bar that they are held to.
+/// Prints the median and spread of `values`, and the target `bar`.
 pub(crate) fn report(name: &str, mut values: Vec<f64>, unit: &str, bar: &str) {
     values.sort_by(f64::total_cmp);
     let at = |part: f64| values[((values.len() - 1) as f64 * part) as usize];

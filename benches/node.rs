@@ -1,6 +1,6 @@
-//! What one node costs and how fast it answers: `cargo bench --bench node`.
+//! Measures the resource usage and latency of a single node: `cargo bench --bench node`.
 //!
-//! Each line is a measurement of the release binary, with the bar it is held to. `-- WORDS` picks those whose name has one.
+//! Each output line is a measurement of the release binary and its target. `-- WORDS` selects benchmarks by name.
 
 #[allow(dead_code, reason = "tests use the rest of it")]
 #[path = "../tests/system/broker_process.rs"]
@@ -68,7 +68,7 @@ async fn create(cluster: &Cluster, name: &str, partitions: i32) {
     assert!(answer.topics.iter().all(|topic| !topic.error_code.is_error()), "{answer:?}");
 }
 
-/// Process start to the first record acknowledged with acks=all, which creates its topic.
+/// Measures the time from process start to the first acks=all acknowledgement, including topic auto-creation.
 async fn start() {
     let mut first_produce = Vec::new();
     let mut restart = Vec::new();
@@ -114,7 +114,7 @@ async fn partitions() {
     report("start with 1,000 partitions", vec![ms(broker.ready_after)], "ms", "1000");
 }
 
-/// Everything that /metrics tells of 1,000 partitions, to the last byte.
+/// Measures a complete `/metrics` scrape with 1,000 partitions.
 async fn scrape() {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
@@ -173,7 +173,7 @@ async fn topics() {
     report("topic creation, 3 partitions", times, "ms", "20");
 }
 
-/// From the moment the third member starts to join until all three have their assignment.
+/// Measures the time for three members to join a group and receive their assignments.
 async fn groups() {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
@@ -200,7 +200,7 @@ async fn groups() {
                 })
             })
             .collect();
-        // Three partitions among three: a member with one in a generation of three is in the last generation.
+        // With three partitions and three members, the final generation assigns one partition to each member.
         let mut ready = 0;
         let mut last = -1;
         while let Some((generation, partitions)) = stable.recv().await {
@@ -221,7 +221,7 @@ async fn groups() {
     report("3 members from the first join to stable", times, "ms", "100");
 }
 
-/// 50 MB/s in batches of 64 KiB for ten seconds, acks=1, and the largest RSS on the way.
+/// Measures peak RSS while producing 50 MB/s in 64 KiB batches with acks=1 for ten seconds.
 async fn load() {
     const SECONDS: u64 = 10;
     const BATCH: usize = 64;

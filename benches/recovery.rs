@@ -1,7 +1,7 @@
-//! How long a broker that was killed takes until it acknowledges again: `cargo bench --bench recovery`.
+//! Measures the time from restart after a kill to the first acknowledged produce: `cargo bench --bench recovery`.
 //!
-//! Each line is a measurement of the binary over data that was written through it, with the bar it is held to.
-//! `-- WORDS` picks those whose name has one.
+//! The data is written through the broker beforehand. Each output line is a measurement and its target. `-- WORDS`
+//! selects benchmarks by name.
 
 #[allow(dead_code, reason = "tests use the rest of it")]
 #[path = "../tests/system/broker_process.rs"]
@@ -22,7 +22,7 @@ use protocol::records::Codec;
 
 const MIB: f64 = (1 << 20) as f64;
 const TOPIC: &str = "measured";
-/// Kills over the same data. The first finds it as the load has left it.
+/// Number of kills over the same data. Only the first recovery sees the data as the load left it.
 const ROUNDS: usize = 5;
 const BATCH_RECORDS: usize = 900;
 const RECORD_BYTES: usize = 1000;
@@ -40,7 +40,7 @@ fn main() {
     });
 }
 
-/// Fills partitions with so many batches of so many records each, kills the broker, and starts it again.
+/// Writes `batches` batches of `records` records to each partition, then kills and restarts the broker.
 async fn measure(name: &str, partitions: i32, batches: usize, records: usize, bar: &str) {
     let mut broker = BrokerProcess::start(&[]);
     fill(&broker.address, partitions, batches, records).await;
@@ -86,7 +86,7 @@ fn report(name: &str, mut values: Vec<f64>, unit: &str, bar: &str) {
     println!("{name:<74} {median:>8.1} {unit:<4} (first {first:.1}, min {least:.1}, max {most:.1}; bar {bar})");
 }
 
-/// Writes back what the page cache has of the files below a directory, and drops it: they are read from the disk then.
+/// Flushes the files under `directory` and evicts them from the page cache, so that reads go to disk.
 fn drop_from_cache(directory: &Path) {
     for entry in fs::read_dir(directory).expect("it is there").map(|entry| entry.expect("a name")) {
         if entry.file_type().expect("a type").is_dir() {
@@ -99,7 +99,7 @@ fn drop_from_cache(directory: &Path) {
     }
 }
 
-/// A line of the process's status, which is in kB, in MiB.
+/// Reads a field of `/proc/PID/status` and converts it from kB to MiB.
 fn status_mib(broker: &BrokerProcess, key: &str) -> f64 {
     let status = fs::read_to_string(format!("/proc/{}/status", broker.id())).expect("it runs");
     let value = status.lines().find_map(|line| line.strip_prefix(key)).expect("Linux says so");

@@ -1,7 +1,7 @@
-//! What the Schema Registry costs and how fast it answers: `cargo bench --bench schemas`.
+//! Measures the resource usage and latency of the Schema Registry: `cargo bench --bench schemas`.
 //!
-//! Each line is a measurement of the release binary, with the bar it is held to. `-- WORDS` picks those whose name has one.
-//! With `KARAPACE=127.0.0.1:8081` in the environment, the registry there is asked the same, for comparison.
+//! Each output line is a measurement of the release binary and its target. `-- WORDS` selects benchmarks by name. Set
+//! `KARAPACE=127.0.0.1:8081` to send the same requests to that registry for comparison.
 
 #[allow(dead_code, reason = "tests use the rest of it")]
 #[path = "../tests/system/broker_process.rs"]
@@ -17,7 +17,7 @@ use broker_process::{BrokerProcess, DEADLINE, OTTLA};
 use lines::{Words, ms, report};
 
 const MB: f64 = 1e6;
-/// Clients that ask at the same time, each over a connection that it keeps.
+/// Number of concurrent clients, each with a persistent connection.
 const CONNECTIONS: usize = 16;
 const LENGTH: Duration = Duration::from_secs(3);
 const REGISTRATIONS: usize = 2000;
@@ -46,7 +46,7 @@ fn registry(broker: &BrokerProcess) -> String {
     line.split_once("address=").expect("it was looked for").1.trim().to_owned()
 }
 
-/// A connection that is kept.
+/// A persistent HTTP connection.
 struct Connection(BufReader<TcpStream>);
 
 impl Connection {
@@ -57,7 +57,7 @@ impl Connection {
         Connection(BufReader::new(stream))
     }
 
-    /// Answers the body of what has to be a success.
+    /// Sends a request and returns the response body. Panics unless the status is 200.
     fn ask(&mut self, request: &[u8]) -> String {
         self.0.get_mut().write_all(request).expect("it listens");
         let (mut status, mut length) = (String::new(), 0);
@@ -78,7 +78,7 @@ impl Connection {
     }
 }
 
-/// A record with a few fields, of which no two numbers have the same.
+/// Returns a small Avro record schema that is unique to `number`.
 fn schema(number: usize) -> String {
     let fields = ["id", "customer", "amount"].map(|name| format!(r#"{{"name":"{name}_{number}","type":"string"}}"#));
     format!(r#"{{"type":"record","name":"Order","namespace":"com.acme","fields":[{}]}}"#, fields.join(","))
@@ -88,7 +88,7 @@ fn escaped(text: &str) -> String {
     text.replace('"', "\\\"")
 }
 
-/// Registers new schemas one after the other; answers the last one's id.
+/// Registers `count` new schemas sequentially and returns the last ID.
 fn register(name: &str, address: &str, count: usize) -> String {
     let mut connection = Connection::open(address);
     let (mut times, mut id) = (Vec::new(), String::new());
@@ -103,7 +103,7 @@ fn register(name: &str, address: &str, count: usize) -> String {
         let digits = answer.split_once("\"id\":").expect("an id").1.trim_start();
         id = digits.chars().take_while(char::is_ascii_digit).collect();
     }
-    // The first one creates the topic.
+    // Exclude the first registration, which creates the topic.
     times.remove(0);
     report(&format!("{name}: a new schema, durable"), times, "ms", "p99 5");
     id
@@ -131,7 +131,7 @@ fn requests(name: &str, address: &str, registrations: usize) {
     report(&format!("{name}: schemas by their id"), vec![per_second], "/s", "50 times Karapace's");
 }
 
-/// The first answer after a start, which needs all that the topic has.
+/// Measures the first response after a restart, which requires loading the whole schemas topic.
 fn load() {
     let mut broker = BrokerProcess::start(&[]);
     Connection::open(&registry(&broker)).ask(&first_subject());
@@ -148,14 +148,14 @@ fn load() {
     report("RSS of 100,000 schemas", vec![grown], "MB", "150");
 }
 
-/// Creates the topic.
+/// Returns a registration request, used to create the schemas topic.
 fn first_subject() -> Vec<u8> {
     let body = r#"{"schema":"\"string\""}"#;
     let head = "POST /subjects/first/versions HTTP/1.1\r\nHost: bench\r\nContent-Type: application/json";
     format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).into_bytes()
 }
 
-/// As a topic that comes from another registry.
+/// Produces directly to `_schemas`, as when the topic is migrated from another registry.
 fn fill(broker: &BrokerProcess) {
     let mut tool = Command::new(OTTLA);
     tool.args(["kafka-console-producer", "--topic", "_schemas", "--bootstrap-server", &broker.address]);
@@ -174,7 +174,7 @@ fn fill(broker: &BrokerProcess) {
     assert!(tool.wait().expect("it is our child").success());
 }
 
-/// What the registry adds to a broker that nobody asks for schemas.
+/// Measures the RSS that an unused registry adds to a broker.
 fn idle() {
     let resident = |settings: &[&str]| BrokerProcess::start(settings).resident_bytes() as f64 / MB;
     let grown = (0..ROUNDS).map(|_| resident(&[]) - resident(&["ottla.registry.listener=none"])).collect();

@@ -1,7 +1,7 @@
-//! Whether memory stays flat under steady work: `cargo bench --bench soak`, for ten minutes (`-- SECONDS`).
+//! Checks that memory stays flat under steady load: `cargo bench --bench soak`. Runs for ten minutes, or `-- SECONDS`.
 //!
-//! Idempotent producers write to a compacted topic, with more updates than keys so that the cleaner never rests, and to
-//! one that deletes old segments; a group reads both. After a minute of warm-up, resident memory is sampled.
+//! Idempotent producers write to a compacted topic (with more updates than keys, so the cleaner stays busy) and to a
+//! topic with retention. A consumer group reads both. RSS is sampled after a one-minute warm-up.
 
 #[allow(dead_code, reason = "tests use the rest of it")]
 #[path = "../tests/system/broker_process.rs"]
@@ -20,7 +20,7 @@ const PARTITIONS: i32 = 4;
 const KEYS: u64 = 50_000;
 const VALUE_BYTES: usize = 500;
 const BATCH_RECORDS: usize = 100;
-/// Bytes a second in all, so that ten minutes fit on any disk.
+/// Total bytes per second, low enough that a ten-minute run fits on any disk.
 const RATE: f64 = 20e6;
 const WARM_UP: Duration = Duration::from_secs(60);
 const SAMPLE: Duration = Duration::from_secs(5);
@@ -81,7 +81,7 @@ async fn soak(length: Duration) {
     report("anonymous RSS", samples.iter().map(|sample| sample.1).collect());
 }
 
-/// The first and the last third, because a leak shows between them, and the spread.
+/// Prints the range and the medians of the first and last thirds. A leak shows as a difference between the medians.
 fn report(name: &str, values: Vec<f64>) {
     let Some(third) = Some(values.len() / 3).filter(|third| *third > 0) else { return };
     let median = |part: &[f64]| {
@@ -150,7 +150,7 @@ fn anonymous_bytes(process: u32) -> u64 {
 }
 
 fn size_of(dir: &std::path::Path) -> u64 {
-    // What is deleted while we look has no size.
+    // Files deleted during the scan count as zero bytes.
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     entries.map(|e| if e.path().is_dir() { size_of(&e.path()) } else { e.metadata().map_or(0, |m| m.len()) }).sum()
 }

@@ -1,4 +1,4 @@
-//! What has to be reached, and whether it was.
+//! Performance targets and their evaluation.
 
 use crate::contender::Contender::{self, Kafka, Limit, Ottla, OttlaKafkaMode};
 use crate::measure::Measure::{self, *};
@@ -6,7 +6,7 @@ use crate::measure::Table;
 use crate::report::number;
 use crate::workloads as w;
 
-/// A workload's number, held to a limit: as a ratio to another contender's, or by itself.
+/// A bound on one metric of a workload, either absolute or as a ratio to another contender.
 struct Bar {
     workload: &'static str,
     measure: Measure,
@@ -22,7 +22,7 @@ enum Bound {
 }
 use Bound::{AtLeast, AtMost};
 
-/// A bar, and how it went.
+/// The result of checking one target.
 pub(crate) struct Verdict {
     pub(crate) workload: &'static str,
     pub(crate) measure: String,
@@ -103,8 +103,8 @@ const BARS: &[Bar] = &[
     ratio(w::THOUSAND_PARTITIONS, AnonymousMb, (Ottla, Kafka), AtMost(0.1)),
 ];
 
-/// What no change may fall below: two thirds of what the build of the tests reaches, for a few short rounds on a machine that
-/// may be busy.
+/// Regression thresholds: two thirds of what the test build reaches, to allow for a few short rounds on a busy
+/// machine.
 const GATE: &[Bar] = &[
     ratio(w::LARGE, MbPerSecond, (Ottla, Limit), AtLeast(0.35)),
     ratio(w::LARGE, CpuSecondsPerGb, (Ottla, Limit), AtMost(2.3)),
@@ -113,12 +113,12 @@ const GATE: &[Bar] = &[
     ratio(w::CATCH_UP, CpuSecondsPerGb, (Ottla, Limit), AtMost(1.85)),
 ];
 
-/// The gate's bars.
+/// Evaluates the regression thresholds.
 pub(crate) fn judge_gate(table: &Table) -> Vec<Verdict> {
     GATE.iter().filter_map(|bar| bar.judge(table)).collect()
 }
 
-/// Every bar whose workload ran for those that it is about.
+/// Evaluates every target for which the required measurements exist.
 pub(crate) fn judge(table: &Table) -> Vec<Verdict> {
     BARS.iter().filter_map(|bar| bar.judge(table)).collect()
 }

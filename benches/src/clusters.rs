@@ -1,4 +1,4 @@
-//! Three brokers as one cluster: what they cost, what they take, and how long clients wait when one of them is gone.
+//! Benchmarks of a three-broker cluster: resource usage, throughput and failover time.
 
 mod faults;
 
@@ -17,28 +17,28 @@ use crate::warm::{warm, warmed};
 
 pub(crate) use faults::Fault;
 
-/// What is looked at of brokers that have nothing to do: after their start is over, and for so long.
+/// Settling time after startup, before idle usage is measured for `IDLE`.
 const REST: Duration = Duration::from_secs(3);
 const IDLE: Duration = Duration::from_secs(5);
-/// A load warms brokers up in pieces of this length.
+/// Length of one warm-up interval.
 const PIECE: Duration = Duration::from_secs(3);
 
-/// What three brokers are measured at.
+/// A three-broker benchmark.
 #[derive(Clone)]
 pub(crate) enum Part {
-    /// Nobody asks them for anything.
+    /// No client traffic.
     Idle,
-    /// Records, after a warm-up by the same.
+    /// Runs a workload, after warming up with the same workload.
     Load(Box<Workload>),
-    /// Records are written while something happens to a broker.
+    /// Produces records while a fault is injected.
     Fault(Fault),
 }
 
 impl Part {
-    /// About how long it takes.
+    /// Estimated duration.
     pub(crate) fn estimate(&self) -> Duration {
         match self {
-            // Their start, too.
+            // Includes broker startup.
             Part::Idle => REST + IDLE + Duration::from_secs(10),
             Part::Load(workload) => match workload.length {
                 Length::Time(length) => workload.warmup + length,
@@ -50,10 +50,7 @@ impl Part {
     }
 }
 
-/// Puts them to it, after a warm-up of so long at most. Memory and CPU are those of all three together.
-///
-/// # Errors
-/// What the brokers did not do.
+/// Runs the benchmark after a warm-up of at most `warm_up_max`. Memory and CPU are summed over the three brokers.
 pub(crate) async fn measure(part: &Part, trio: &mut Trio, warm_up_max: Duration) -> Outcome<Numbers> {
     match part {
         Part::Idle => idle(&trio.pids()).await,

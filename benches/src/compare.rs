@@ -1,4 +1,4 @@
-//! Rounds: each contender in turn, in another order each time.
+//! Runs the comparison in rounds, rotating the order of the contenders each round.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,35 +17,35 @@ use crate::usage::now_seconds;
 use crate::workloads::{self, Kind, Row};
 use crate::{Outcome, bars, descriptors, flame};
 
-/// Written and deleted before the first round, twice: a page of a fresh virtual machine that is touched for the first time
-/// costs many times a recycled one, and the first contender would pay for all.
+/// Bytes written and deleted twice before the first round. On a fresh VM, the first access to a page is many times
+/// slower than later ones, which would penalize the first contender.
 const THROW_AWAY_BYTES_MAX: u64 = 1 << 30;
-/// So much of the memory, where that is less.
+/// Limits the throwaway file to this fraction (1/N) of memory.
 const THROW_AWAY_PART: u64 = 4;
-/// Where neither the user nor a file says how long a workload is measured.
+/// Default measurement time per workload.
 const SECONDS: f64 = 2.0;
-/// A contender is warmed up for a workload for so long at most, and mostly for less.
+/// Maximum warm-up time per contender and workload.
 const WARM_UP_MAX: Duration = Duration::from_secs(30);
 const WARM_UP_USUAL: Duration = Duration::from_secs(7);
 
-/// What to compare, and how.
+/// Options of a comparison run.
 pub(crate) struct Options {
     pub(crate) rounds: usize,
-    /// How long each workload is measured, if that was said.
+    /// Measurement time per workload, if specified.
     pub(crate) seconds: Option<f64>,
     pub(crate) contenders: Vec<Contender>,
-    /// Groups of workloads, and parts of names; the core when empty.
+    /// Workload groups or name substrings to run. Empty selects the core workloads.
     pub(crate) only: Vec<String>,
     pub(crate) all: bool,
-    /// Whether each round begins with contenders that have just been started.
+    /// Whether the contenders are restarted for each round.
     pub(crate) is_cold: bool,
     /// Workload files.
     pub(crate) files: Vec<PathBuf>,
     /// Whether stacks are sampled in the first round.
     pub(crate) flame: bool,
-    /// Ottla's program, if it is not that of this tree.
+    /// The Ottla binary to use instead of building this tree.
     pub(crate) broker: Option<PathBuf>,
-    /// Where the report goes.
+    /// Output directory for the report.
     pub(crate) out: PathBuf,
 }
 
@@ -74,10 +74,10 @@ impl Options {
     }
 }
 
-/// Runs all rounds, writes the report after each, and says which bars were not reached.
+/// Runs all rounds, rewriting the report after each, and prints the targets that were missed.
 ///
 /// # Errors
-/// What keeps the whole from running; and, at the end, what could not be measured.
+/// Setup errors abort the run. Failed measurements are returned as an error after the last round.
 pub(crate) async fn compare(options: &Options) -> Outcome<()> {
     let rows = options.rows()?;
     let rounds = options.rounds;
@@ -138,7 +138,7 @@ impl Report {
     }
 }
 
-/// Builds and brings what is needed; answers Ottla's binary.
+/// Builds or downloads the contenders and drivers. Returns the path of the Ottla binary.
 fn prepare(options: &Options, rows: &[Row]) -> Outcome<PathBuf> {
     let wanted = rows.iter().map(Row::descriptors).max().unwrap_or(0);
     if let Some(advice) = descriptors::raise(wanted) {
@@ -159,7 +159,7 @@ fn prepare(options: &Options, rows: &[Row]) -> Outcome<PathBuf> {
     Ok(ottla)
 }
 
-/// About how long all rounds take.
+/// Estimates the duration of all rounds.
 fn estimate(options: &Options, rows: &[Row]) -> Duration {
     let (mut once, mut round) = (Duration::ZERO, Duration::ZERO);
     let contenders: BTreeSet<Contender> = options.contenders.iter().copied().collect();
@@ -177,7 +177,7 @@ fn estimate(options: &Options, rows: &[Row]) -> Duration {
     once + round * options.rounds as u32
 }
 
-/// The machine, and what the first touch of its memory costs.
+/// Describes the machine and measures the cost of first access to its memory.
 fn describe(scratch: &Path) -> Outcome<Machine> {
     let mut machine = Machine::describe(scratch);
     let bytes = THROW_AWAY_BYTES_MAX.min(machine.memory_bytes / THROW_AWAY_PART);
@@ -186,7 +186,7 @@ fn describe(scratch: &Path) -> Outcome<Machine> {
     Ok(machine)
 }
 
-/// Writes and deletes so much; answers how fast that went, MB/s.
+/// Writes and deletes a file of `bytes` bytes. Returns the write rate in MB/s.
 fn touch_pages(directory: &Path, bytes: u64) -> Outcome<f64> {
     let path = directory.join("throw-away");
     let mut file = fs::File::create(&path)?;

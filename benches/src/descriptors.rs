@@ -1,16 +1,16 @@
-//! How many files a process may have open: thousands of connections and partitions want more than a shell gives.
+//! Raises the open-file limit. Thousands of connections and partitions exceed a shell's default.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Lets this process and those that it starts have as many as the system allows it, at least `wanted`. Answers a line of
-/// advice where that is not to be had.
+/// Raises the limit for this process and its children to the hard limit, or to `wanted` if that is higher. Returns
+/// advice for the user if the limit stays below `wanted`.
 pub(crate) fn raise(wanted: u64) -> Option<String> {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let enough = maximum.is_none_or(|maximum| maximum >= wanted);
     let target = if enough { maximum } else { Some(wanted) };
     let raised = setrlimit(Resource::Nofile, Rlimit { current: target, maximum: target });
     if raised.is_err() {
-        // More than the hard limit is for the superuser, and not everywhere.
+        // Raising the hard limit requires privileges and may be forbidden even for root.
         let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     }
     let current = getrlimit(Resource::Nofile).current.or(current);

@@ -1,5 +1,5 @@
-//! What the disk takes when nobody stands between: the same batches, to as many files, flushed as often as so many producers
-//! that wait for it allow.
+//! Raw disk baseline: writes the workload's batches directly to files, flushing as rarely as its in-flight requests
+//! allow.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -12,23 +12,23 @@ use protocol::records::BatchBuilder;
 
 use crate::measure::{Measure, Numbers};
 
-/// Whether what producers wait for is the disk, and nothing else holds them up.
+/// Whether the workload is disk-bound: unthrottled acks=all producers and no consumers.
 pub(crate) fn is_limit_of(workload: &Workload) -> bool {
     let is_flat_out = workload.produce.as_ref().is_some_and(|from| from.acks == Acks::All && from.rate.is_none());
     is_flat_out && workload.consume.is_none()
 }
 
-/// How producers come to the disk.
+/// The write pattern of the producers.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Writing {
     files: usize,
-    /// That are written to a file between two flushes.
+    /// Batches written to a file between two flushes.
     batches: usize,
     batch_bytes: usize,
 }
 
 impl Writing {
-    /// Every batch that may be in flight is on its way to the disk.
+    /// Assumes that all in-flight batches are written concurrently.
     fn of(workload: &Workload) -> Option<Writing> {
         let (produce, create) = (workload.produce.as_ref()?, workload.topics.create.as_ref()?);
         let in_flight = produce.connections * produce.in_flight;
@@ -37,7 +37,8 @@ impl Writing {
     }
 }
 
-/// Whole records do not fill whole pages. Writes that do are kept in larger ones, and a disk takes a sixth more of them.
+/// Returns the size of a real full batch, which is not page-aligned. Aligned writes use larger pages and are about a
+/// sixth faster.
 fn full_batch_bytes(produce: &Produce) -> usize {
     let value = vec![0; produce.values.bytes()];
     let mut batch = BatchBuilder::new(0);
@@ -47,10 +48,10 @@ fn full_batch_bytes(produce: &Produce) -> usize {
     batch.build().len()
 }
 
-/// Writes such batches to files in `directory` for as long as the workload lasts.
+/// Writes batches to files in `directory` for the duration of the workload.
 ///
 /// # Errors
-/// The disk's, and of a workload that is none of this.
+/// I/O errors, or `InvalidInput` unless this is a timed produce workload that creates its topic.
 pub(crate) async fn measure(directory: &Path, workload: &Workload) -> io::Result<Numbers> {
     let (Some(writing), Length::Time(length)) = (Writing::of(workload), workload.length) else {
         return Err(io::ErrorKind::InvalidInput.into());
@@ -66,7 +67,7 @@ pub(crate) async fn measure(directory: &Path, workload: &Workload) -> io::Result
     ]))
 }
 
-/// Answers how many bytes were on the disk within `length` after the warm-up.
+/// Returns the bytes flushed within `length` after the warm-up.
 fn write_all(directory: &Path, writing: Writing, warmup: Duration, length: Duration) -> io::Result<u64> {
     let from = Instant::now() + warmup;
     let until = from + length;

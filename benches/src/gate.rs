@@ -1,7 +1,7 @@
-//! Whether a change made the broker dear: half a minute of rounds on the broker and on the limit, in turn.
+//! Performance regression check: half a minute of rounds that alternate between the broker and the baseline server.
 //!
-//! Only ratios of neighbours in time decide, and their bars stand a third below what is reached, so that a slow or busy
-//! machine does not fail. What a request costs the allocator, `broker/tests/allocations.rs` counts.
+//! Only ratios within a round count, and the thresholds are a third below typical results, so that a slow or busy
+//! machine passes. Allocations per request are checked in `broker/tests/allocations.rs`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,15 +13,15 @@ use crate::round::{Condition, Player, Taken};
 use crate::workloads::{self, Kind, Row};
 use crate::{Outcome, bars, report, tree};
 
-/// An odd number, so that one round is the median.
+/// Odd, so that the median is the result of one round.
 const ROUNDS: usize = 5;
-/// Each workload's, on each contender.
+/// Measurement time per workload and contender.
 const SECONDS: f64 = 1.2;
 
-/// Runs the rounds, on `broker` or on one that is built first, and prints what they gave.
+/// Runs the rounds and prints the results. Builds the broker if `broker` is `None`.
 ///
 /// # Errors
-/// A bar was missed, or something could not be measured.
+/// A threshold was missed or a measurement failed.
 pub(crate) async fn gate(broker: Option<PathBuf>, out: &Path) -> Outcome<()> {
     let ottla = broker.map_or_else(tree::build_alike, Ok)?;
     fs::create_dir_all(out)?;
@@ -54,7 +54,7 @@ pub(crate) async fn gate(broker: Option<PathBuf>, out: &Path) -> Outcome<()> {
     }
 }
 
-/// Large batches, small requests, and reading. Nobody here has a JIT to warm up.
+/// Large batches, small requests and catch-up reads. There is no warm-up because neither contender has a JIT.
 fn rows() -> Vec<Row> {
     let mut rows = workloads::rows(SECONDS);
     rows.retain(|row| [workloads::LARGE, workloads::SMALL, workloads::CATCH_UP].contains(&row.name.as_str()));

@@ -1,8 +1,8 @@
-//! Ottla, Apache Kafka and the machine's own limit, side by side: `cargo run --release -p benches -- compare`.
+//! Compares Ottla, Apache Kafka and a minimal baseline server: `cargo run --release -p benches -- compare`.
 //!
-//! Start at `compare.rs` (all rounds), `round.rs` (one of them) and `workloads/` (what is measured); `contender/` starts who
-//! is measured, `limit/` is the limit, `bars.rs` says what has to be reached. The load comes from the `load` crate, which
-//! `ottla perf` uses too, and from other people's clients (`drivers/`).
+//! `compare.rs` runs all rounds, `round.rs` runs one round and `workloads/` defines the workloads. `contender/` starts
+//! the systems under test, `limit/` is the baseline server and `bars.rs` holds the targets. Load comes from the `load`
+//! crate, which `ottla perf` also uses, and from third-party clients (`drivers/`).
 
 mod bars;
 mod clusters;
@@ -35,11 +35,11 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use contender::Contender;
 
-/// As the broker has it: the limit would lose to its allocator, not to the machine.
+/// The broker's allocator, so that the baseline server is not limited by a slower one.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// What went wrong, as a line for a person.
+/// A result with a human-readable error.
 type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 #[derive(Parser)]

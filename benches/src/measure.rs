@@ -1,4 +1,4 @@
-//! What is measured of a workload, and the table of it.
+//! Benchmark metrics and the table of results.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::contender::Contender;
 use crate::statistics::Spread;
 
-/// One number of a run.
+/// A metric of one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Measure {
@@ -15,41 +15,41 @@ pub(crate) enum Measure {
     RecordsPerSecond,
     RequestsPerSecond,
     TransactionsPerSecond,
-    /// New connections for each second of a processor that the broker took.
+    /// New connections per second of broker CPU time.
     ConnectsPerCore,
     ConnectsPerSecond,
-    /// Of the new connections, those that went on with the TLS session of an earlier one.
+    /// Percentage of new connections that resumed a TLS session.
     ResumedPercent,
-    /// Of the broker's memory, for each that does nothing.
+    /// Broker memory per idle connection.
     KbPerConnection,
     P50Ms,
     P99Ms,
     P999Ms,
     MaxMs,
-    /// Of the broker, not of its clients.
+    /// Broker CPU time only, excluding clients.
     CpuSecondsPerGb,
     CpuSecondsPerMillionRequests,
-    /// Of one processor.
+    /// Percentage of one core.
     CpuPercent,
     AnonymousMb,
-    /// Anonymous memory afterwards, less what there was before.
+    /// Growth of anonymous RSS during the run.
     GrownMb,
     FileMb,
-    /// Of both kinds at the same time.
+    /// Peak of anonymous and file-backed RSS combined.
     ResidentMb,
     DiskMb,
-    /// Records that were due and did not go out before the end.
+    /// Records that were due but not sent before the run ended.
     Unsent,
-    /// Until the contender went no better.
+    /// Time until performance stopped improving.
     WarmUpSeconds,
-    /// Of whatever the workload does, from its beginning to its end.
+    /// Total duration of the workload.
     Seconds,
-    /// The longest time in which nothing was acknowledged, in the partition that had the longest.
+    /// The longest time without an acknowledgement in any one partition.
     GapMs,
 }
 
 impl Measure {
-    /// Its name in a table, with its unit.
+    /// The metric's name and unit, as shown in tables.
     pub(crate) fn title(self) -> &'static str {
         match self {
             Measure::MbPerSecond => "MB/s",
@@ -80,20 +80,20 @@ impl Measure {
     }
 }
 
-/// The numbers of one run.
+/// The metrics of one run.
 pub(crate) type Numbers = BTreeMap<Measure, f64>;
 
-/// Every number of every round, in the order in which the workloads ran.
+/// The results of all rounds, with workloads in execution order.
 #[derive(Default)]
 pub(crate) struct Table {
     workloads: Vec<String>,
-    /// By round, since one may have failed.
+    /// Values are keyed by round because a failed round has none.
     values: BTreeMap<(String, Measure, Contender), BTreeMap<usize, f64>>,
     failures: Vec<String>,
 }
 
 impl Table {
-    /// Takes what a contender reached in a round.
+    /// Records a contender's results for a round.
     pub(crate) fn add(&mut self, round: usize, workload: &str, contender: Contender, numbers: &Numbers) {
         if !self.workloads.iter().any(|known| known == workload) {
             self.workloads.push(workload.to_owned());
@@ -103,12 +103,12 @@ impl Table {
         }
     }
 
-    /// Takes that a contender did not get through a workload, or not through a round.
+    /// Records that a contender failed a workload or a round.
     pub(crate) fn fail(&mut self, round: usize, contender: Contender, what: &str) {
         self.failures.push(format!("round {}: {}: {what}", round + 1, contender.name()));
     }
 
-    /// What is missing, as lines for a person.
+    /// Descriptions of the failed measurements.
     pub(crate) fn failures(&self) -> &[String] {
         &self.failures
     }
@@ -117,7 +117,7 @@ impl Table {
         &self.workloads
     }
 
-    /// What was measured of a workload.
+    /// The metrics recorded for a workload.
     pub(crate) fn measures(&self, workload: &str) -> Vec<Measure> {
         let mut measures: Vec<_> =
             self.values.keys().filter(|(name, ..)| name == workload).map(|(_, measure, _)| *measure).collect();
@@ -125,26 +125,26 @@ impl Table {
         measures
     }
 
-    /// Who ran at all.
+    /// The contenders that have any results.
     pub(crate) fn contenders(&self) -> Vec<Contender> {
         let ran = |contender: &Contender| self.values.keys().any(|(_, _, other)| other == contender);
         Contender::ALL.into_iter().filter(ran).collect()
     }
 
-    /// One value for each round in which it was measured.
+    /// Returns one value for each round that measured the metric.
     pub(crate) fn rounds(&self, workload: &str, measure: Measure, contender: Contender) -> Vec<f64> {
         let rounds = self.values.get(&(workload.to_owned(), measure, contender));
         rounds.map(|rounds| rounds.values().copied().collect()).unwrap_or_default()
     }
 
-    /// `None` when it was not measured.
+    /// Returns the median and range, or `None` if the metric was not measured.
     pub(crate) fn spread(&self, workload: &str, measure: Measure, contender: Contender) -> Option<Spread> {
         let values = self.rounds(workload, measure, contender);
         (!values.is_empty()).then(|| Spread::of(&values))
     }
 
-    /// How many times as much the first has. Neighbours in time are compared, so that a machine that changes its mind
-    /// between rounds changes both. `None` when there is no round with both.
+    /// Returns the ratio `of / to`, computed per round so that changes in machine speed between rounds cancel out.
+    /// `None` if no round has both values.
     pub(crate) fn ratio(&self, workload: &str, measure: Measure, (of, to): (Contender, Contender)) -> Option<Spread> {
         let rounds = |contender| self.values.get(&(workload.to_owned(), measure, contender));
         let (of, to) = (rounds(of)?, rounds(to)?);
@@ -165,7 +165,7 @@ mod tests {
             table.add(round, "w", Contender::Ottla, &Numbers::from([(Measure::MbPerSecond, ours)]));
             table.add(round, "w", Contender::Kafka, &Numbers::from([(Measure::MbPerSecond, theirs)]));
         }
-        // A round in which one failed.
+        // A round in which one contender failed.
         table.add(3, "w", Contender::Ottla, &Numbers::from([(Measure::MbPerSecond, 1000.0)]));
         let pair = (Contender::Ottla, Contender::Kafka);
         assert_eq!(table.ratio("w", Measure::MbPerSecond, pair), Some(Spread { median: 3.0, min: 2.0, max: 4.0 }));

@@ -1,6 +1,7 @@
-//! How long a start takes after a kill, over ever more data.
+//! Measures restart time after a kill as the data size grows.
 //!
-//! The logs are written here and not by a broker: their records are zeros, which take no room on the disk and no time.
+//! The logs are written directly as sparse files with all-zero record values, so they take almost no disk space or
+//! time.
 
 use std::fs::{self, File};
 use std::io;
@@ -18,17 +19,15 @@ use crate::workloads::NAME;
 use crate::{Outcome, scenes};
 
 const PARTITIONS: i32 = 10;
-/// Of the one record in each batch.
+/// Value size of the single record in each batch.
 const VALUE_BYTES: usize = 10_000_000;
-/// A gigabyte.
+/// Makes each segment 1 GB.
 const SEGMENT_BATCHES: i64 = 100;
-/// All of a batch that is not zero stands in so many bytes at its beginning.
+/// All non-zero bytes of a batch are within this prefix.
 const HEAD_BYTES: usize = 128;
 
-/// From the start of a broker that was killed over so many gigabytes, until each partition has taken a record.
-///
-/// # Errors
-/// What the broker or the disk did not do.
+/// Measures the time from restarting a killed broker with `gigabytes` of logs until every partition has acknowledged a
+/// record.
 pub(crate) async fn measure(contender: Contender, gigabytes: u32, scratch: &Path, ottla: &Path) -> Outcome<Numbers> {
     let directory = tempfile::tempdir_in(scratch)?;
     let start = || contender.start(directory.path(), ottla, None);
@@ -43,7 +42,8 @@ pub(crate) async fn measure(contender: Contender, gigabytes: u32, scratch: &Path
     Ok(Numbers::from([(Measure::Seconds, (acknowledged - begun).as_secs_f64())]))
 }
 
-/// Gives each partition a record, which is to get this offset, and kills the broker. Answers when they were acknowledged.
+/// Produces one record to each partition, checks that it gets `offset`, and kills the broker. Returns the time of the
+/// last acknowledgement.
 async fn write_each(running: Running, offset: i64) -> Outcome<Instant> {
     let cluster = Cluster::connect(&running.bootstrap, "benches").await?;
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
@@ -57,7 +57,7 @@ async fn write_each(running: Running, offset: i64) -> Outcome<Instant> {
     Ok(Instant::now())
 }
 
-/// Puts so many batches in place of what each partition has, in Kafka's files, as if they had all been flushed.
+/// Replaces each partition's log with `batches` batches in Kafka's format, checkpointed as flushed.
 fn fill(data: &Path, batches: i64) -> io::Result<()> {
     let timestamp_ms = i64::try_from(now_seconds() * 1000).unwrap_or_default();
     let mut builder = BatchBuilder::new(0);
@@ -84,7 +84,7 @@ fn fill(data: &Path, batches: i64) -> io::Result<()> {
         points.push_str(&format!("{NAME} {partition} {batches}\n"));
     }
     fs::write(data.join("recovery-point-offset-checkpoint"), points)?;
-    // It has checksums of the files that were replaced.
+    // The inventory holds checksums of the replaced files.
     fs::write(data.join("ottla-partition-inventory"), "")?;
     rustix::fs::sync();
     Ok(())

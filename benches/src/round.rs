@@ -1,4 +1,4 @@
-//! One contender's turns: in each, all workloads one after the other.
+//! Runs one contender through all workloads of a round.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -13,35 +13,35 @@ use crate::stage::Stage;
 use crate::workloads::{Kind, Row};
 use crate::{Outcome, clusters, restart};
 
-/// How a contender comes to its turns.
+/// The state of a contender at the start of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Condition {
-    /// It has just been started, each time.
+    /// Restarted for every round.
     Cold,
-    /// It runs from its first turn on.
+    /// Kept running between rounds.
     Running,
-    /// The same; and before a workload counts for the first time it is done until it goes no better, for so long at most.
+    /// Kept running, and warmed up until steady (at most this long) before each workload's first measurement.
     Warm(Duration),
 }
 
-/// Who has its turns, on what.
+/// A contender with its workloads and its state between rounds.
 pub(crate) struct Player<'a> {
     pub(crate) contender: Contender,
     condition: Condition,
-    /// Where it makes directories of its own, which are gone afterwards.
+    /// Parent of the contender's temporary directories.
     scratch: &'a Path,
     /// Ottla's binary.
     ottla: &'a Path,
     rows: &'a [Row],
-    /// It, where it goes on running between its turns: in the clear, with TLS, and three of it.
+    /// Instances kept running between rounds: plaintext, TLS and the three-broker cluster.
     stage: Option<Stage>,
     tls_stage: Option<Stage>,
     trio: Option<(Trio, TempDir)>,
-    /// The workloads that it is warm for.
+    /// The workloads that have been warmed up.
     warm: BTreeSet<&'a str>,
 }
 
-/// What a turn brings.
+/// A result of running a workload.
 pub(crate) enum Taken {
     Numbers(Numbers),
     Flame(Flame),
@@ -49,7 +49,7 @@ pub(crate) enum Taken {
 }
 
 impl<'a> Player<'a> {
-    /// One that has not begun.
+    /// Does not start the contender.
     pub(crate) fn new(
         contender: Contender,
         condition: Condition,
@@ -69,7 +69,7 @@ impl<'a> Player<'a> {
         }
     }
 
-    /// Everything. `take` hears of each workload; with `flame` stacks are sampled.
+    /// Runs all applicable workloads and passes each result to `take`. `flame` enables stack sampling.
     pub(crate) async fn play(&mut self, flame: bool, take: &mut impl FnMut(&str, Taken)) {
         let (contender, rows) = (self.contender, self.rows);
         for row in rows.iter().filter(|row| row.is_for(contender)) {
@@ -85,13 +85,13 @@ impl<'a> Player<'a> {
         }
     }
 
-    /// On one that may have done others before, and may do more; or on one of its own, if the workload wants that.
+    /// Runs on the shared single broker, or on a new one if the workload requires that.
     async fn play_on_one(&mut self, row: &'a Row, flame: bool, take: &mut impl FnMut(&str, Taken)) -> Outcome<Numbers> {
         let has_tls = matches!(row.kind, Kind::Tls(_));
         let kept = if row.is_fresh { None } else { self.kept(has_tls).take() };
         let has_died = kept.as_ref().is_some_and(|stage| !stage.is_alive());
         if has_died {
-            // Whoever is new is warm for nothing.
+            // The replacement process has not been warmed up.
             self.warm.clear();
         }
         let stage = match kept.filter(|_| !has_died) {
@@ -134,7 +134,7 @@ impl<'a> Player<'a> {
     }
 }
 
-/// One workload, after a warm-up of so long at most. `take` hears of its flame graph.
+/// Runs one workload after a warm-up of at most `warm_up_max`. The flame graph, if any, is passed to `take`.
 async fn one(
     row: &Row,
     stage: &Stage,

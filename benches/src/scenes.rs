@@ -1,4 +1,4 @@
-//! What is no stream of records: many partitions, topics, members, idle connections.
+//! Non-streaming benchmarks: many partitions, topics, group members and idle connections.
 
 use std::time::{Duration, Instant};
 
@@ -13,10 +13,10 @@ use tokio::task::JoinSet;
 use crate::Outcome;
 use crate::measure::{Measure, Numbers};
 
-/// For the broker to do what it was asked.
+/// Timeout of admin requests.
 const TIMEOUT_MS: i32 = 60_000;
 const PARTITIONS: i32 = 1000;
-/// A record in each partition may take so long.
+/// Timeout for producing one record to every partition.
 const PATIENCE: Duration = Duration::from_secs(60);
 const STORM_TOPICS: usize = 200;
 const MEMBERS: usize = 50;
@@ -25,13 +25,10 @@ const WIDE_TOPICS: usize = 50;
 const WIDE_PARTITIONS: i32 = 100;
 const WIDE_REQUESTS: u32 = 50;
 pub(crate) const IDLE_CONNECTIONS: usize = 1000;
-/// For a rebalance to settle.
+/// Timeout for a rebalance to complete.
 const SETTLE_LIMIT: Duration = Duration::from_secs(60);
 
-/// Creates a topic.
-///
-/// # Errors
-/// What the broker did not do.
+/// Creates a topic with replication factor 1.
 pub(crate) async fn create(cluster: &Cluster, name: &str, partitions: i32) -> Outcome<()> {
     let topic = CreatableTopic {
         name: name.to_owned(),
@@ -42,20 +39,13 @@ pub(crate) async fn create(cluster: &Cluster, name: &str, partitions: i32) -> Ou
     create_as(cluster, topic).await
 }
 
-/// Creates a topic as it is described.
-///
-/// # Errors
-/// What the broker did not do.
+/// Creates a topic from a full specification.
 pub(crate) async fn create_as(cluster: &Cluster, topic: CreatableTopic) -> Outcome<()> {
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, ..Default::default() };
     let answer = cluster.any().await?.send(&request).await?;
     answer.topics.into_iter().try_for_each(|topic| check(&topic.name, topic.error_code))
 }
 
-/// Deletes topics.
-///
-/// # Errors
-/// What the broker did not do.
 pub(crate) async fn delete(cluster: &Cluster, names: &[String]) -> Outcome<()> {
     let state = |name: &String| DeleteTopicState { name: Some(name.clone()), ..Default::default() };
     let request = DeleteTopicsRequest {
@@ -79,10 +69,7 @@ pub(crate) fn record(bytes: usize) -> OutgoingRecord {
     OutgoingRecord { value: Some(vec![b'x'; bytes].into()), timestamp_ms, ..Default::default() }
 }
 
-/// One record, acknowledged by the leader.
-///
-/// # Errors
-/// What the broker did not do.
+/// Creates a topic and produces one record with acks=all.
 pub(crate) async fn first_record(bootstrap: &str) -> Outcome<()> {
     let cluster = Cluster::connect(bootstrap, "benches").await?;
     create(&cluster, "first", 1).await?;
@@ -90,17 +77,15 @@ pub(crate) async fn first_record(bootstrap: &str) -> Outcome<()> {
     Ok(())
 }
 
-/// A topic of a thousand partitions, and a record in each, all in one request; what the broker did not take is sent again.
-///
-/// # Errors
-/// What the broker did not do.
+/// Creates a topic with 1,000 partitions and produces one record to each in a single request, retrying on retriable
+/// errors.
 pub(crate) async fn thousand_partitions(cluster: &Cluster) -> Outcome<Numbers> {
     let begun = Instant::now();
     create(cluster, "thousand", PARTITIONS).await?;
     let one = [record(100)];
     let each: Vec<(i32, &[OutgoingRecord])> = (0..PARTITIONS).map(|partition| (partition, &one[..])).collect();
     let mut producer = Producer::new(cluster, Acks::Leader, Codec::None);
-    // A broker may take longer to make so many partitions than a producer is patient; what it takes is what is measured.
+    // Creating the partitions can outlast the producer's own timeout, and that time is part of the measurement.
     while let Err(error) = producer.send_all("thousand", &each).await {
         if !error.is_retriable() || begun.elapsed() > PATIENCE {
             return Err(error.into());
@@ -111,10 +96,7 @@ pub(crate) async fn thousand_partitions(cluster: &Cluster) -> Outcome<Numbers> {
     Ok(Numbers::from([(Measure::Seconds, seconds)]))
 }
 
-/// Topics of three partitions, created one after the other, then deleted.
-///
-/// # Errors
-/// What the broker did not do.
+/// Sequentially creates and then deletes topics with three partitions each.
 pub(crate) async fn topic_storm(cluster: &Cluster) -> Outcome<Numbers> {
     let names: Vec<String> = (0..STORM_TOPICS).map(|number| format!("storm-{number}")).collect();
     let begun = Instant::now();
@@ -127,10 +109,7 @@ pub(crate) async fn topic_storm(cluster: &Cluster) -> Outcome<Numbers> {
     Ok(Numbers::from([(Measure::Seconds, begun.elapsed().as_secs_f64())]))
 }
 
-/// Answers to "which topics are there" where there are 5,000 partitions.
-///
-/// # Errors
-/// What the broker did not do.
+/// Measures the rate of all-topics Metadata requests with 5,000 partitions.
 pub(crate) async fn wide_metadata(cluster: &Cluster) -> Outcome<Numbers> {
     let names: Vec<String> = (0..WIDE_TOPICS).map(|number| format!("wide-{number}")).collect();
     for name in &names {
@@ -147,10 +126,8 @@ pub(crate) async fn wide_metadata(cluster: &Cluster) -> Outcome<Numbers> {
     Ok(Numbers::from([(Measure::RequestsPerSecond, per_second)]))
 }
 
-/// Fifty members join a group, from the first join until each has its share of 500 partitions in one generation.
-///
-/// # Errors
-/// What the broker did not do; no agreement within a minute.
+/// Measures the time from the first join until 50 members share 500 partitions in the same generation. Times out after
+/// a minute.
 pub(crate) async fn rebalance(cluster: &Cluster) -> Outcome<Numbers> {
     const TOPIC: &str = "rebalanced";
     create(cluster, TOPIC, MEMBERS_PARTITIONS).await?;
@@ -159,7 +136,7 @@ pub(crate) async fn rebalance(cluster: &Cluster) -> Outcome<Numbers> {
     Ok(Numbers::from([(Measure::Seconds, seconds?)]))
 }
 
-/// How long it takes, seconds.
+/// Returns the seconds until the group is stable.
 async fn settle(cluster: &Cluster, topic: &str) -> Outcome<f64> {
     let (sender, mut states) = tokio::sync::mpsc::channel(MEMBERS);
     let begun = Instant::now();
@@ -198,10 +175,7 @@ async fn settle(cluster: &Cluster, topic: &str) -> Outcome<f64> {
     Err(format!("{MEMBERS} members did not settle within {SETTLE_LIMIT:?}").into())
 }
 
-/// A thousand connections that have asked for versions and metadata and now do nothing.
-///
-/// # Errors
-/// What the broker did not do.
+/// Opens 1,000 connections that send ApiVersions and Metadata and then stay idle.
 pub(crate) async fn idle_connections(bootstrap: &str) -> Outcome<Numbers> {
     let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
     let begun = Instant::now();
@@ -212,7 +186,7 @@ pub(crate) async fn idle_connections(bootstrap: &str) -> Outcome<Numbers> {
         connections.push(connection);
     }
     let seconds = begun.elapsed().as_secs_f64();
-    // Long enough for a look at the memory that they take.
+    // Give the memory sampler time to see the open connections.
     tokio::time::sleep(Duration::from_millis(200)).await;
     Ok(Numbers::from([(Measure::Seconds, seconds)]))
 }

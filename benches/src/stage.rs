@@ -1,4 +1,4 @@
-//! A contender that runs, and one workload on it.
+//! Runs a single workload against a running contender.
 
 use std::fs;
 use std::future::pending;
@@ -19,25 +19,22 @@ use crate::warm::{until_steady, warm, warmed};
 use crate::workloads::{Kind, Row};
 use crate::{Outcome, disk, drivers, scenes, tls, transactions};
 
-/// A load warms a contender up in pieces of this length.
+/// Length of one warm-up interval.
 const PIECE: Duration = Duration::from_secs(2);
 
-/// A contender that runs, and a client's view of it. It ends before its directory goes.
+/// A running contender and a client connected to it. The process is stopped before its directory is deleted.
 pub(crate) struct Stage {
     pub(crate) contender: Contender,
     running: Running,
     target: Target,
     cluster: Cluster,
-    /// From its start to the first acknowledged record, of a broker without TLS.
+    /// Time from process start to the first acknowledged record. Only set for plaintext brokers.
     first_record: Option<Duration>,
     directory: TempDir,
 }
 
 impl Stage {
-    /// Starts it on a directory of its own in `scratch`.
-    ///
-    /// # Errors
-    /// It does not start, or takes no record.
+    /// Starts the contender in a new directory under `scratch`.
     pub(crate) async fn start(contender: Contender, scratch: &Path, ottla: &Path) -> Outcome<Stage> {
         let directory = tempfile::tempdir_in(scratch)?;
         let running = contender.start(directory.path(), ottla, None)?;
@@ -50,10 +47,7 @@ impl Stage {
         Ok(Stage { first_record, ..stage })
     }
 
-    /// The same with TLS.
-    ///
-    /// # Errors
-    /// It does not start.
+    /// Like `start`, with TLS.
     pub(crate) async fn start_with_tls(contender: Contender, scratch: &Path, ottla: &Path) -> Outcome<Stage> {
         let directory = tempfile::tempdir_in(scratch)?;
         let keys = Keys::make(&directory.path().join("keys"), ottla)?;
@@ -84,10 +78,7 @@ impl Stage {
         self.directory.path()
     }
 
-    /// Has the contender do it, and before that until it goes no better, for `warm_up_max` at most.
-    ///
-    /// # Errors
-    /// What it did not do.
+    /// Measures a workload after warming up until steady, for at most `warm_up_max`.
     pub(crate) async fn measure(&self, row: &Row, warm_up_max: Duration) -> Outcome<Numbers> {
         match &row.kind {
             Kind::Load(workload) if disk::is_limit_of(workload) && !self.contender.is_broker() => {
@@ -96,7 +87,7 @@ impl Stage {
             Kind::Load(workload) => self.load(workload, warm_up_max).await,
             Kind::CatchUp { backlog, read, cold } => {
                 refuse_losses(&load::run(&self.target, backlog, &mut |_| (), pending()).await?)?;
-                // What still has to be written would be so while others read.
+                // Flush now so that writeback does not compete with the reads.
                 rustix::fs::sync();
                 let numbers = self.catch_up(read, *cold, warm_up_max).await;
                 load::delete_topics(&self.target, &read.topics.names).await?;
@@ -127,7 +118,7 @@ impl Stage {
         self.sampled(warm_up, stream::measure(read, &self.target, &[self.pid()])).await
     }
 
-    /// What `work` gives, with the memory that the contender had meanwhile.
+    /// Adds the contender's peak memory during `work` to the results.
     async fn sampled(&self, warm_up: Duration, work: impl Future<Output = Outcome<Numbers>>) -> Outcome<Numbers> {
         let sampler = PeakSampler::start(&[self.pid()]);
         let mut numbers = work.await?;
@@ -135,7 +126,7 @@ impl Stage {
         Ok(warmed(numbers, warm_up))
     }
 
-    /// What is no stream of records of ours.
+    /// Runs a workload that does not use the `load` crate's record stream.
     async fn scene(&self, kind: &Kind) -> Outcome<Numbers> {
         let cluster = &self.cluster;
         match kind {
@@ -158,21 +149,21 @@ impl Stage {
     }
 }
 
-/// How fast a scene went.
+/// Returns a scenario's speed (higher is better), for warm-up detection.
 fn speed(numbers: &Numbers) -> f64 {
     let per_second = [Measure::TransactionsPerSecond, Measure::MbPerSecond, Measure::RequestsPerSecond];
     let speed = per_second.iter().find_map(|measure| numbers.get(measure).copied());
     speed.or_else(|| numbers.get(&Measure::Seconds).map(|seconds| 1.0 / seconds)).unwrap_or_default()
 }
 
-/// Resident memory as numbers of a run.
+/// Converts resident memory to metrics in MB.
 pub(crate) fn memory(resident: Resident) -> [(Measure, f64); 3] {
     let Resident { anonymous, file, total } = resident;
     [(Measure::AnonymousMb, anonymous), (Measure::FileMb, file), (Measure::ResidentMb, total)]
         .map(|(measure, bytes)| (measure, bytes as f64 / 1e6))
 }
 
-/// Takes the files of a directory out of the page cache, as far as they are on the disk.
+/// Evicts the clean pages of all files under `directory` from the page cache.
 fn drop_pages(directory: &Path) -> Outcome<()> {
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();

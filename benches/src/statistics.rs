@@ -1,8 +1,8 @@
-//! What a handful of rounds says.
+//! Summary statistics over rounds.
 
 use serde::Serialize;
 
-/// The middle and the ends of some values. Of nothing, all are 0.
+/// Median, minimum and maximum. All are 0 for empty input.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct Spread {
     pub(crate) median: f64,

@@ -1,4 +1,4 @@
-//! A stream of records, and what the broker used for it.
+//! Measures a streaming workload and the brokers' resource usage.
 
 use std::future::pending;
 
@@ -9,8 +9,8 @@ use crate::Outcome;
 use crate::measure::{Measure, Numbers};
 use crate::usage::Usage;
 
-/// What the broker used, and for how much, between two looks: those once a second that are wholly within what is
-/// measured. The warm-up of a JVM is none of its steady state.
+/// Resource usage and traffic between the first and last per-second samples of the measured phase. This excludes JVM
+/// warm-up.
 #[derive(Default)]
 struct Window {
     first: Option<Usage>,
@@ -39,10 +39,10 @@ impl Window {
     }
 }
 
-/// Puts the load on the brokers at `target`, which are these processes.
+/// Runs the workload against `target`, whose broker processes are `pids`.
 ///
 /// # Errors
-/// It cannot be done, or records were refused or lost: a fast broker that loses records is not fast.
+/// The workload failed, or records were rejected or lost, which invalidates the result.
 pub(crate) async fn measure(workload: &Workload, target: impl Into<Target>, pids: &[u32]) -> Outcome<Numbers> {
     let before = Usage::of_all(pids)?;
     let mut window = Window::default();
@@ -50,7 +50,7 @@ pub(crate) async fn measure(workload: &Workload, target: impl Into<Target>, pids
     let summary = load::run(target, workload, &mut look, pending()).await?;
     let after = Usage::of_all(pids)?;
     refuse_losses(&summary)?;
-    // Consumers tell more than producers where there are both: what they have went both ways.
+    // Prefer the consumer's figures, because consumed records have made the full round trip.
     let side = summary.consumed.as_ref().or(summary.produced.as_ref()).ok_or("nobody read or wrote")?;
     let mut numbers = side_numbers(side);
     latency(&mut numbers, summary.end_to_end.unwrap_or(side.latency));
@@ -59,7 +59,7 @@ pub(crate) async fn measure(workload: &Workload, target: impl Into<Target>, pids
     }
     let written = after.written_bytes - before.written_bytes;
     numbers.insert(Measure::DiskMb, written as f64 / 1e6);
-    // What is over within two looks is seen as a whole, its warm-up included.
+    // A run that is too short for two samples is measured as a whole, including warm-up.
     let (cpu_seconds, seconds, megabytes) = match window.megabytes {
         0.0 => {
             let whole = side.records_with_warmup as f64 / side.records.max(1) as f64;
@@ -93,8 +93,7 @@ fn latency(numbers: &mut Numbers, latency: Latency) {
     ]);
 }
 
-/// # Errors
-/// Records were refused, or did not arrive.
+/// Returns an error if any records were rejected or lost.
 pub(crate) fn refuse_losses(summary: &Summary) -> Outcome<()> {
     let sides = [&summary.produced, &summary.consumed].into_iter().flatten();
     let errors: Vec<String> =

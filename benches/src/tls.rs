@@ -1,7 +1,7 @@
-//! What one contender does over TLS: records in and out, clients that come and go, and clients that stay.
+//! TLS benchmarks: produce, consume, connection churn and idle connections.
 //!
-//! Each is done until it goes no better before it counts. The limit does it with Ottla's TLS, so that what Ottla takes beyond
-//! the limit is its own.
+//! Workloads are warmed up until steady. The baseline server uses Ottla's TLS configuration, so any difference is
+//! Ottla's overhead.
 
 mod visitors;
 
@@ -19,24 +19,24 @@ use crate::warm::{warm, warmed};
 
 pub(crate) use visitors::CONNECTIONS;
 
-/// A load warms a contender up in pieces of this length.
+/// Length of one warm-up interval.
 const PIECE: Duration = Duration::from_secs(2);
 
-/// What is done over TLS.
+/// A TLS workload.
 #[derive(Clone)]
 pub(crate) enum OverTls {
-    /// Records are written.
+    /// Produces records.
     Load(Box<Workload>),
-    /// What `backlog` has written is read.
+    /// Consumes the records that `backlog` produced.
     CatchUp { backlog: Box<Workload>, read: Box<Workload> },
-    /// Clients connect, ask one thing, and leave, for so long. Some go on with the session that they had, which is shorter.
+    /// Clients repeatedly connect, send one request and disconnect, optionally with TLS session resumption.
     Visits { length: Duration, resumes: bool },
-    /// Clients connect, ask one thing, and stay.
+    /// Clients connect, send one request and stay idle.
     Idle,
 }
 
 impl OverTls {
-    /// About how long it takes.
+    /// Estimated duration.
     pub(crate) fn estimate(&self) -> Duration {
         match self {
             OverTls::Load(workload) => match workload.length {
@@ -50,10 +50,7 @@ impl OverTls {
     }
 }
 
-/// Has the contender do it, which is the process `pid` and listens at `target`, after a warm-up of so long at most.
-///
-/// # Errors
-/// What it did not do.
+/// Runs the workload against process `pid` at `target`, after a warm-up of at most `warm_up_max`.
 pub(crate) async fn measure(
     what: &OverTls,
     contender: Contender,
@@ -65,7 +62,7 @@ pub(crate) async fn measure(
         OverTls::Load(workload) => steady(workload, pid, target, warm_up_max).await,
         OverTls::CatchUp { backlog, read } => {
             refuse_losses(&load::run(target, backlog, &mut |_| (), pending()).await?)?;
-            // What still has to be written would be so while others read.
+            // Flush now so that writeback does not compete with the reads.
             rustix::fs::sync();
             let numbers = steady(read, pid, target, warm_up_max).await;
             load::delete_topics(target, &read.topics.names).await?;

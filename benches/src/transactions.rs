@@ -1,4 +1,4 @@
-//! Transactions, one after the other by each producer, and transactional ids that are known and do nothing.
+//! Benchmarks of transaction commits and of the memory used by idle transactional IDs.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -22,27 +22,28 @@ use crate::{Outcome, scenes};
 const TOPIC: &str = "transactions";
 const PARTITIONS: i32 = 12;
 const PARTITIONS_A_TRANSACTION: i32 = 4;
-/// In each of these partitions.
+/// Records per partition in each transaction.
 const RECORDS: usize = 25;
 const VALUE_BYTES: usize = 100;
-/// The newest version that names topics; since it the first records of a transaction add their partition (KIP-890).
+/// The last Produce version with topic names, and the first that implicitly adds partitions to the transaction
+/// (KIP-890).
 const PRODUCE_VERSION: i16 = 12;
-/// The first that answers with the next epoch.
+/// The first EndTxn version that returns the next producer epoch.
 const END_VERSION: i16 = 5;
-/// While the markers of the transaction before are being written. The same for every broker.
+/// Retry backoff while the previous transaction's markers are written. It is the same for all contenders.
 const PAUSE: Duration = Duration::from_millis(1);
-/// For a coordinator to have loaded what it coordinates, and for a transaction to end.
+/// Timeout for the coordinator to load and for a transaction to complete.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 const IDS: usize = 100_000;
-/// Of other records, written before.
+/// Bytes of ordinary records produced before the measurement.
 const BEFORE_BYTES: u64 = 256 << 20;
-/// Each with one request at a time.
+/// Concurrent connections, each with one request in flight.
 const REGISTRARS: usize = 64;
-/// For a broker to put aside what it needed only while it worked.
+/// Time for the broker to release temporary memory.
 const REST: Duration = Duration::from_secs(2);
 
-/// A transactional id's producer, on a connection of its own.
+/// A transactional producer with its own connection.
 struct Transactional {
     connection: Connection,
     id: String,
@@ -50,12 +51,10 @@ struct Transactional {
     epoch: i16,
 }
 
-/// So many producers commit transactions of 100 records for so long, after half as long a warm-up. A latency is the time
-/// from the first request of a transaction to the answer of its commit; what a producer has to wait because the transaction before
-/// is not complete counts as part of it.
+/// Commits transactions of 100 records for `seconds`, after a warm-up of half that time.
 ///
-/// # Errors
-/// What the broker did not do.
+/// Latency runs from a transaction's first request to the commit response, including any wait for the previous
+/// transaction to complete.
 pub(crate) async fn commits(cluster: &Cluster, producers: usize, seconds: f64) -> Outcome<Numbers> {
     scenes::create(cluster, TOPIC, PARTITIONS).await?;
     let address: Arc<str> = cluster.any().await?.address().into();
@@ -91,14 +90,11 @@ pub(crate) async fn commits(cluster: &Cluster, producers: usize, seconds: f64) -
     ]))
 }
 
-/// A hundred thousand transactional ids become known; how much memory that takes that no other process has.
-///
-/// # Errors
-/// What the broker did not do.
+/// Registers 100,000 transactional IDs and measures the growth of anonymous RSS.
 pub(crate) async fn known_ids(cluster: &Cluster, running: &Running) -> Outcome<Numbers> {
     let (address, pid): (Arc<str>, u32) = (cluster.any().await?.address().into(), running.pid);
-    // What the first of them costs is not what one costs: the topic, its logs, a connection for each who asks; and a
-    // cache of what was written last, which is full of something else before.
+    // Exclude one-time costs: the transaction state topic, its logs, the connections and the cache of recent writes,
+    // which is filled first.
     refuse_losses(&load::run(&running.bootstrap, &backlog(BEFORE_BYTES), &mut |_| (), pending()).await?)?;
     register(&address, "first", REGISTRARS * 10).await?;
     tokio::time::sleep(REST).await;
@@ -129,7 +125,7 @@ async fn register(address: &Arc<str>, prefix: &'static str, count: usize) -> Out
     Ok(())
 }
 
-/// The producer id and epoch of a transactional id.
+/// Sends InitProducerId and returns the producer ID and epoch.
 async fn init(connection: &Connection, id: &str) -> Outcome<(i64, i16)> {
     let request = InitProducerIdRequest {
         transactional_id: Some(id.to_owned()),
@@ -143,13 +139,13 @@ async fn init(connection: &Connection, id: &str) -> Outcome<(i64, i16)> {
             ErrorCode::NONE => return Ok((answer.producer_id, answer.producer_epoch)),
             code => again(begun, code).await?,
         }
-        // The topic of the coordinators appears with the first look for one.
+        // The first FindCoordinator request creates the transaction state topic.
         let find = FindCoordinatorRequest { key_type: 1, coordinator_keys: vec![id.to_owned()], ..Default::default() };
         connection.send(&find).await?;
     }
 }
 
-/// Pauses where a broker asks for that.
+/// Backs off after a retriable error. Fails on any other error or after `PATIENCE`.
 async fn again(begun: Instant, code: ErrorCode) -> Outcome<()> {
     let waits = matches!(
         code,
@@ -173,7 +169,7 @@ impl Transactional {
         Ok(Transactional { connection, id, producer_id, epoch })
     }
 
-    /// Commits transactions until `end`; answers how long each took that began at `begin` or later.
+    /// Commits transactions until `end`. Returns the latencies of transactions started at or after `begin`.
     async fn transact(mut self, first_partition: i32, begin: Instant, end: Instant) -> Outcome<Vec<Duration>> {
         let mut latencies = Vec::new();
         while Instant::now() < end {
@@ -187,7 +183,7 @@ impl Transactional {
         Ok(latencies)
     }
 
-    /// One request, which is sent again as long as the transaction before is not complete.
+    /// Sends one Produce request, retrying while the previous transaction is completing.
     async fn produce(&self, first_partition: i32, begun: Instant) -> Outcome<()> {
         let batch = self.batch();
         let mut left: Vec<i32> = (0..PARTITIONS_A_TRANSACTION).map(|n| (first_partition + n) % PARTITIONS).collect();
@@ -209,7 +205,7 @@ impl Transactional {
         }
     }
 
-    /// Epochs are new in each transaction, so sequences begin at 0.
+    /// Each transaction has a new epoch, so sequence numbers start at 0.
     fn batch(&self) -> Bytes {
         let timestamp_ms = crate::usage::now_seconds() as i64 * 1000;
         let value = [b'x'; VALUE_BYTES];

@@ -1,4 +1,4 @@
-//! The tree that is measured: its binaries, and what machine they run on.
+//! Builds the binaries under test and describes the machine.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -11,28 +11,24 @@ fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// Where everything is built.
+/// Cargo's target directory.
 pub(crate) fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }
 
-/// The project's own commands, built.
+/// A command that runs the already built `xtask` binary.
 pub(crate) fn xtask() -> Command {
     Command::new(target().join("debug/xtask"))
 }
 
-/// The one that has built this program, in this tree.
+/// A command that runs the Cargo that built this program, in the workspace root.
 pub(crate) fn cargo() -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(root());
     cargo
 }
 
-/// Builds the broker; answers where it is. With `symbols` it is built so that
-/// samples of its stacks can be read: the same code with its names and frame pointers.
-///
-/// # Errors
-/// What does not build.
+/// Builds the broker and returns its path. `symbols` adds symbols and frame pointers for profiling.
 pub(crate) fn build(symbols: bool) -> Result<PathBuf, String> {
     let mut build = cargo();
     build.args(["build", "--quiet", "-p", "ottla", "--profile", if symbols { "profiling" } else { "release" }]);
@@ -46,14 +42,11 @@ pub(crate) fn build(symbols: bool) -> Result<PathBuf, String> {
     Ok(target().join("profiling/ottla"))
 }
 
-/// Builds the broker in the profile of this program; answers where it is.
-///
-/// # Errors
-/// What does not build.
+/// Builds the broker with this program's Cargo profile and returns its path.
 pub(crate) fn build_alike() -> Result<PathBuf, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     let profile = match program.parent().and_then(|directory| directory.file_name()?.to_str()) {
-        // The one profile whose directory has another name.
+        // `dev` is the only profile whose directory has a different name.
         Some("debug") | None => "dev",
         Some(name) => name,
     };
@@ -63,10 +56,7 @@ pub(crate) fn build_alike() -> Result<PathBuf, String> {
     Ok(program.with_file_name("ottla"))
 }
 
-/// Brings Apache Kafka, if it is not there, and builds what starts it.
-///
-/// # Errors
-/// What keeps it away.
+/// Builds `xtask` and downloads Apache Kafka if necessary.
 pub(crate) fn fetch_kafka() -> Result<(), String> {
     let mut build = cargo();
     build.args(["build", "--quiet", "-p", "xtask"]);
@@ -76,10 +66,7 @@ pub(crate) fn fetch_kafka() -> Result<(), String> {
     output(fetch).map(|_| ())
 }
 
-/// What a command prints; what it logs goes where ours goes.
-///
-/// # Errors
-/// It cannot be started, or fails.
+/// Runs a command and returns its stdout. Stderr is inherited. A non-zero exit status is an error.
 pub(crate) fn output(mut command: Command) -> Result<String, String> {
     let output = command.stdin(Stdio::null()).stderr(Stdio::inherit()).output();
     let output = output.map_err(|error| format!("{}: {error}", command.get_program().display()))?;
@@ -89,13 +76,13 @@ pub(crate) fn output(mut command: Command) -> Result<String, String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// A command as one line, without the text of a script in it.
+/// Formats a command on one line, eliding inline scripts.
 fn shown(command: &Command) -> String {
     let words = std::iter::once(command.get_program()).chain(command.get_args()).map(OsStr::to_string_lossy);
     words.map(|word| if word.contains('\n') { "…".into() } else { word }).collect::<Vec<_>>().join(" ")
 }
 
-/// The machine that the numbers come from.
+/// The machine that ran the benchmarks.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Machine {
     pub(crate) processor: String,
@@ -108,24 +95,24 @@ pub(crate) struct Machine {
     pub(crate) memory: Memory,
 }
 
-/// The state of memory before the first round: the first touch of a page of a fresh virtual machine costs many times a
-/// recycled one.
+/// The state of memory before the first round. On a fresh VM, the first access to a page is many times slower than
+/// later ones.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Memory {
     pub(crate) free_bytes: u64,
-    /// Files in memory.
+    /// Size of the page cache.
     pub(crate) cached_bytes: u64,
     pub(crate) swap_bytes: u64,
-    /// As the kernel has it: always, madvise or never.
+    /// The transparent huge page mode: always, madvise or never.
     pub(crate) huge_pages: String,
-    /// What is written to a file before the first round, MB/s: the first time, and again. If the first is much less, pages
-    /// were fresh, and the machine may have more of them.
+    /// File write rates in MB/s for the first and second pass. A much slower first pass means that the pages were
+    /// untouched, and more such pages may remain.
     pub(crate) first_touch_mb_per_second: f64,
     pub(crate) again_mb_per_second: f64,
 }
 
 impl Machine {
-    /// Of this machine, with the disk that holds `directory`. What cannot be found out is empty.
+    /// Describes this machine and the file system of `directory`. Unavailable values are left empty.
     pub(crate) fn describe(directory: &std::path::Path) -> Machine {
         let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
         let line = |text: &str, name: &str| {

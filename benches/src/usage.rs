@@ -1,4 +1,4 @@
-//! What processes use, as Linux counts it.
+//! Process resource usage, read from `/proc`.
 
 use std::fs;
 use std::io;
@@ -7,28 +7,26 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Between two looks at a process's memory.
+/// Interval between memory samples.
 const SAMPLE: Duration = Duration::from_millis(50);
 
-/// Since the process began; of several, all together.
+/// Cumulative usage since process start, for one process or summed over several.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Usage {
-    /// User and system, all threads; counted in ticks of 10 ms.
+    /// User and system time of all threads, with 10 ms resolution.
     pub(crate) cpu: Duration,
-    /// Sent to a disk, or waiting in the page cache for it.
+    /// Bytes written to disk, including dirty pages awaiting writeback.
     pub(crate) written_bytes: u64,
 }
 
 impl Usage {
-    /// # Errors
-    /// The process has ended.
+    /// Fails if the process has exited.
     pub(crate) fn of(pid: u32) -> io::Result<Usage> {
         let written = fs::read_to_string(format!("/proc/{pid}/io"))?;
         Ok(Usage { cpu: cpu(&stat(pid)?), written_bytes: field(&written, "write_bytes:") })
     }
 
-    /// # Errors
-    /// One of the processes has ended.
+    /// Fails if any of the processes has exited.
     pub(crate) fn of_all(pids: &[u32]) -> io::Result<Usage> {
         pids.iter().try_fold(Usage::default(), |sum, pid| {
             let Usage { cpu, written_bytes } = Usage::of(*pid)?;
@@ -37,14 +35,14 @@ impl Usage {
     }
 }
 
-/// Resident memory, bytes.
+/// Resident memory in bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Resident {
-    /// What only this process has: heap, stacks.
+    /// Private memory, such as heap and stacks.
     pub(crate) anonymous: u64,
-    /// Mapped files, among them the program itself.
+    /// Mapped files, including the executable.
     pub(crate) file: u64,
-    /// Both, and what it shares with other processes.
+    /// Anonymous, file-backed and shared memory.
     pub(crate) total: u64,
 }
 
@@ -55,7 +53,7 @@ impl Resident {
         Ok(Resident { anonymous: bytes("RssAnon:"), file: bytes("RssFile:"), total: bytes("VmRSS:") })
     }
 
-    /// Of several processes. What they have in common, such as their program, counts for each.
+    /// Sums over several processes. Shared pages, such as the executable, count once per process.
     pub(crate) fn of_all(pids: &[u32]) -> io::Result<Resident> {
         pids.iter().try_fold(Resident::default(), |sum, pid| {
             let Resident { anonymous, file, total } = Resident::of(*pid)?;
@@ -64,7 +62,7 @@ impl Resident {
     }
 }
 
-/// Looks at the memory of processes until it is dropped or asked.
+/// Samples the memory of processes on a background thread until dropped.
 pub(crate) struct PeakSampler {
     peak: Arc<[AtomicU64; 3]>,
     ended: Arc<AtomicBool>,
@@ -90,7 +88,7 @@ impl PeakSampler {
         PeakSampler { peak, ended, thread: Some(std::thread::spawn(sample)) }
     }
 
-    /// The most that each kind had at any look.
+    /// Returns the peak so far of each kind of memory.
     pub(crate) fn peak(&self) -> Resident {
         let [anonymous, file, total] = [0, 1, 2].map(|kind| self.peak[kind].load(Ordering::Relaxed));
         Resident { anonymous, file, total }
@@ -106,15 +104,12 @@ impl Drop for PeakSampler {
     }
 }
 
-/// Whether the process is there and not just waits to be taken note of.
+/// Whether the process exists and is not a zombie.
 pub(crate) fn runs(pid: u32) -> bool {
     stat(pid).is_ok_and(|stat| !matches!(stat.first().map(String::as_str), None | Some("Z" | "X")))
 }
 
-/// How long ago the process began; its beginning is counted in ticks of 10 ms.
-///
-/// # Errors
-/// The process has ended.
+/// Returns the time since process start, with 10 ms resolution. Fails if the process has exited.
 pub(crate) fn age(pid: u32) -> io::Result<Duration> {
     let started = ticks(stat(pid)?.get(STARTED));
     let uptime = fs::read_to_string("/proc/uptime")?;
@@ -122,14 +117,14 @@ pub(crate) fn age(pid: u32) -> io::Result<Duration> {
     Ok(Duration::from_secs_f64(uptime).saturating_sub(started))
 }
 
-/// Places in /proc/PID/stat, counted from the state, which follows the name.
+/// Field indexes in `/proc/PID/stat`, counted from the state field that follows the name.
 const USER: usize = 11;
 const SYSTEM: usize = 12;
 const STARTED: usize = 19;
 
 fn stat(pid: u32) -> io::Result<Vec<String>> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    // The name stands in brackets and may have spaces.
+    // The name is in parentheses and may contain spaces.
     let (_, fields) = stat.rsplit_once(") ").ok_or(io::ErrorKind::InvalidData)?;
     Ok(fields.split(' ').map(str::to_owned).collect())
 }
@@ -148,7 +143,7 @@ fn field(text: &str, name: &str) -> u64 {
     value.and_then(|value| value.split_whitespace().next()?.parse().ok()).unwrap_or_default()
 }
 
-/// Seconds since 1970, for names and reports.
+/// Unix time in seconds.
 pub(crate) fn now_seconds() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }

@@ -1,4 +1,4 @@
-//! A load on brokers until it goes no better any more: a JVM goes on compiling for a while.
+//! Warms brokers up until performance is steady, because a JVM keeps compiling for a while.
 
 use std::future::pending;
 use std::time::{Duration, Instant};
@@ -10,15 +10,12 @@ use crate::Outcome;
 use crate::measure::{Measure, Numbers};
 use crate::stream::refuse_losses;
 
-/// It is steady when so many pieces in a row go no better than the best before, by more than this factor.
+/// Performance is steady after this many consecutive intervals that do not beat the best by the factor `BETTER`.
 const STEADY_PIECES: usize = 2;
 const BETTER: f64 = 1.05;
 
-/// Puts the load on the brokers at `target` until it goes no better, or `limit` is over; answers how long that was. It comes
-/// in pieces of this length; what reads everything that is there is a piece as a whole.
-///
-/// # Errors
-/// What the brokers did not do.
+/// Runs the workload in intervals of length `piece` until it is steady or `limit` expires. Returns the time taken. For
+/// a workload that reads a whole backlog, each pass is one interval.
 pub(crate) async fn warm(workload: &Workload, target: &Target, piece: Duration, limit: Duration) -> Outcome<Duration> {
     let length = match workload.length {
         Length::Everything => Length::Everything,
@@ -30,16 +27,13 @@ pub(crate) async fn warm(workload: &Workload, target: &Target, piece: Duration, 
         let summary = load::run(target, &piece, &mut |_| (), pending()).await?;
         refuse_losses(&summary)?;
         let side = summary.produced.or(summary.consumed).ok_or("nobody read or wrote")?;
-        // Of paced records there are as many whatever happens: they are acknowledged sooner.
+        // A rate-limited workload has constant throughput, so use latency instead.
         Ok(if is_paced { 1.0 / side.latency.p50 } else { side.megabytes_per_second })
     })
     .await
 }
 
-/// Does a thing, which answers how fast it went, until it goes no better, or `limit` is over; answers how long that was.
-///
-/// # Errors
-/// The thing's.
+/// Repeats `again`, which returns a speed, until the speed is steady or `limit` expires. Returns the time taken.
 pub(crate) async fn until_steady(limit: Duration, mut again: impl AsyncFnMut() -> Outcome<f64>) -> Outcome<Duration> {
     let (begun, mut steadiness) = (Instant::now(), Steadiness::default());
     while begun.elapsed() < limit {
@@ -50,7 +44,7 @@ pub(crate) async fn until_steady(limit: Duration, mut again: impl AsyncFnMut() -
     Ok(if limit.is_zero() { Duration::ZERO } else { begun.elapsed() })
 }
 
-/// Adds to what was measured how long it was warmed up for, if it was.
+/// Adds the warm-up time, if any, to the metrics.
 pub(crate) fn warmed(mut numbers: Numbers, warm_up: Duration) -> Numbers {
     if !warm_up.is_zero() {
         numbers.insert(Measure::WarmUpSeconds, warm_up.as_secs_f64());
@@ -58,16 +52,16 @@ pub(crate) fn warmed(mut numbers: Numbers, warm_up: Duration) -> Numbers {
     numbers
 }
 
-/// Whether something that gets faster has come to its end.
+/// Detects when speed stops improving.
 #[derive(Default)]
 struct Steadiness {
     best: f64,
-    /// How many in a row were not better.
+    /// Consecutive intervals without improvement.
     pieces: usize,
 }
 
 impl Steadiness {
-    /// Takes how fast the next piece was.
+    /// Records the speed of an interval and returns whether performance is steady.
     fn is_reached(&mut self, speed: f64) -> bool {
         if speed > self.best * BETTER {
             (self.best, self.pieces) = (speed, 0);

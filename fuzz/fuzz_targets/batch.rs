@@ -1,4 +1,4 @@
-//! Any bytes as a run of record batches.
+//! Fuzzes record batch parsing.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Any bytes as a client's certificate chain.
+//! Fuzzes the verification of client certificate chains.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Any bytes as what a client of HTTP sends: heads, and bodies in one piece or in chunks.
+//! Fuzzes HTTP request framing: headers, and fixed-length or chunked bodies.
 
 #![no_main]
 

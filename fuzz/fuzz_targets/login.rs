@@ -1,4 +1,4 @@
-//! Any bytes as what strangers say to log in, or as a JAAS text.
+//! Fuzzes SASL exchanges and JAAS parsing.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Any bytes as a message set of the formats before record batches.
+//! Fuzzes legacy (v0 and v1) message sets.
 
 #![no_main]
 

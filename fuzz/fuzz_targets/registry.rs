@@ -1,4 +1,4 @@
-//! Any lines as records of the topic `_schemas` and as requests to the Schema Registry.
+//! Fuzzes the Schema Registry with `_schemas` records and HTTP requests.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Any bytes as a request: header and body.
+//! Fuzzes the decoding of request headers and bodies.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Any bytes as an answer, behind the key and version of its request.
+//! Fuzzes response decoding. The input starts with the API key and version.
 
 #![no_main]
 

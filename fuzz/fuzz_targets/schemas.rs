@@ -1,4 +1,4 @@
-//! Any bytes as two schemas and a payload: read, printed, compared and decoded.
+//! Fuzzes schema parsing, printing, compatibility checks and payload decoding.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Any bytes as a file with keys and certificates, with a password and without.
+//! Fuzzes keystore parsing, with and without a password.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Any bytes as a script of TLS records, for the server's record layer and for rustls.
+//! Fuzzes the server's TLS record layer differentially against rustls.
 
 #![no_main]
 

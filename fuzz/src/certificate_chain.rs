@@ -1,5 +1,5 @@
-//! Any bytes as a client's certificate chain. Most seeds are certificates that webpki refuses, such as those of X.509 version 1,
-//! which `Trust::check_directly` checks instead.
+//! Fuzz checks for client certificate chains. Most seeds are certificates that webpki rejects, such as X.509 v1, and
+//! that `Trust::check_directly` verifies instead.
 
 use std::sync::OnceLock;
 
@@ -8,21 +8,21 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use security::{ServerTls, TlsSettings};
 
 const AUTHORITY: &str = include_str!("../../security/tests/tls/stores/odd-ca.pem");
-/// Each has a key, a certificate, and the intermediate authority if there is one.
+/// Each file has a key, a certificate and optionally an intermediate CA.
 const VALID: [&str; 4] = [
     include_str!("../../security/tests/tls/stores/odd-authority.pem"),
     include_str!("../../security/tests/tls/stores/odd-any.pem"),
     include_str!("../../security/tests/tls/stores/odd-chain.pem"),
     include_str!("../../security/tests/tls/stores/odd-old.pem"),
 ];
-/// For servers only, with an unknown critical extension, and of another authority.
+/// A server-only certificate, one with an unknown critical extension, and one from another CA.
 const INVALID: [&str; 3] = [
     include_str!("../../security/tests/tls/stores/odd-server.pem"),
     include_str!("../../security/tests/tls/stores/odd-unheard-of.pem"),
     include_str!("../../security/tests/tls/stores/old-client.pem"),
 ];
 
-/// Chains, the valid ones first. Each certificate follows its length in two bytes.
+/// Seed chains, valid ones first. Each certificate has a two-byte length prefix.
 pub fn seeds() -> Vec<Vec<u8>> {
     let framed = |der: CertificateDer<'_>| [&(der.len() as u16).to_be_bytes(), &der[..]].concat();
     VALID.into_iter().chain(INVALID).map(|pem| certificates(pem).into_iter().flat_map(framed).collect()).collect()
@@ -43,7 +43,7 @@ pub fn check(mut bytes: &[u8]) -> bool {
     let is_presented = |genuine: &[CertificateDer<'_>]| {
         has(&chain[0], &genuine[0]) && genuine[1..].iter().all(|issuer| chain[1..].iter().any(|der| has(der, issuer)))
     };
-    // An authority's certificate may stand for itself.
+    // A CA certificate may itself be presented as the client certificate.
     let mut genuine = VALID.into_iter().chain([AUTHORITY]).map(certificates);
     assert!(genuine.any(|genuine| (0..genuine.len()).any(|start| is_presented(&genuine[start..]))), "a forged chain");
     true

@@ -1,5 +1,5 @@
-//! Schemas and payloads of any size that are deep, or that stand for much more than their length. Changing bytes at random
-//! never produces them.
+//! Generators for schemas and payloads that are deeply nested or expand far beyond their length. Random mutation never
+//! produces such inputs.
 
 use schemas::Kind;
 
@@ -8,7 +8,7 @@ pub(crate) struct Shape {
     pub(crate) name: &'static str,
     pub(crate) kind: Kind,
     pub(crate) schema: fn(usize) -> String,
-    /// To decode, and to encode if it is JSON.
+    /// Generates a payload to decode, and also to encode if it is JSON.
     pub(crate) payload: fn(usize) -> Vec<u8>,
 }
 
@@ -57,7 +57,7 @@ fn varint(mut value: usize) -> Vec<u8> {
     bytes
 }
 
-/// Protobuf messages within each other, each in the field with this tag.
+/// Returns `n` nested Protobuf messages, each in the field with `tag`.
 fn nested_messages(tag: u8, n: usize) -> Vec<u8> {
     let mut reversed = Vec::new();
     for _ in 0..n {
@@ -84,13 +84,13 @@ fn field(name: &str, of: &str) -> String {
     format!(r#"{{"name":"{name}","type":{of}}}"#)
 }
 
-/// Definitions `d0` to `dn`, each made of a reference to the next.
+/// Definitions `d0` to `dn`, each referring to the next.
 fn chain(draft: &str, n: usize, link: impl Fn(&str) -> String) -> String {
     let links = list(n, |at| format!(r#""d{at}":{}"#, link(&format!(r##"{{"$ref":"#/$defs/d{}"}}"##, at + 1))));
     format!(r##"{{{draft},"$ref":"#/$defs/d0","$defs":{{{links},"d{n}":{{"type":"string"}}}}}}"##)
 }
 
-/// Items that each include the one before without a reference in the model.
+/// A chain of schemas that each include the previous one through a reference that the parser inlines.
 fn inlined_chain(n: usize, link: impl Fn(&str) -> String) -> String {
     let reference = |at: usize| format!(r##"{{"$dynamicRef":"#/x/{at}"}}"##);
     let links = list(n, |at| link(&reference(at)));

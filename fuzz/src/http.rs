@@ -14,7 +14,7 @@ use hyper::{Request, Response};
 
 use super::framing::FramingCheck;
 
-/// Inputs to start from.
+/// The seed corpus.
 pub(super) fn seeds() -> Vec<Vec<u8>> {
     let texts = [
         "GET /metrics?x=%20#y HTTP/1.1\r\nHost: a:8080\r\nConnection: close\r\n\r\n",

@@ -1,5 +1,5 @@
-//! What must hold of any bytes. The targets of the fuzzer call it, and so does an ordinary test of the protocol crate,
-//! which changes known frames a bounded number of times.
+//! Protocol invariants that must hold for arbitrary input. They are checked by the fuzz targets and by a bounded
+//! mutation test in the protocol crate.
 
 use bytes::Bytes;
 use protocol::api::ApiInfo;
@@ -9,17 +9,17 @@ use protocol::records::legacy::{DownConversion, Message, MessageFormat, UpLimits
 use protocol::records::{Batch, BatchBuilder, Codec, TimestampType, batches, patch, rewrite, walk_records};
 use protocol::wire::{DecodeError, Decoder, Encoder};
 
-/// Small, so that the engine's own limit on memory finds a decoder that passes it.
+/// Kept small so that the fuzzer's memory limit catches a decoder that exceeds it.
 const MAX_UNCOMPRESSED_BYTES: usize = 1 << 20;
 
-/// A frame without its length as a request: header and body. Says whether it is one.
+/// Checks a request frame without its length prefix. Returns whether it decodes.
 pub fn check_request(frame: &[u8]) -> bool {
     let Ok((header, body)) = RequestHeader::decode(Bytes::copy_from_slice(frame)) else { return false };
     let Some(api) = known(header.api_key, header.api_version) else { return false };
     is_stable(api.recode_request, body, header.api_version)
 }
 
-/// An API key, a version, and a frame without its length as the answer to such a request. Says whether it is one.
+/// Checks an API key and version followed by a response frame without its length prefix. Returns whether it decodes.
 pub fn check_response(bytes: &[u8]) -> bool {
     let mut decoder = Decoder::new(Bytes::copy_from_slice(bytes));
     let (Ok(key), Ok(version)) = (decoder.i16(), decoder.i16()) else { return false };
@@ -34,12 +34,11 @@ fn known(key: i16, version: i16) -> Option<&'static ApiInfo> {
     messages::ALL.iter().find(|api| api.key == key && api.versions.contains(&version))
 }
 
-/// Whether the body can be read. What is written of it then reads as the same message, to its end.
+/// Returns whether the body decodes, and asserts that a decoded message round-trips.
 fn is_stable(recode: fn(&mut Decoder, i16) -> Result<Encoder, DecodeError>, body: Bytes, version: i16) -> bool {
     let Ok(written) = recode(&mut Decoder::new(body.clone()), version) else { return false };
     let written = written.into_bytes();
-    // The original stays behind it, because the size of a frame decides how many items it may have, and unknown tags
-    // are not written again.
+    // Append the original because the frame size limits the item count, and re-encoding drops unknown tags.
     let mut decoder = Decoder::new([&written[..], &body[..]].concat().into());
     let again = recode(&mut decoder, version).expect("what was written can be read");
     assert_eq!(decoder.remaining(), body.len(), "what was written is read to its end");
@@ -47,14 +46,14 @@ fn is_stable(recode: fn(&mut Decoder, i16) -> Result<Encoder, DecodeError>, body
     true
 }
 
-/// Any bytes as a run of record batches: walked, checked, decompressed within a limit, rebuilt and patched. Says how
-/// many batches there are before the first that is none.
+/// Validates, decompresses, rebuilds and patches a sequence of record batches. Returns the number of batches before
+/// the first invalid one.
 pub fn check_batches(bytes: &[u8]) -> usize {
     batches(bytes).map_while(Result::ok).map(|batch| check_batch(&batch)).count()
 }
 
-/// Any bytes as a message set of the formats before record batches. Says whether it is one; it then becomes a batch,
-/// within the limits. The same holds once its checksums are right, behind which changes are seen.
+/// Returns whether the input is a legacy message set, and checks its up-conversion. Also tries the input with
+/// corrected checksums, so that mutations get past the CRC check.
 pub fn check_messages(bytes: &[u8]) -> bool {
     is_message_set(&with_checksums(bytes)) | is_message_set(bytes)
 }
@@ -87,7 +86,7 @@ fn is_message_set(bytes: &[u8]) -> bool {
     true
 }
 
-/// For an old consumer there are whole messages of the format it asked for, or an error.
+/// Down-conversion must either fail or yield complete messages in the requested format.
 fn check_down(batch: &Batch<'_>) {
     for format in [MessageFormat::V0, MessageFormat::V1] {
         let conversion = DownConversion {
@@ -126,7 +125,7 @@ fn check_batch(batch: &Batch<'_>) {
             copied.push(record);
         }
     }
-    // What was taken over reads the same again.
+    // The copied records must read back unchanged.
     let copy = copy.build();
     let copy = Batch::parse(&copy).expect("a built batch is whole");
     let again = copy.records(usize::MAX).expect("a built batch decompresses");
@@ -138,8 +137,8 @@ fn check_batch(batch: &Batch<'_>) {
     }
 }
 
-/// A walk sees what reading all at once does, or both find a batch wrong; and what it takes can be written anew in any
-/// codec, with offsets in order.
+/// Streaming and full decoding must agree on the records or both fail. An accepted batch must be rewritable in every
+/// codec with ordered offsets.
 fn check_walk(batch: &Batch<'_>) {
     let mut outlines = Vec::new();
     let walked = walk_records(batch, MAX_UNCOMPRESSED_BYTES, |record| outlines.push(*record));

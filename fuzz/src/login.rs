@@ -1,4 +1,4 @@
-//! What must hold of whatever strangers say to log in, and of any text about who logs in how.
+//! Invariants of SASL exchanges and JAAS parsing for arbitrary input.
 
 use security::{
     Accounts, Bearer, BearerSettings, BearerVerifier, ClientLogin, Exchange, JaasModule, Mechanism, ScramCredential,
@@ -6,10 +6,10 @@ use security::{
 };
 use std::sync::OnceLock;
 
-/// Separates messages; no text has it.
+/// Message separator. This byte never occurs in UTF-8.
 const END: u8 = 0xff;
 
-/// Inputs to start from: what `check` takes, as clients and people write it.
+/// The seed corpus, in the input format of `check`.
 pub fn seeds() -> Vec<Vec<u8>> {
     let unsigned = "eyJhbGciOiJub25lIn0.eyJzdWIiOiJhIiwiaWF0IjowLCJleHAiOjl9.";
     let texts = [
@@ -24,7 +24,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         "be=no",
     ];
     let mut seeds: Vec<Vec<u8>> = texts.map(|text| text.as_bytes().to_vec()).into();
-    // A message of PLAIN has zeros of its own.
+    // NUL is part of a PLAIN message, not a separator.
     for seed in seeds.iter_mut().filter(|seed| seed[0] != b'p') {
         seed.iter_mut().filter(|byte| **byte == 0).for_each(|byte| *byte = END);
     }
@@ -32,7 +32,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// The first byte says what the others are. Says whether they are good for something.
+/// The first byte selects the parser or mechanism. Returns whether the rest is accepted.
 pub fn check(bytes: &[u8]) -> bool {
     let Some((kind, rest)) = bytes.split_first() else { return false };
     let text = String::from_utf8_lossy(rest);
@@ -53,7 +53,7 @@ pub fn check(bytes: &[u8]) -> bool {
     }
 }
 
-/// An error has a place.
+/// Asserts that a parse error has a line number.
 fn is_told(text: &str, result: Result<(), String>) -> bool {
     if let Err(error) = &result {
         assert!(error.starts_with("line "), "{text}: {error}");
@@ -61,7 +61,7 @@ fn is_told(text: &str, result: Result<(), String>) -> bool {
     result.is_ok()
 }
 
-/// What was read reads the same when everything in it is quoted.
+/// Asserts that a module parses identically when all its tokens are quoted.
 fn is_stable(module: &JaasModule) {
     let quoted = |text: &str| {
         let text = text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r");
@@ -71,7 +71,7 @@ fn is_stable(module: &JaasModule) {
     for (key, value) in &module.options {
         text.push_str(&format!(" {}={}", quoted(key), quoted(value.reveal())));
     }
-    // A class with a space is taken for a whole text in quotes; a file has no such check.
+    // Parse as a file, because `parse_jaas` mistakes a class name with a space for a wholly quoted config.
     let again = parse_jaas_file(&format!("x {{ {text}; }};"));
     match again {
         Ok(entries) => assert!(entries["x"] == [module.clone()], "{text}"),
@@ -79,7 +79,7 @@ fn is_stable(module: &JaasModule) {
     }
 }
 
-/// Runs a login to its end, whatever is said after it. Nobody gets in who knows no password.
+/// Feeds all messages to a server exchange, even after it ends. SCRAM must never succeed without the password.
 fn serve(mechanism: Mechanism, messages: &[u8]) -> bool {
     let mut exchange = Exchange::new(mechanism);
     let (mut is_over, mut is_in) = (false, false);
@@ -101,7 +101,7 @@ fn serve(mechanism: Mechanism, messages: &[u8]) -> bool {
     is_in
 }
 
-/// A server that does not know the password convinces nobody.
+/// Runs a client exchange. A SCRAM client must never accept a server that does not know the password.
 fn log_in(login: &ClientLogin, answers: &[u8]) -> bool {
     let (mut exchange, _) = login.begin(0).expect("a password needs nothing else");
     for answer in answers.split(|byte| *byte == END) {
@@ -126,7 +126,7 @@ fn is_token(text: &str) -> bool {
     })
 }
 
-/// Everybody has a credential, of which nobody knows the password; by PLAIN and with a token one gets in.
+/// Stub accounts. SCRAM credentials match no known password, while PLAIN and OAUTHBEARER succeed.
 struct Known;
 
 impl Accounts for Known {

@@ -1,4 +1,4 @@
-//! What must hold of the topic `_schemas`, whoever has written to it, and of requests afterwards.
+//! Invariants of the Schema Registry for arbitrary `_schemas` records and requests.
 
 use registry::{Outcome, Registry, Request, Response, Settings};
 use schemas::document::Value;
@@ -6,10 +6,10 @@ use schemas::document::Value;
 const TOPIC: &str = include_str!("../../registry/tests/registry/topic.txt");
 const CONVERSATION: &str = include_str!("../../registry/tests/registry/conversation.txt");
 const METHODS: [&str; 4] = ["GET", "POST", "PUT", "DELETE"];
-/// Records and requests of an input to start from.
+/// Number of records and of requests in each seed.
 const PART: usize = 24;
 
-/// Inputs to start from: records, a key and a value in each line with a tab between them, and requests with their bodies.
+/// The seed corpus. Each line is either a record (key, tab, value) or a request with its body.
 pub(super) fn seeds() -> Vec<Vec<u8>> {
     let records: Vec<&str> = TOPIC.lines().collect();
     let is_request = |line: &&str| line.split_once(' ').is_some_and(|(method, _)| METHODS.contains(&method));
@@ -18,7 +18,7 @@ pub(super) fn seeds() -> Vec<Vec<u8>> {
     parts.map(|(requests, records)| [records, requests].concat().join("\n").into_bytes()).collect()
 }
 
-/// Takes the records, answers the requests and takes what those write. Says how many were answered as they wished.
+/// Applies the records and handles the requests, applying their writes. Returns the number of 200 responses.
 pub(super) fn check(bytes: &[u8]) -> usize {
     let compatibility = "backward".parse().expect("a level");
     let mut registry = Registry::new(Settings { cluster_id: "fuzz".to_owned(), compatibility });

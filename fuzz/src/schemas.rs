@@ -1,4 +1,4 @@
-//! What must hold of whatever somebody registers as a schema, of any two that are compared, and of payloads.
+//! Invariants of schema parsing, comparison and payload decoding for arbitrary input.
 
 #[path = "generated.rs"]
 mod generated;
@@ -6,7 +6,7 @@ mod generated;
 use schemas::document::Value;
 use schemas::{Kind, Schema, Strictness};
 
-/// Stands between the parts of an input. No text has it.
+/// Separates the parts of an input. This byte never occurs in UTF-8.
 const SEPARATOR: u8 = 0xff;
 /// Starts an input that names one of [`generated::SHAPES`] in one byte, and its size in two.
 const GENERATED: u8 = b'G';
@@ -23,7 +23,7 @@ const AVRO: [&str; 7] = [
     r#""string""#,
 ];
 
-/// Inputs to start from: a letter for the kind, two texts and a payload.
+/// The seed corpus: a letter for the schema type, two schemas and a payload.
 pub(super) fn seeds() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
     for (letter, lines) in [(b'J', JSON), (b'P', PROTOBUF)] {
@@ -43,7 +43,8 @@ fn input(letter: u8, texts: &[&str]) -> Vec<u8> {
     [&[letter], first, &[SEPARATOR], second, &[SEPARATOR], b"\x02\x04ab\x00\x08"].concat()
 }
 
-/// Reads both, compares them in both ways and reads the payload with the first. Says whether the first is a schema.
+/// Parses both schemas, compares them in both directions and decodes the payload with the first. Returns whether the
+/// first is valid.
 pub(super) fn check(bytes: &[u8]) -> bool {
     if let [GENERATED, shape, high, low] = *bytes {
         let shape = &generated::SHAPES[usize::from(shape) % generated::SHAPES.len()];
@@ -73,13 +74,13 @@ pub(super) fn check(bytes: &[u8]) -> bool {
     }
     if let Ok(json) = schema.decode(&[0], parts.next().unwrap_or_default()) {
         Value::parse(&json).expect("a payload is told as JSON");
-        // What was read can mostly be written; where a union could mean several things it cannot.
+        // Re-encoding may fail if a union is ambiguous.
         let _ = schema.encode(&[0], &json);
     }
     true
 }
 
-/// Any verdict will do, as long as there is one.
+/// Checks only that each operation terminates without panicking.
 fn check_generated(shape: &generated::Shape, size: usize) -> bool {
     let parse = |text: &str| Schema::parse(shape.kind, text, &[], Strictness::New);
     let (text, payload) = ((shape.schema)(size), (shape.payload)(size));
@@ -92,7 +93,8 @@ fn check_generated(shape: &generated::Shape, size: usize) -> bool {
     true
 }
 
-/// What may be registered is understood by the text that is kept of it, and has that text again: its id hangs on it.
+/// Parses a schema. For a registrable schema, the stored text must parse and print identically, because the schema ID
+/// depends on it.
 fn read(kind: Kind, text: &[u8]) -> Option<Schema> {
     let text = std::str::from_utf8(text).ok()?;
     let known = Schema::parse(kind, text, &[], Strictness::Known);
@@ -101,7 +103,7 @@ fn read(kind: Kind, text: &[u8]) -> Option<Schema> {
         for written in [schema.text(), schema.normalized_text()] {
             let again = Schema::parse(kind, &written, &[], Strictness::Known);
             let again = again.unwrap_or_else(|why| panic!("{why}: {written}"));
-            // Java's library for Protobuf moves some options each time, and so do we.
+            // The Java Protobuf library moves some options on each round trip, and Ottla matches it.
             assert!(kind == Kind::Protobuf || again.text() == written, "{} was {written}", again.text());
         }
     }

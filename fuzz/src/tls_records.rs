@@ -21,8 +21,8 @@ const SUITES: [&str; 4] = [
 const HEADER_BYTES: usize = 5;
 const FATAL: u8 = 2;
 
-/// Inputs to start from. The first byte selects the cipher suite. Each record is a content type, a [`Damage`], an argument for
-/// it, the payload's length and the payload.
+/// The seed corpus. The first byte selects the cipher suite. Each record is a content type, a [`Damage`], its
+/// argument, the payload length and the payload.
 pub fn seeds() -> Vec<Vec<u8>> {
     let data: &[u8] = &[23, 0, 0, 2, b'h', b'i'];
     let records: [&[u8]; 14] = [
@@ -45,7 +45,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     (0..SUITES.len() as u8).flat_map(|suite| records.map(|record| [&[suite], data, record, data].concat())).collect()
 }
 
-/// What happens to a record on its way.
+/// A corruption applied to a record in transit.
 #[derive(Clone, Copy, PartialEq)]
 enum Damage {
     None,
@@ -79,13 +79,13 @@ pub fn check(bytes: &[u8]) -> bool {
         match (our_data, receive(&mut theirs, &their_client.seal(&step))) {
             (Ok(our_data), Ok((their_data, is_closed))) => {
                 assert_eq!((our_data, ours.has_ended()), (their_data, is_closed));
-                // rustls waits for the rest of a renegotiation, which is declined here by its first byte.
+                // rustls waits for the rest of a renegotiation message, which Ottla declines at the first byte.
                 if is_closed || (is_handshake && !our_client.is_tls13) {
                     return false;
                 }
             }
             (Err(error), theirs) => {
-                // A handshake message that cannot become valid is refused here before it is complete.
+                // Ottla rejects a handshake message that cannot become valid before it is complete.
                 let is_stricter = is_handshake || error == PeerMisbehaved::TooManyEmptyFragments.into();
                 assert!(theirs.is_err() || is_stricter, "only rustls accepts it: {error}");
                 check_alert(ours, our_client, &error);
@@ -103,7 +103,7 @@ pub fn check(bytes: &[u8]) -> bool {
     false
 }
 
-/// An error ends with one fatal alert, unless the client sent one, and nothing is sent after it.
+/// After an error, the server must send exactly one fatal alert (unless the client sent one) and nothing else.
 fn check_alert(mut session: TlsSession, mut client: Client, error: &Error) {
     session.write(&[b"response"]).expect_err("data after an error");
     session.close();
@@ -124,13 +124,13 @@ fn check_alert(mut session: TlsSession, mut client: Client, error: &Error) {
     assert_eq!(last_alert, (!matches!(error, Error::AlertReceived(_))).then_some(FATAL), "{error}");
 }
 
-/// The data in the record, and whether it closed the connection.
+/// Returns the record's data and whether the record closed the connection.
 fn receive(server: &mut ServerConnection, mut record: &[u8]) -> Result<(Vec<u8>, bool), Error> {
     let (mut data, mut is_closed) = (Vec::new(), false);
     while !record.is_empty() {
         server.read_tls(&mut record).map_err(|error| Error::General(error.to_string()))?;
         is_closed = server.process_new_packets()?.peer_has_closed();
-        // It ends with `WouldBlock` while the connection is open.
+        // Returns `WouldBlock` while the connection is open.
         let _ = server.reader().read_to_end(&mut data);
     }
     Ok((data, is_closed))
@@ -185,7 +185,7 @@ impl Client {
         Client { is_tls13: suite.tls13().is_some(), sealer, sealed, opener, opened }
     }
 
-    /// A record whose header has its true length.
+    /// Encrypts and corrupts a record. The length in its header is always correct.
     fn seal(&mut self, step: &Step<'_>) -> Vec<u8> {
         let (argument, mut payload) = (usize::from(step.argument), step.payload.to_vec());
         if step.damage == Damage::Lengthen {

@@ -1,7 +1,7 @@
-//! What happens to a broker, and the longest time in which somebody who writes was acknowledged nothing.
+//! Injects a broker fault and measures the longest gap between produce acknowledgements.
 //!
-//! The writers ask another broker when one does not answer for half a second: what is measured is how long the cluster takes,
-//! and not how patient some client is.
+//! The producers refresh metadata from another broker after a 500 ms timeout, so the result reflects the cluster's
+//! failover time and not a client's timeout settings.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -23,37 +23,37 @@ use crate::contender::{IDS, Trio};
 use crate::{Outcome, scenes};
 
 const TOPIC: &str = "faults";
-/// Two for each broker to lead.
+/// Each broker leads two partitions.
 const PARTITIONS: i32 = 6;
 const VALUE_BYTES: usize = 100;
-/// The last version that names topics instead of giving their ids.
+/// The last Produce version that identifies topics by name instead of ID.
 const LAST_NAME_VERSION: i16 = 12;
-/// For a broker to acknowledge a record, before another is asked who leads.
+/// Produce timeout, after which the producer looks up the leader on another broker.
 const GIVE_UP: Duration = Duration::from_millis(500);
-/// Between two records of a writer, and before it tries again.
+/// Delay between records, and retry backoff.
 const PAUSE: Duration = Duration::from_millis(5);
-/// Of ordinary work, before something happens and after it is over.
+/// Period of normal traffic before the fault and after recovery.
 const CALM: Duration = Duration::from_secs(1);
-/// For the cluster to get over it.
+/// Timeout for the cluster to recover.
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// What happens.
+/// The fault to inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// SIGKILL for a broker that leads partitions and not the quorum.
+    /// SIGKILL for a partition leader that is not the active controller.
     LeaderKilled,
     /// SIGKILL for the broker that is the active controller.
     ControllerKilled,
-    /// A broker that leads partitions stands still until others have taken over, and goes on.
+    /// Pauses a partition leader until failover completes, then resumes it.
     Paused,
-    /// Each is stopped and started again, one after the other.
+    /// A rolling restart.
     Restarts,
 }
 
-/// Lets it happen, and waits until all brokers are in sync again.
+/// Injects the fault, waits for a full ISR and returns the longest acknowledgement gap.
 ///
 /// # Errors
-/// The cluster does not get over it.
+/// Fails if the cluster does not recover.
 pub(crate) async fn longest_gap(trio: &mut Trio, fault: Fault) -> Outcome<Duration> {
     let cluster = Cluster::connect(&trio.bootstrap, "benches").await?;
     let settings = vec![CreatableTopicConfig { name: "min.insync.replicas".into(), value: Some("2".into()) }];
@@ -121,13 +121,13 @@ async fn controller(cluster: &Cluster) -> Outcome<i32> {
     leader.ok_or_else(|| "nobody says who the controller is".into())
 }
 
-/// Who leads the most partitions of all others.
+/// Returns the broker, other than the controller, that leads the most partitions.
 fn leader_beside(topic: &TopicMetadata, controller: i32) -> Option<i32> {
     let led = |id: i32| topic.partitions.iter().filter(|partition| partition.leader == Some(id)).count();
     IDS.into_iter().filter(|id| *id != controller && led(*id) > 0).max_by_key(|id| led(*id))
 }
 
-/// Waits until every partition has its leader, and all replicas in sync.
+/// Waits until every partition has a leader and a full ISR.
 async fn until_whole(cluster: &Cluster) -> Outcome<Arc<TopicMetadata>> {
     let begun = Instant::now();
     loop {
@@ -151,16 +151,16 @@ async fn until_whole(cluster: &Cluster) -> Outcome<Arc<TopicMetadata>> {
     }
 }
 
-/// One for each partition.
+/// One producer per partition.
 struct Writers {
     stop: Arc<AtomicBool>,
-    /// How many records of each partition are acknowledged.
+    /// Acknowledged records per partition.
     acknowledged: Arc<[AtomicU64; PARTITIONS as usize]>,
     tasks: Vec<JoinHandle<Duration>>,
 }
 
 impl Writers {
-    /// Returns when each was acknowledged something.
+    /// Starts the producers and waits until each has received an acknowledgement.
     async fn start(bootstrap: &str) -> Outcome<Writers> {
         let addresses: Arc<[String]> = bootstrap.split(',').map(str::to_owned).collect();
         let mut writers = Writers { stop: Arc::default(), acknowledged: Arc::default(), tasks: Vec::new() };
@@ -174,11 +174,11 @@ impl Writers {
         Ok(writers)
     }
 
-    /// Waits until something was acknowledged in every partition that was sent after this began.
+    /// Waits until every partition has acknowledged a record sent after this call began.
     async fn until_acknowledged(&self) -> Outcome<()> {
         let now = || self.acknowledged.each_ref().map(|count| count.load(Ordering::Acquire));
         let (begun, before) = (Instant::now(), now());
-        // The first may have been under way.
+        // The first acknowledgement may be for a request that was already in flight.
         while now().iter().zip(before).any(|(now, before)| *now < before + 2) {
             if begun.elapsed() > PATIENCE {
                 return Err(format!("nothing is acknowledged in some partition for {PATIENCE:?}").into());
@@ -188,7 +188,7 @@ impl Writers {
         Ok(())
     }
 
-    /// Ends them; answers the longest gap of all.
+    /// Stops the producers and returns the longest gap of any of them.
     async fn stop(self) -> Outcome<Duration> {
         self.stop.store(true, Ordering::Release);
         let mut longest = Duration::ZERO;
@@ -199,17 +199,17 @@ impl Writers {
     }
 }
 
-/// Writes record after record to a partition.
+/// Produces to one partition, one record at a time.
 struct Writer {
     addresses: Arc<[String]>,
-    /// How often somebody was asked who leads it; the next one may know better.
+    /// Number of metadata lookups so far, used to rotate through the brokers.
     asked: usize,
     partition: i32,
     leader: Option<Connection>,
 }
 
 impl Writer {
-    /// Answers the longest time between two acknowledgements.
+    /// Produces until stopped and returns the longest time between two acknowledgements.
     async fn write_on(mut self, stop: &AtomicBool, acknowledged: &AtomicU64) -> Duration {
         let (mut last, mut longest) = (None::<Instant>, Duration::ZERO);
         while !stop.load(Ordering::Acquire) {
@@ -223,7 +223,7 @@ impl Writer {
             }
             sleep(PAUSE).await;
         }
-        // Who hears nothing until the end has waited, too.
+        // Include a gap that is still open at the end.
         longest.max(last.map_or(Duration::ZERO, |last| last.elapsed()))
     }
 
@@ -248,7 +248,7 @@ impl Writer {
         }
     }
 
-    /// Connects to whom the next broker takes for the leader.
+    /// Looks up the partition leader on the next broker and connects to that leader.
     async fn find(&mut self) -> Outcome<Connection> {
         let address = &self.addresses[self.asked % self.addresses.len()];
         self.asked += 1;

@@ -1,4 +1,4 @@
-//! Apache Kafka, brought and started by `cargo xtask oracle`.
+//! Apache Kafka, downloaded and started by `cargo xtask oracle`.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
@@ -8,7 +8,7 @@ use std::process::Command;
 use super::{Running, trio};
 use crate::tree;
 
-/// For clients in the clear, the controller, and clients with TLS.
+/// Ports for the plaintext, controller and TLS listeners.
 const PORTS: u16 = 3;
 
 pub(super) fn start(directory: &Path, heap: &str, key_store: Option<&Path>) -> Result<Running, String> {
@@ -20,24 +20,25 @@ pub(super) fn start(directory: &Path, heap: &str, key_store: Option<&Path>) -> R
     let end = move || {
         let mut command = tree::xtask();
         command.args(["oracle", "stop"]).arg(&directory);
-        // A broker that does not stop is killed by that; what remains shows in the next round's memory.
+        // `oracle stop` kills a broker that does not exit. A leftover process would show in the next round's memory
+        // figures.
         let _ = tree::output(command);
     };
     Ok(Running { bootstrap, pid, end: Box::new(end) })
 }
 
-/// Starts so many as one cluster; answers where each listens.
+/// Starts a cluster of `nodes` brokers and returns their addresses.
 pub(super) fn start_all(directory: &Path, heap: &str, nodes: usize) -> Result<Vec<String>, String> {
     let said = launch(directory, heap, &["--nodes".to_owned(), nodes.to_string()])?;
     let strange = || format!("{said:?} is no address");
     let (host, port) = said.trim().rsplit_once(':').ok_or_else(strange)?;
     let port: usize = port.parse().map_err(|_| strange())?;
-    // Between the ports for clients are those of the controllers.
+    // Client and controller ports alternate.
     Ok((0..nodes).map(|node| format!("{host}:{}", port + 2 * node)).collect())
 }
 
-/// Starts one with a second listener, since whoever starts it asks the first in the clear whether it serves. Answers where
-/// the second is.
+/// Starts a broker and returns its TLS address. TLS is a second listener because the readiness check uses plaintext on
+/// the first.
 fn start_with_tls(directory: &Path, heap: &str, key_store: &Path) -> Result<String, String> {
     let port = free_ports()?;
     let clear = format!("PLAINTEXT://127.0.0.1:{port}");
@@ -53,15 +54,15 @@ fn start_with_tls(directory: &Path, heap: &str, key_store: &Path) -> Result<Stri
     Ok(address)
 }
 
-/// Answers what is said when all serve.
+/// Runs `oracle start` and returns its output once all brokers are ready.
 fn launch(directory: &Path, heap: &str, arguments: &[String]) -> Result<String, String> {
     let mut command = tree::xtask();
     command.args(["oracle", "start"]).arg(directory).args(["--heap", heap]).args(arguments).args(super::SETTINGS);
     tree::output(command)
 }
 
-/// The first of some in a row. They are below those that the kernel gives to outgoing connections, so nobody gets them by
-/// accident.
+/// Returns the first of `PORTS` consecutive free ports. They are below the ephemeral range, so outgoing connections
+/// cannot take them.
 fn free_ports() -> Result<u16, String> {
     let first = 20_000 + (std::process::id() % 10_000) as u16;
     let is_free = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
@@ -69,18 +70,18 @@ fn free_ports() -> Result<u16, String> {
     candidates.find(|first| (*first..*first + PORTS).all(is_free)).ok_or_else(|| "no free ports".to_owned())
 }
 
-/// What is alive in its heap, bytes. The heap itself says nothing: it is as large as it may be from the start.
+/// Returns the live heap bytes. The heap size is not useful because the JVM starts with its maximum heap.
 pub(super) fn live_bytes(pid: u32) -> Result<u64, String> {
     let mut command = Command::new("jcmd");
     command.args([&pid.to_string(), "GC.class_histogram"]);
     let table = tree::output(command)?;
-    // The last line: how many objects there are, and their bytes.
+    // The last line has the total object count and bytes.
     let total = table.lines().rev().find_map(|line| line.strip_prefix("Total"));
     let bytes = total.and_then(|total| total.split_whitespace().next_back()?.parse().ok());
     bytes.ok_or_else(|| "jcmd does not say what is in the heap".to_owned())
 }
 
-/// One that runs, by its id.
+/// Returns a handle to the running broker `id`.
 pub(super) fn node(directory: &Path, id: i32, bootstrap: &str) -> Result<Running, String> {
     let pid = pid(directory, id)?;
     Ok(Running { bootstrap: bootstrap.to_owned(), pid, end: Box::new(move || trio::end(pid)) })
@@ -92,7 +93,7 @@ fn pid(directory: &Path, id: i32) -> Result<u32, String> {
     pid.trim().parse().map_err(|_| format!("{pid:?} is no pid"))
 }
 
-/// Starts one again that has ended.
+/// Restarts a broker that has exited.
 pub(super) fn restart(directory: &Path, id: i32, heap: &str) -> Result<Running, String> {
     let mut command = tree::xtask();
     command.args(["oracle", "restart"]).arg(directory).args([&id.to_string(), "--heap", heap]);

@@ -1,4 +1,4 @@
-//! Certificates as users make them, with `ottla cert`, and what clients of a listener that has them go by.
+//! Certificates generated with `ottla cert`, and the matching client TLS settings.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,14 +8,11 @@ use security::ClientSecurity;
 
 use crate::tree;
 
-/// The directory that they are in.
+/// The directory that holds the certificates.
 pub(crate) struct Keys(pub(crate) PathBuf);
 
 impl Keys {
-    /// Makes them for this machine.
-    ///
-    /// # Errors
-    /// One line for a person.
+    /// Generates a CA and a server certificate for this machine.
     pub(crate) fn make(directory: &Path, ottla: &Path) -> Result<Keys, String> {
         let mut command = Command::new(ottla);
         command.args(["cert", "server", "--dir"]).arg(directory);
@@ -23,15 +20,12 @@ impl Keys {
         Ok(Keys(directory.to_owned()))
     }
 
-    /// The key of a listener, with its certificates: a store of the type PEM.
+    /// Path of the PEM keystore with the listener's key and certificate chain.
     pub(crate) fn store(&self) -> PathBuf {
         self.0.join("server.pem")
     }
 
-    /// TLS for every connection, with one cipher whoever answers: the one that all of them prefer.
-    ///
-    /// # Errors
-    /// One line for a person.
+    /// Client TLS settings, pinned to the cipher suite that all contenders prefer so that results are comparable.
     pub(crate) fn of_clients(&self) -> Result<Arc<ClientSecurity>, String> {
         let authority = self.0.join("ca.crt").display().to_string();
         ClientSecurity::read(&|key| match key {

@@ -1,4 +1,4 @@
-//! This program again, as the sink and source.
+//! Starts the baseline server by re-executing this program with the `limit` subcommand.
 
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -1,4 +1,4 @@
-//! Who is measured, each in a process of its own, on a fresh directory.
+//! The systems under test. Each runs in its own process on a fresh directory.
 
 mod kafka;
 mod keys;
@@ -21,14 +21,14 @@ pub(crate) use keys::Keys;
 pub(crate) use nisshi::prepare as prepare_nisshi;
 pub(crate) use trio::{IDS, Trio};
 
-/// For a process to say where it listens.
+/// Timeout for a process to report its listen address.
 const START_LIMIT: Duration = Duration::from_secs(60);
 
-/// What every broker is told. A deleted topic's files would stay for a minute; the next round wants their disk and
-/// their pages.
+/// Settings for all brokers. By default a deleted topic's files remain for a minute, but the next round needs the disk
+/// space and page cache.
 const SETTINGS: [&str; 1] = ["log.segment.delete.delay.ms=100"];
 
-/// What a broker is told whose listener has the key in this store.
+/// Broker settings for a TLS listener that uses `key_store`.
 fn tls_settings(key_store: &Path) -> [String; 2] {
     ["ssl.keystore.type=PEM".to_owned(), format!("ssl.keystore.location={}", key_store.display())]
 }
@@ -72,31 +72,26 @@ impl Contender {
         }
     }
 
-    /// Whether it is a broker and not just a sink of bytes.
+    /// Whether this is a real broker and not the baseline server.
     pub(crate) fn is_broker(self) -> bool {
         self != Contender::Limit
     }
 
-    /// Whether it is this project's.
     pub(crate) fn is_ottla(self) -> bool {
         matches!(self, Contender::Ottla | Contender::OttlaKafkaMode)
     }
 
-    /// Whether it is Apache Kafka.
     pub(crate) fn is_kafka(self) -> bool {
         matches!(self, Contender::Kafka | Contender::Kafka512m)
     }
 
-    /// About how long it takes to start and to stop.
+    /// Estimated time to start and stop.
     pub(crate) fn estimate(self) -> Duration {
         Duration::from_secs(if self.is_kafka() { 7 } else { 1 })
     }
 
-    /// Starts it on an empty `directory`, Ottla from this binary; answers when it listens. With a key store it speaks TLS
-    /// there.
-    ///
-    /// # Errors
-    /// One line for a person.
+    /// Starts the contender on an empty `directory` and waits until it listens. `ottla` is the Ottla binary. A
+    /// `key_store` enables TLS.
     pub(crate) fn start(self, directory: &Path, ottla: &Path, key_store: Option<&Path>) -> Result<Running, String> {
         match self {
             Contender::Ottla => ottla::start(directory, ottla, "fsync", key_store),
@@ -108,10 +103,7 @@ impl Contender {
         }
     }
 
-    /// What the process has in memory for its work, bytes: of a JVM the live part of its heap.
-    ///
-    /// # Errors
-    /// One line for a person.
+    /// Returns the bytes of memory in use: the live heap for a JVM, otherwise anonymous RSS.
     pub(crate) fn held_bytes(self, pid: u32) -> Result<u64, String> {
         match self {
             Contender::Kafka | Contender::Kafka512m => kafka::live_bytes(pid),
@@ -120,16 +112,16 @@ impl Contender {
     }
 }
 
-/// A running one. It ends when this is dropped.
+/// A running contender, stopped on drop.
 pub(crate) struct Running {
-    /// Where clients connect.
+    /// The bootstrap address.
     pub(crate) bootstrap: String,
     pub(crate) pid: u32,
     end: Box<dyn FnMut() + Send>,
 }
 
 impl Running {
-    /// A process that is killed in the end.
+    /// Wraps a child process that is killed on drop.
     fn of(mut process: Child, bootstrap: String) -> Running {
         let pid = process.id();
         let end = move || {
@@ -139,7 +131,7 @@ impl Running {
         Running { bootstrap, pid, end: Box::new(end) }
     }
 
-    /// A process of ours, which says in some line where it listens; `address` finds it there.
+    /// Waits until `address` extracts the listen address from a line of the child's output.
     fn await_listening(
         process: Child,
         says: impl Read + Send + 'static,
@@ -151,14 +143,14 @@ impl Running {
             let mut seen = Vec::new();
             for line in lines.by_ref() {
                 if let Some(address) = address(&line) {
-                    // Nobody waits any more: then there is nobody to tell.
+                    // The send fails only if the receiver has timed out.
                     let _ = sender.send(Ok(address));
                     break;
                 }
                 seen.push(line);
             }
             let _ = sender.send(Err(seen.join("\n")));
-            // A process whose lines nobody reads comes to wait for that.
+            // Keep draining the pipe so that the child does not block on it.
             lines.for_each(drop);
         });
         let said = listening.recv_timeout(START_LIMIT).unwrap_or_else(|_| Err("it says nothing".to_owned()));

@@ -1,5 +1,5 @@
-//! Nisshi, formerly Tansu: the other broker in one native program that crates.io has. Of its kinds of storage, SQLite is the one that
-//! keeps records on this machine's disk.
+//! Nisshi (formerly Tansu), the other single-binary native broker on crates.io. It runs on SQLite, its storage engine
+//! for local disk.
 
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
@@ -20,24 +20,21 @@ fn program() -> PathBuf {
     root().join("bin/nisshi")
 }
 
-/// Builds it, once.
-///
-/// # Errors
-/// What does not build.
+/// Builds Nisshi unless it is already built.
 pub(crate) fn prepare() -> Result<(), String> {
     if program().exists() {
         return Ok(());
     }
     eprintln!("building nisshi {VERSION}, which takes a quarter of an hour");
     let mut install = tree::cargo();
-    // Some of its libraries name a newer compiler than they need.
+    // Some dependencies declare a newer Rust version than they need.
     install.args(["install", "--quiet", "nisshi", "--version", VERSION, "--locked", "--ignore-rust-version"]);
     install.args(["--no-default-features", "--features", "dynostore,libsql", "--root"]).arg(root());
     tree::output(install).map(drop)
 }
 
 pub(super) fn start(directory: &Path) -> Result<Running, String> {
-    // It has to be told its port, and does not say when it listens.
+    // Nisshi needs an explicit port and does not report readiness.
     let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| socket.local_addr());
     let address = free.map_err(|error| error.to_string())?;
     let url = format!("tcp://{address}");

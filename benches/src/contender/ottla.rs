@@ -1,11 +1,11 @@
-//! The binary of this tree.
+//! Starts the Ottla binary under test.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use super::Running;
 
-/// For clients, and for the other brokers.
+/// The client port and the inter-broker port.
 const PORTS: [u16; 2] = [9092, 9093];
 
 pub(super) fn start(
@@ -20,7 +20,7 @@ pub(super) fn start(
     launch(&directory.join("data"), binary, durability, &settings)
 }
 
-/// Starts one of three with its own directory, by its id, which is also where it is in the subnet.
+/// Starts one node of a three-node cluster. `id` is also the last octet of its address.
 pub(super) fn start_node(
     data: &Path,
     binary: &Path,

@@ -1,4 +1,4 @@
-//! Three brokers of a contender as one cluster. Each can be killed, stopped and paused, and is started again where it was.
+//! A three-broker cluster whose brokers can be killed, stopped, paused and restarted on their existing data.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,31 +10,28 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::{Contender, Running, kafka, ottla};
 use crate::usage::runs;
 
-/// Their ids.
+/// The broker IDs.
 pub(crate) const IDS: [i32; 3] = [1, 2, 3];
-/// For a broker to end that was asked to: Kafka's is patient with the others.
+/// Timeout for a graceful stop. Kafka's controlled shutdown waits for the other brokers.
 const STOP_LIMIT: Duration = Duration::from_secs(60);
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Clusters that this process has started.
+/// Number of clusters that this process has started.
 static STARTED: AtomicU32 = AtomicU32::new(0);
 
-/// Starts one of them on what it has left behind, if anything; answers when it listens.
+/// Starts a broker by ID on its existing data, if any, and waits until it listens.
 type Start = Box<dyn Fn(i32) -> Result<Running, String> + Send + Sync>;
 
-/// Those that run. They end when this is dropped.
+/// The running brokers, stopped on drop.
 pub(crate) struct Trio {
-    /// Where clients connect: all three.
+    /// Comma-separated addresses of all three brokers.
     pub(crate) bootstrap: String,
     running: BTreeMap<i32, Running>,
     start: Start,
 }
 
 impl Trio {
-    /// Starts them together on an empty `directory`, Ottla's from this binary; answers when all listen.
-    ///
-    /// # Errors
-    /// One line for a person.
+    /// Starts three brokers on an empty `directory` and waits until all listen. `ottla` is the Ottla binary.
     pub(crate) fn start(contender: Contender, directory: &Path, ottla: &Path) -> Result<Trio, String> {
         match contender {
             Contender::Ottla => Trio::of_ottla(directory, ottla, "fsync"),
@@ -46,7 +43,8 @@ impl Trio {
     }
 
     fn of_ottla(directory: &Path, binary: &Path, durability: &'static str) -> Result<Trio, String> {
-        // All of 127/8 is this machine: each has an address of its own, so that all have Kafka's ports and keep them.
+        // All of 127/8 is loopback. Each node gets its own address, so it can use Kafka's default ports across
+        // restarts.
         let number = STARTED.fetch_add(1, Ordering::Relaxed);
         let subnet = format!("127.{}.{}", 2 + std::process::id() % 250, number % 256);
         let bootstrap = IDS.map(|id| format!("{subnet}.{id}:9092")).join(",");
@@ -73,20 +71,17 @@ impl Trio {
         Ok(Trio { bootstrap, running, start: Box::new(move |id| kafka::restart(&directory, id, heap)) })
     }
 
-    /// The processes of those that run.
+    /// PIDs of the running brokers.
     pub(crate) fn pids(&self) -> Vec<u32> {
         self.running.values().map(|running| running.pid).collect()
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL.
     pub(crate) fn kill(&mut self, id: i32) {
         drop(self.running.remove(&id));
     }
 
-    /// SIGTERM; returns when it has ended.
-    ///
-    /// # Errors
-    /// It does not end.
+    /// Sends SIGTERM and waits up to `STOP_LIMIT` for the broker to exit.
     pub(crate) fn stop(&mut self, id: i32) -> Result<(), String> {
         let running = self.running.remove(&id).ok_or("it does not run")?;
         signal(running.pid, Signal::TERM)?;
@@ -100,26 +95,17 @@ impl Trio {
         Ok(())
     }
 
-    /// SIGSTOP: it stands still, and its connections stay open.
-    ///
-    /// # Errors
-    /// It does not run.
+    /// Sends SIGSTOP. The broker's connections stay open.
     pub(crate) fn pause(&self, id: i32) -> Result<(), String> {
         signal(self.running.get(&id).ok_or("it does not run")?.pid, Signal::STOP)
     }
 
-    /// SIGCONT.
-    ///
-    /// # Errors
-    /// It does not run.
+    /// Sends SIGCONT.
     pub(crate) fn resume(&self, id: i32) -> Result<(), String> {
         signal(self.running.get(&id).ok_or("it does not run")?.pid, Signal::CONT)
     }
 
-    /// Starts again who was killed or stopped.
-    ///
-    /// # Errors
-    /// One line for a person.
+    /// Restarts a broker that was killed or stopped.
     pub(crate) fn restart(&mut self, id: i32) -> Result<(), String> {
         self.running.insert(id, (self.start)(id)?);
         Ok(())
@@ -131,7 +117,7 @@ fn signal(pid: u32, signal: Signal) -> Result<(), String> {
     kill_process(pid, signal).map_err(|error| format!("process {}: {error}", pid.as_raw_nonzero()))
 }
 
-/// SIGKILL for a process that is no child of ours; returns when it is gone.
+/// Sends SIGKILL to a process that is not a child, and waits until it is gone.
 pub(super) fn end(pid: u32) {
     while runs(pid) && signal(pid, Signal::KILL).is_ok() {
         std::thread::sleep(LOOK_INTERVAL);

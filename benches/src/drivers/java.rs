@@ -6,19 +6,19 @@ use super::{Said, Task};
 use crate::measure::{Measure, Numbers};
 use crate::tree;
 
-/// Of the tool, as its script gives it.
+/// The heap size that the tool's launch script uses.
 const HEAP: &str = "512m";
-/// It is told how many records to write, not how long: what it manages a second, about, in records and in bytes.
+/// The tool takes a record count, not a duration. Its approximate maximum rates are used to convert between them.
 const RECORDS_PER_SECOND: f64 = 500_000.0;
 const BYTES_PER_SECOND: f64 = 150e6;
-/// What its lines give of latency: words after a number, and what it is.
+/// Labels that follow the latency values in the tool's output.
 const LATENCIES: [(&str, Measure); 4] = [
     ("ms max latency", Measure::MaxMs),
     ("ms 50th", Measure::P50Ms),
     ("ms 99th", Measure::P99Ms),
     ("ms 99.9th", Measure::P999Ms),
 ];
-/// The columns of the consumer's table.
+/// Column indexes in the consumer's output.
 const CONSUMED: usize = 4;
 const FETCH_TIME_MS: usize = 7;
 
@@ -58,7 +58,7 @@ fn tool(name: &str, bootstrap: &str) -> Command {
     command
 }
 
-/// The producer ends with a line about all it sent, and one about what came after its warm-up.
+/// Parses the producer's two summary lines: one for the whole run, and one that excludes the warm-up.
 fn produced(printed: &str) -> Option<Said> {
     let summaries: Vec<&str> = printed.lines().filter(|line| line.contains("99.9th")).collect();
     let (all, steady) = (summaries.first()?, summaries.last()?);
@@ -77,7 +77,7 @@ fn produced(printed: &str) -> Option<Said> {
     })
 }
 
-/// The consumer ends with one line of numbers.
+/// Parses the consumer's final line of comma-separated values.
 fn consumed(printed: &str) -> Option<Said> {
     let line = printed.lines().rfind(|line| line.split(", ").count() > FETCH_TIME_MS)?;
     let number = |place: usize| line.split(", ").nth(place)?.trim().parse::<f64>().ok();

@@ -1,5 +1,6 @@
-//! Other people's clients as the load: librdkafka through confluent-kafka for Python, and the tools that come with Apache
-//! Kafka. They cost far more than ours, so the broker has less of the machine; but they are what people run.
+//! Third-party load generators: librdkafka (via confluent-kafka for Python) and Apache Kafka's perf tools.
+//!
+//! They leave the broker much less CPU than Ottla's own client does, but they represent real applications.
 
 mod java;
 mod rdkafka;
@@ -17,7 +18,7 @@ use crate::{Outcome, scenes, tree};
 
 const PARTITIONS: i32 = 12;
 
-/// A client and what it is to do.
+/// A client and its task.
 #[derive(Clone, Debug)]
 pub(crate) struct Drive {
     pub(crate) tool: Tool,
@@ -36,31 +37,28 @@ pub(crate) enum Tool {
 pub(crate) enum Task {
     Produce {
         value_bytes: u64,
-        /// As the clients write it.
+        /// The client's `acks` setting.
         acks: &'static str,
         seconds: f64,
-        /// Records a second; as many as it can without one.
+        /// Records per second; `None` is unthrottled.
         rate: Option<u32>,
     },
-    /// So many bytes in records of 1 KB, from the beginning.
+    /// Consumes `bytes` bytes of 1 KB records from the start of the log.
     Consume { bytes: u64 },
 }
 
-/// What a tool says of its run.
+/// The results that a tool reports.
 #[derive(Debug, Default, PartialEq)]
 struct Said {
-    /// That it timed.
+    /// Records in the timed part of the run.
     records: f64,
     seconds: f64,
-    /// All that the broker saw.
+    /// All records, including the warm-up.
     records_with_warmup: f64,
     latencies: Numbers,
 }
 
-/// Brings what the tools need.
-///
-/// # Errors
-/// What cannot be had, and what would help.
+/// Installs the dependencies of `tools`.
 pub(crate) fn prepare(tools: &[Tool]) -> Result<(), String> {
     if tools.contains(&Tool::Librdkafka) {
         rdkafka::prepare()?;
@@ -71,10 +69,7 @@ pub(crate) fn prepare(tools: &[Tool]) -> Result<(), String> {
     Ok(())
 }
 
-/// Lets a client do its task on a topic of its own.
-///
-/// # Errors
-/// What the client or the broker did not do.
+/// Runs a client's task on a temporary topic.
 pub(crate) async fn run(drive: &Drive, running: &Running, cluster: &Cluster) -> Outcome<Numbers> {
     let topic = [NAME.to_owned()];
     match &drive.task {
@@ -116,7 +111,7 @@ fn numbers(said: Said, record_bytes: u64, (before, after): (Usage, Usage)) -> Nu
 }
 
 impl Task {
-    /// Of one record's value.
+    /// Size of one record value.
     fn record_bytes(&self) -> u64 {
         match self {
             Task::Produce { value_bytes, .. } => *value_bytes,

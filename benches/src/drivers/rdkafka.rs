@@ -1,4 +1,4 @@
-//! librdkafka, through a script in a Python environment of its own.
+//! Drives librdkafka through a Python script in a dedicated virtual environment.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -9,11 +9,11 @@ use super::{Said, Task};
 use crate::measure::{Measure, Numbers};
 use crate::tree;
 
-/// The one that the tests of clients use.
+/// The same version that the client tests use.
 const PACKAGE: &str = "confluent-kafka==2.16.1";
 const SCRIPT: &str = include_str!("rdkafka.py");
 
-/// What the script prints.
+/// The script's JSON output.
 #[derive(Deserialize)]
 struct Printed {
     records: f64,
@@ -33,7 +33,7 @@ fn python() -> Command {
     Command::new(environment().join("bin/python"))
 }
 
-/// Makes the environment, once.
+/// Creates the virtual environment if necessary.
 pub(super) fn prepare() -> Result<(), String> {
     let mut probe = python();
     probe.args(["-c", "import confluent_kafka"]);

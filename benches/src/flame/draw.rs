@@ -1,4 +1,4 @@
-//! A fold as SVG: a box for each function, as wide as it was seen often, below those that it called.
+//! Renders folded stacks as SVG. Each function is a box below its callees, with a width proportional to its samples.
 
 use std::fmt::Write as _;
 
@@ -8,11 +8,11 @@ use crate::report::escaped;
 const WIDTH: f64 = 1400.0;
 const ROW: f64 = 16.0;
 const HEAD: f64 = 26.0;
-/// What is narrower is left out, and what is wider has its name, as far as there is room.
+/// Boxes narrower than `LEAST` are omitted. Boxes at least `NAMED` wide get a label, truncated to fit.
 const LEAST: f64 = 0.6;
 const NAMED: f64 = 30.0;
 const LETTER: f64 = 6.2;
-/// Of a name.
+/// Maximum length of a function name.
 const LETTERS_MAX: usize = 200;
 
 pub(super) fn svg(fold: &Fold) -> String {

@@ -1,22 +1,22 @@
-//! Samples of stacks, put together where they are the same.
+//! Merges stack samples into a call tree.
 
 use std::collections::BTreeMap;
 
-/// Where the kernel's addresses begin.
+/// Start of the kernel address space.
 const KERNEL: u64 = 1 << 63;
 
-/// A function and how often it was seen there, what it called included.
+/// A node of the call tree. Its sample count includes its callees.
 #[derive(Debug, Default)]
 pub(super) struct Fold {
     pub(super) samples: u64,
     pub(super) is_kernel: bool,
-    /// By name.
+    /// Keyed by function name.
     pub(super) callees: BTreeMap<String, Fold>,
 }
 
 impl Fold {
-    /// Folds what `perf script --fields comm,ip,sym` prints: a line with the name of a thread, then the stack, the
-    /// innermost frame first, then an empty line.
+    /// Folds the output of `perf script --fields comm,ip,sym`. Each sample is a thread name, the frames (innermost
+    /// first) and a blank line.
     pub(super) fn of(printed: &str) -> Fold {
         let mut all = Fold::default();
         let (mut thread, mut frames) = (None, Vec::new());
@@ -38,7 +38,7 @@ impl Fold {
         self.samples
     }
 
-    /// How many frames deep it is, this one not included.
+    /// Depth of the subtree, excluding this frame.
     pub(super) fn depth(&self) -> usize {
         self.callees.values().map(|callee| 1 + callee.depth()).max().unwrap_or(0)
     }
@@ -56,7 +56,7 @@ impl Fold {
     }
 }
 
-/// A symbol without the hash that the compiler adds and the distance from its beginning.
+/// Strips the compiler's hash and the offset from a symbol.
 fn readable(symbol: &str) -> &str {
     let symbol = symbol.trim();
     let symbol = symbol.rsplit_once("+0x").map_or(symbol, |(name, _)| name);

@@ -1,4 +1,4 @@
-//! Where a broker's time goes during a workload, as a flame graph: `perf` samples its stacks, the rest is here.
+//! Flame graphs of a broker under load, rendered from `perf` stack samples.
 
 mod draw;
 mod fold;
@@ -11,18 +11,15 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use fold::Fold;
 
-/// Samples a second of each thread. No divisor of anything that ticks.
+/// Sampling frequency per thread, chosen to avoid lockstep with periodic timers.
 const SAMPLES_PER_SECOND: &str = "499";
 
-/// A drawn graph.
+/// A rendered flame graph.
 pub(crate) struct Flame {
     pub(crate) svg: String,
 }
 
-/// Whether there is a perf at all.
-///
-/// # Errors
-/// What to install.
+/// Checks that `perf` is installed. The error names the package to install.
 pub(crate) fn check() -> Result<(), String> {
     let mut perf = Command::new("perf");
     let found = perf.arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();
@@ -34,17 +31,14 @@ pub(crate) fn check() -> Result<(), String> {
     }
 }
 
-/// Sampling under way. It ends when this is dropped.
+/// A running `perf record`, stopped on drop.
 pub(crate) struct Recording {
     perf: Child,
     data: PathBuf,
 }
 
 impl Recording {
-    /// Begins to sample a process; what is sampled lies in `directory` until it is drawn.
-    ///
-    /// # Errors
-    /// perf cannot be started.
+    /// Starts sampling a process. The samples are stored in `directory` until they are rendered.
     pub(crate) fn start(pid: u32, directory: &Path) -> Result<Recording, String> {
         let data = directory.join("perf.data");
         let mut perf = Command::new("perf");
@@ -55,28 +49,28 @@ impl Recording {
         Ok(Recording { perf, data })
     }
 
-    /// Ends it and draws what was seen.
+    /// Stops sampling and renders the graph.
     ///
     /// # Errors
-    /// perf has failed, as it does where it is not allowed to look; or has seen nothing.
+    /// `perf` failed (for example, for lack of permission) or recorded no samples.
     pub(crate) fn finish(mut self) -> Result<Flame, String> {
         self.interrupt();
-        // It writes what it has and ends by the signal that it was given.
+        // `perf` flushes its data and then exits by the signal, so its status is ignored.
         self.perf.wait().map_err(|error| format!("perf: {error}"))?;
         let mut said = String::new();
         if let Some(stderr) = &mut self.perf.stderr {
-            // What it had to say only helps to explain a failure.
+            // Best effort: stderr is only used in error messages.
             let _ = stderr.read_to_string(&mut said);
         }
         if !self.data.exists() {
             return Err(format!("perf record: {}", said.trim()));
         }
         let mut script = Command::new("perf");
-        // Without inlined functions: finding those takes minutes.
+        // Resolving inlined functions takes minutes.
         script.args(["script", "--no-inline", "--fields", "comm,ip,sym", "--input"]).arg(&self.data);
         let output = script.stdin(Stdio::null()).stderr(Stdio::null()).output();
         let output = output.map_err(|error| format!("perf script: {error}"))?;
-        // One of its files may be gone already: then the next one is written over it.
+        // Best effort: the next recording overwrites a leftover file.
         let _ = std::fs::remove_file(&self.data);
         let fold = Fold::of(&String::from_utf8_lossy(&output.stdout));
         match fold.samples() {
@@ -87,7 +81,7 @@ impl Recording {
 
     fn interrupt(&mut self) {
         if let Some(pid) = i32::try_from(self.perf.id()).ok().and_then(Pid::from_raw) {
-            // It has ended by itself: that shows when it is waited for.
+            // If `perf` has already exited, the following `wait` handles it.
             let _ = kill_process(pid, Signal::INT);
         }
     }
@@ -108,7 +102,7 @@ mod tests {
 
     use super::*;
 
-    /// A process that is always busy, until it is dropped.
+    /// A process that spins until dropped.
     struct Busy(Child);
 
     impl Drop for Busy {
@@ -140,7 +134,7 @@ mod tests {
                     eprintln!("not tested: {refused}");
                     return;
                 }
-                // It is slow to begin where much else runs.
+                // `perf` starts slowly on a busy machine.
                 Err(error) => assert!(Instant::now() < deadline, "{error}"),
             }
             length *= 2;

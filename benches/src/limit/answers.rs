@@ -1,4 +1,4 @@
-//! What a client asks besides Produce, so that any client can be pointed at the limit.
+//! The baseline server's handlers for APIs other than Produce, so that clients can use it like a broker.
 
 use std::fs::File;
 use std::io;
@@ -26,22 +26,22 @@ use protocol::wire::Decoder;
 use super::Limit;
 use super::log::Log;
 
-/// Parts of files, in the order of their holes.
+/// File ranges, in the order of their placeholders in the response.
 type Files = Vec<(Arc<File>, Range<u64>)>;
 
 const NODE_ID: i32 = 1;
 const EARLIEST: i64 = -2;
-/// The one version of Produce that is read in place.
+/// The only supported Produce version. It is parsed in place.
 const PRODUCE_VERSION: i16 = 9;
-/// The last that names topics by name.
+/// The last Fetch version that identifies topics by name.
 const FETCH_VERSION: i16 = 12;
 
-/// Fewer bytes of a file than this are read, and more are left to the kernel to send.
+/// Smaller ranges are read into memory; larger ones use `sendfile`.
 const FILE_MIN_BYTES: u64 = 4096;
-/// Stands in an encoded answer for bytes that are still in a file. Nobody looks at it, so it takes addresses and no memory.
+/// Placeholder for file-backed bytes in an encoded response. It is never read, so it uses address space but no memory.
 static HOLE: LazyLock<Bytes> = LazyLock::new(|| Bytes::from(vec![0; 128 << 20]));
 
-/// What goes over the wire, piece by piece.
+/// A segment of a response.
 pub(super) enum Piece {
     Memory(Bytes),
     File(Arc<File>, Range<u64>),
@@ -59,7 +59,7 @@ pub(super) fn answer(header: &RequestHeader, body: Bytes, limit: &Limit) -> io::
     pieces.collect::<Option<_>>().ok_or_else(|| io::ErrorKind::InvalidData.into())
 }
 
-/// The answer, with holes where `files` have what belongs there.
+/// Encodes the response, with a placeholder for each range added to `files`.
 fn encoded(header: &RequestHeader, body: Bytes, limit: &Limit, files: &mut Files) -> io::Result<Vec<Bytes>> {
     match header.api_key {
         ApiVersionsRequest::KEY => Ok(encode::<ApiVersionsRequest>(header, &versions())),
@@ -166,7 +166,7 @@ fn list_offsets(request: ListOffsetsRequest, limit: &Limit) -> io::Result<ListOf
     Ok(ListOffsetsResponse { topics: topics.collect(), ..Default::default() })
 }
 
-/// Everything that is there, in whole batches; waits on the first partition when there is nothing at all.
+/// Returns the available whole batches. If there are none, waits for data on the first partition.
 fn fetch(request: FetchRequest, limit: &Limit, files: &mut Files) -> io::Result<FetchResponse> {
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let mut found = read_all(&request, limit, files)?;
@@ -214,7 +214,7 @@ fn read_all(
     Ok((total, responses))
 }
 
-/// Batches of a partition, or a hole for as many bytes.
+/// Returns batches of a partition, or a placeholder of the same length.
 fn read(log: &Log, offset: i64, max_bytes: usize, files: &mut Files) -> io::Result<Bytes> {
     let range = log.find(offset, max_bytes);
     let length = range.end - range.start;

@@ -1,4 +1,4 @@
-//! One connection: frames in, answers out, in order.
+//! Serves one connection of the baseline server, responding in request order.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -17,17 +17,17 @@ use super::Limit;
 use super::answers::{self, Piece};
 
 const PRODUCE: i16 = 0;
-/// The most a frame may have, bytes; a client of ours never comes near.
+/// Maximum frame size, far above what the benchmark clients send.
 const FRAME_MAX_BYTES: usize = 100 << 20;
-/// As in Ottla, acknowledgements leave together while more requests have come, up to so many bytes of those.
+/// As in Ottla, Produce responses are coalesced while more requests are pending, up to this many request bytes.
 const GATHER_MAX_BYTES: usize = 256 << 10;
 
-/// Whoever asks.
+/// A client connection.
 pub(super) trait Peer: Read + Write {
-    /// Sends a part of a file.
+    /// Sends a range of a file.
     fn send_file(&mut self, file: &File, range: Range<u64>) -> io::Result<()>;
 
-    /// Where requests arrive.
+    /// The underlying socket.
     fn socket(&self) -> &TcpStream;
 }
 
@@ -59,7 +59,7 @@ impl Peer for StreamOwned<ServerConnection, TcpStream> {
     }
 }
 
-/// Serves until the peer goes away.
+/// Serves requests until the peer disconnects.
 pub(super) fn serve(mut stream: impl Peer, limit: &Limit) -> io::Result<()> {
     let (mut frame, mut gathered, mut asked_bytes) = (Vec::new(), Vec::new(), 0);
     loop {
@@ -69,7 +69,7 @@ pub(super) fn serve(mut stream: impl Peer, limit: &Limit) -> io::Result<()> {
         if size > FRAME_MAX_BYTES {
             return Err(io::ErrorKind::InvalidData.into());
         }
-        // The buffer stays as large as the largest frame: its pages are touched for the first time once.
+        // The buffer never shrinks, so its pages are faulted in only once.
         if frame.len() < size {
             frame.resize(size, 0);
         }
@@ -96,8 +96,8 @@ pub(super) fn serve(mut stream: impl Peer, limit: &Limit) -> io::Result<()> {
     }
 }
 
-/// Reads a Produce request of version 9 in place, without turning it into anything, and writes its answer, none with
-/// acks=0. `None` when it is malformed.
+/// Handles a Produce v9 request in place, without decoding it into structs. Returns the encoded response (empty for
+/// acks=0), or `None` if the request is malformed.
 fn produce(frame: &mut [u8], limit: &Limit) -> io::Result<Option<Vec<u8>>> {
     let mut appended = Vec::new();
     let walked = walk(frame, |topic, partition, batch| {
@@ -115,7 +115,7 @@ fn produce(frame: &mut [u8], limit: &Limit) -> io::Result<Option<Vec<u8>>> {
     let mut answer = vec![0; 4];
     answer.extend(correlation_id.to_be_bytes());
     answer.push(0);
-    // One entry a partition, in the order of the request, which is as good as grouping them by topic.
+    // One topic entry per partition, in request order. Grouping by topic is not required.
     put_uvarint(&mut answer, appended.len() + 1);
     for (topic, partition, written) in appended {
         put_uvarint(&mut answer, topic.len() + 1);
@@ -142,7 +142,7 @@ fn put_uvarint(answer: &mut Vec<u8>, mut value: usize) {
     answer.push(value as u8);
 }
 
-/// Calls `each` with every partition's records; answers the correlation id and acks.
+/// Calls `each` with the records of every partition. Returns the correlation ID and acks.
 fn walk(
     frame: &mut [u8],
     mut each: impl FnMut(&str, i32, &mut [u8]) -> io::Result<()>,
@@ -205,7 +205,7 @@ impl<'a> Cursor<'a> {
         None
     }
 
-    /// Our clients send no tagged fields here.
+    /// The benchmark clients send no tagged fields in Produce requests.
     fn no_tags(&mut self) -> Option<()> {
         (self.uvarint()? == 0).then_some(())
     }

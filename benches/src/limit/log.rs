@@ -1,4 +1,4 @@
-//! A file of batches, and where each begins.
+//! The baseline server's log: one file of batches with an in-memory index.
 
 use std::fs::File;
 use std::io;
@@ -38,15 +38,16 @@ impl Log {
         self.ends.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Checks the one batch in `bytes`, gives it its offsets and writes it. Answers its base offset, or `None` when it is
-    /// no batch or its checksum is wrong.
+    /// Validates the single batch in `bytes`, assigns its offsets and writes it. Returns the base offset, or `None` if
+    /// the batch is too short or its CRC is wrong.
     pub(super) fn append(&self, bytes: &mut [u8]) -> io::Result<Option<i64>> {
         if bytes.len() < protocol::records::HEADER_LEN || be32(&bytes[CRC]) as u32 != crc32c::crc32c(&bytes[CRC.end..])
         {
             return Ok(None);
         }
         let count = i64::from(be32(&bytes[LAST_OFFSET_DELTA])) + 1;
-        // Written under the lock, so that nobody reads what is not there yet; the kernel lets one writer into a file anyway.
+        // Write under the lock so that readers never see unwritten data. The kernel serializes writes to a file
+        // anyway.
         let mut ends = self.ends();
         let (base_offset, position) = (ends.next_offset, ends.position);
         bytes[BASE_OFFSET].copy_from_slice(&base_offset.to_be_bytes());
@@ -63,7 +64,8 @@ impl Log {
         self.ends().next_offset
     }
 
-    /// Where whole batches stand from the one that holds `offset` on, no more than `max_bytes` unless the first is larger.
+    /// Returns the file range of whole batches, starting with the batch that contains `offset`. Only the first batch
+    /// may exceed `max_bytes`.
     pub(super) fn find(&self, offset: i64, max_bytes: usize) -> Range<u64> {
         let ends = self.ends();
         let first = ends.batches.partition_point(|(base, _)| *base <= offset).saturating_sub(1);
@@ -71,7 +73,7 @@ impl Log {
             Some((_, from)) if offset < ends.next_offset => {
                 let limit = from + max_bytes as u64;
                 let after = ends.batches.partition_point(|(_, position)| *position <= limit);
-                // The batch before the first that begins beyond the limit reaches over it.
+                // Exclude the batch that straddles the limit.
                 let last = after.saturating_sub(1).max(first + 1);
                 let whole = ends.position <= limit;
                 let to = ends.batches.get(last).filter(|_| !whole).map_or(ends.position, |(_, position)| *position);
@@ -81,7 +83,7 @@ impl Log {
         }
     }
 
-    /// Waits until there is something at `offset`, or the deadline.
+    /// Waits until `offset` has been written or the deadline passes.
     pub(super) fn wait_for(&self, offset: i64, deadline: Instant) {
         let mut ends = self.ends();
         while ends.next_offset <= offset {
@@ -94,7 +96,7 @@ impl Log {
     }
 
     pub(super) fn delete(&self) {
-        // It is a scratch file: gone already is as good.
+        // Best effort: this is a scratch file.
         let _ = std::fs::remove_file(&self.path);
     }
 }

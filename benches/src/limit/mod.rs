@@ -1,8 +1,8 @@
-//! What the machine can do at all: a sink that reads a Produce frame, checks its CRC-32C, writes it and answers, and a
-//! source that sends the same bytes back. It is no broker: no validation, no fsync, no groups, nothing survives it.
+//! The baseline server, which approximates the machine's limit. It checks the CRC-32C of produced batches, writes them
+//! to a file and serves them back. It has no other validation, no fsync, no groups and no recovery.
 //!
-//! A thread per connection, blocking calls, one allocation an answer: whatever a broker costs beyond this is its own. With a
-//! key it does so behind the TLS that Ottla has.
+//! It uses a thread per connection, blocking I/O and one allocation per response, so any further cost of a broker is
+//! that broker's overhead. With a keystore, it uses Ottla's TLS configuration.
 
 mod answers;
 mod connection;
@@ -18,7 +18,7 @@ use log::Log;
 use security::{ServerTls, TlsSettings};
 use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
-/// The topics of one sink.
+/// The state of the baseline server.
 pub(crate) struct Limit {
     directory: PathBuf,
     port: u16,
@@ -26,7 +26,7 @@ pub(crate) struct Limit {
 }
 
 impl Limit {
-    /// A partition's log; `None` when nobody created it.
+    /// Returns a partition's log, or `None` if it does not exist.
     fn log(&self, topic: &str, partition: i32) -> Option<Arc<Log>> {
         let topics = self.topics.lock().unwrap_or_else(PoisonError::into_inner);
         topics.get(topic)?.get(usize::try_from(partition).ok()?).cloned()
@@ -52,31 +52,25 @@ impl Limit {
     }
 }
 
-/// Serves on a free loopback port, which it prints, until the process is killed. With a key store it speaks TLS.
-///
-/// # Errors
-/// No port, no directory, or no key.
+/// Prints a free loopback port and serves on it until the process is killed. A keystore enables TLS.
 pub(crate) fn serve(directory: &Path, key_store: Option<&Path>) -> io::Result<()> {
     std::fs::create_dir_all(directory)?;
     let tls = key_store.map(read_key).transpose()?;
     let listener = TcpListener::bind("127.0.0.1:0")?;
-    // As Ottla does on loopback: nothing is paced.
+    // Use Reno to avoid pacing, as Ottla does on loopback.
     socket2::SockRef::from(&listener).set_tcp_congestion(b"reno")?;
     println!("listening on {}", listener.local_addr()?);
     accept(&listener, directory, tls)
 }
 
-/// Serves whoever connects, until that fails.
-///
-/// # Errors
-/// The listener is broken.
+/// Accepts and serves connections until the listener fails.
 pub(crate) fn accept(listener: &TcpListener, directory: &Path, tls: Option<Arc<ServerConfig>>) -> io::Result<()> {
     let port = listener.local_addr()?.port();
     let limit = Arc::new(Limit { directory: directory.to_owned(), port, topics: Mutex::default() });
     for stream in listener.incoming() {
         let (stream, limit, tls) = (stream?, Arc::clone(&limit), tls.clone());
         stream.set_nodelay(true)?;
-        // A client that goes away ends its connection; nothing else has to know.
+        // Connection errors only end that connection and are ignored.
         std::thread::spawn(move || greet(stream, tls, &limit));
     }
     Ok(())
@@ -88,10 +82,7 @@ fn greet(stream: TcpStream, tls: Option<Arc<ServerConfig>>, limit: &Limit) -> io
     connection::serve(StreamOwned::new(session, stream), limit)
 }
 
-/// What a listener of Ottla's with this key store does, so that both work alike.
-///
-/// # Errors
-/// A sentence with the cure.
+/// Loads the TLS configuration that an Ottla listener would use with this keystore, so that results are comparable.
 pub(crate) fn read_key(store: &Path) -> io::Result<Arc<ServerConfig>> {
     let location = store.display().to_string();
     let get = |key: &str| (key == "ssl.keystore.location").then(|| location.clone());

@@ -1,4 +1,4 @@
-//! Tables for people.
+//! The Markdown report.
 
 use std::fmt::Write as _;
 
@@ -8,7 +8,7 @@ use crate::contender::Contender;
 use crate::measure::Table;
 use crate::statistics::Spread;
 
-/// What is put in relation to what, and how the column is called.
+/// Ratio columns: title, numerator and denominator.
 const RATIOS: [(&str, Contender, Contender); 7] = [
     ("ottla ÷ kafka", Contender::Ottla, Contender::Kafka),
     ("kafka mode ÷ kafka", Contender::OttlaKafkaMode, Contender::Kafka),
@@ -19,7 +19,7 @@ const RATIOS: [(&str, Contender, Contender); 7] = [
     ("limit ÷ kafka", Contender::Limit, Contender::Kafka),
 ];
 
-/// What lies beside the text.
+/// The images that the report links to.
 pub(super) struct Pictures<'a> {
     pub(super) plots: &'a [Picture],
     pub(super) flames: &'a [Picture],
@@ -122,7 +122,7 @@ fn cell(spread: Spread) -> String {
     format!("{} ({}–{})", number(spread.median), number(spread.min), number(spread.max))
 }
 
-/// Three digits that matter, thousands apart.
+/// Formats with about three significant digits and thousands separators.
 pub(crate) fn number(value: f64) -> String {
     let digits = match value.abs() {
         v if v >= 100.0 => 0,
@@ -133,7 +133,7 @@ pub(crate) fn number(value: f64) -> String {
     grouped(&format!("{value:.digits$}"))
 }
 
-/// A whole number, thousands apart.
+/// Formats an integer with thousands separators.
 pub(crate) fn count(value: usize) -> String {
     grouped(&value.to_string())
 }

@@ -1,4 +1,4 @@
-//! What the rounds gave, for people (Markdown, plots) and for programs (JSON).
+//! Writes benchmark results as Markdown, plots and JSON.
 
 mod markdown;
 mod plot;
@@ -16,21 +16,21 @@ use crate::tree::Machine;
 pub(crate) use markdown::{count, number};
 pub(crate) use plot::escaped;
 
-/// How it was measured.
+/// The conditions of the run.
 #[derive(Serialize)]
 pub(crate) struct Setting {
     pub(crate) machine: Machine,
     pub(crate) rounds: usize,
-    /// Each workload's measured part, after its warm-up.
+    /// Measurement time per workload, excluding warm-up.
     pub(crate) seconds: f64,
     pub(crate) taken_at_seconds: u64,
-    /// Whether Ottla was built with names and frame pointers, and sampled in the first round.
+    /// Whether Ottla was built with symbols and frame pointers and was profiled in the first round.
     pub(crate) has_symbols: bool,
-    /// Whether each round began with contenders that had just been started.
+    /// Whether the contenders were restarted for each round.
     pub(crate) is_cold: bool,
 }
 
-/// What there is to say.
+/// The contents of a report.
 pub(crate) struct Report {
     pub(crate) setting: Setting,
     pub(crate) table: Table,
@@ -39,9 +39,6 @@ pub(crate) struct Report {
 }
 
 /// Writes `report.md`, `report.json`, the plots and the flame graphs.
-///
-/// # Errors
-/// What cannot be written, as one line.
 pub(crate) fn write(directory: &Path, report: &Report) -> Result<(), String> {
     let failed = |error: std::io::Error| format!("{}: {error}", directory.display());
     fs::create_dir_all(directory).map_err(failed)?;
@@ -57,9 +54,9 @@ pub(crate) fn write(directory: &Path, report: &Report) -> Result<(), String> {
     fs::write(directory.join("report.json"), json(setting, table)).map_err(failed)
 }
 
-/// A drawing beside the report.
+/// An SVG image in the report directory.
 struct Picture {
-    /// Its name there.
+    /// The file name.
     file: String,
     title: String,
     svg: String,
@@ -78,13 +75,13 @@ fn picture(workload: &str, contender: Contender, svg: &str) -> Picture {
     Picture { file: format!("flame-{who}-{slug}.svg"), title: format!("{workload}, {who}"), svg: svg.to_owned() }
 }
 
-/// A run in one line, for somebody who waits.
+/// Formats the metrics of a run as one progress line.
 pub(crate) fn line(numbers: &Numbers) -> String {
     let parts = numbers.iter().map(|(measure, value)| format!("{} {}", number(*value), measure.title()));
     parts.collect::<Vec<_>>().join("; ")
 }
 
-/// The bars, for the end of a run.
+/// Formats the target results for the final summary.
 pub(crate) fn verdicts(verdicts: &[bars::Verdict]) -> String {
     let mut text = String::new();
     for verdict in verdicts {
@@ -95,7 +92,7 @@ pub(crate) fn verdicts(verdicts: &[bars::Verdict]) -> String {
     text
 }
 
-/// Every round's numbers, the bars, and what was not measured.
+/// Serializes the per-round metrics, target results and failures.
 fn json(setting: &Setting, table: &Table) -> String {
     let mut results = Vec::new();
     for workload in table.workloads() {

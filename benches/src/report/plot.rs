@@ -1,4 +1,4 @@
-//! Plots as SVG, drawn by hand: bars of who is how fast, and lines over a growing number of partitions, connections or gigabytes.
+//! SVG plots: bar charts that compare contenders, and line charts over partition count, connection count or data size.
 
 use std::fmt::Write as _;
 
@@ -12,10 +12,11 @@ const LABEL: f64 = 390.0;
 const BAR: f64 = 14.0;
 const GAP: f64 = 14.0;
 const HEAD: f64 = 34.0;
-/// Of the lines' plot, inside its axes.
+/// Width and height of a line chart's plot area.
 const PLOT: (f64, f64) = (620.0, 280.0);
 
-/// What grows, as the end of a workload's name says it: "produce 16 KB, 100 partitions"; and what is drawn over it.
+/// Each x-axis, identified by the suffix of a workload name ("produce 16 KB, 100 partitions"), with the metrics to
+/// plot over it.
 const AXES: [(&str, &[(&str, Measure)]); 4] = [
     ("partitions", OF_LOADS),
     ("connections", OF_LOADS),
@@ -25,7 +26,7 @@ const AXES: [(&str, &[(&str, Measure)]); 4] = [
 const OF_LOADS: &[(&str, Measure)] =
     &[("throughput", Measure::MbPerSecond), ("memory", Measure::AnonymousMb), ("rss", Measure::ResidentMb)];
 
-/// Measures that no workload has give none.
+/// Renders the plots, skipping metrics without data.
 pub(super) fn plots(table: &Table) -> Vec<Picture> {
     let mut plots = Vec::new();
     for (name, measure) in [("throughput", Measure::MbPerSecond), ("cpu", Measure::CpuSecondsPerGb)] {
@@ -51,7 +52,7 @@ pub(super) fn plots(table: &Table) -> Vec<Picture> {
     plots
 }
 
-/// Workloads that differ in the number before `axis` only, with that number; those of the longest such series.
+/// Returns the longest series of workloads whose names differ only in the number before `axis`, each with its number.
 fn growing<'a>(table: &'a Table, axis: &str) -> Vec<(f64, &'a str)> {
     let mut series: Vec<(&str, Vec<(f64, &str)>)> = Vec::new();
     for workload in table.workloads() {
@@ -80,7 +81,7 @@ fn colour(contender: Contender) -> &'static str {
     }
 }
 
-/// Text as it may stand in an SVG.
+/// Escapes text for SVG.
 pub(crate) fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
@@ -136,8 +137,7 @@ fn bars(table: &Table, measure: Measure, workloads: &[&String]) -> String {
     svg + "</svg>\n"
 }
 
-/// Medians over a count that grows, both on logarithmic scales: a count goes from one to thousands, and what is told
-/// apart are orders of magnitude.
+/// Plots medians on log-log axes, because both counts and results span orders of magnitude.
 fn lines(table: &Table, measure: Measure, title: &str, points: &[(f64, &str)]) -> String {
     let contenders = table.contenders();
     let median = |workload, contender| table.spread(workload, measure, contender).map(|spread| spread.median);
@@ -185,20 +185,20 @@ struct Scale {
 }
 
 impl Scale {
-    /// From the least to the most.
+    /// Spans the minimum to the maximum of `values`.
     fn over(values: impl Iterator<Item = f64>) -> Scale {
         let (least, most) = values.fold((f64::MAX, f64::MIN_POSITIVE), |(low, high), v| (low.min(v), high.max(v)));
         Scale { least: least.min(most), most }
     }
 
-    /// Over whole powers of ten.
+    /// Spans `values`, rounded outward to powers of ten.
     fn of_decades(values: impl Iterator<Item = f64>) -> Scale {
         let Scale { least, most } = Scale::over(values.filter(|value| *value > 0.0));
         let least = 10_f64.powf(least.log10().floor());
         Scale { least, most: 10_f64.powf(most.log10().ceil()).max(10.0 * least) }
     }
 
-    /// From 0 to 1.
+    /// Maps a value to a position from 0 to 1.
     fn at(&self, value: f64) -> f64 {
         let (value, whole) = (value.max(self.least) / self.least, self.most / self.least);
         value.ln() / whole.ln().max(f64::MIN_POSITIVE)
@@ -239,7 +239,7 @@ mod tests {
         for Picture { svg, .. } in &plots {
             assert!(!svg.contains("NaN") && !svg.contains("inf"), "{svg}");
         }
-        // One point for each count, the least at the left and the most at the right.
+        // One point per count, with the smallest at the left edge and the largest at the right.
         assert_eq!(plots[1].svg.matches("<circle").count(), 3);
         assert!(plots[1].svg.contains("cx=\"70.0\"") && plots[1].svg.contains("cx=\"690.0\""), "{}", plots[1].svg);
     }
@@ -250,7 +250,7 @@ mod tests {
         assert_eq!(scale.ticks().map(f64::round).collect::<Vec<_>>(), [10.0, 100.0, 1000.0]);
         assert_eq!((scale.at(10.0), scale.at(1000.0)), (0.0, 1.0));
         assert!((scale.at(100.0) - 0.5).abs() < 1e-9 && scale.at(1.0) == 0.0);
-        // All the same, and nothing at all.
+        // Degenerate inputs: a single value, and no values.
         assert_eq!(Scale::of_decades([10.0].into_iter()).at(10.0), 0.0);
         assert!(Scale::of_decades([].into_iter()).ticks().all(f64::is_finite));
     }

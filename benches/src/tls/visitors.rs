@@ -1,4 +1,4 @@
-//! Clients that connect over TLS and ask which versions there are, as all do first; and then leave, or stay.
+//! TLS clients that connect, send ApiVersions as every client does first, and then disconnect or stay idle.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -22,26 +22,23 @@ use crate::measure::{Measure, Numbers};
 use crate::usage::Usage;
 use crate::warm::{until_steady, warmed};
 
-/// That come and go at the same time.
+/// Number of concurrently reconnecting clients.
 const VISITORS: usize = 8;
-/// They warm a contender up in pieces of this length.
+/// Length of one warm-up interval.
 const PIECE: Duration = Duration::from_secs(1);
-/// Those that stay. What the first of them cost is not what one costs.
+/// Idle connections opened before the baseline reading, to exclude one-time costs.
 const FIRST: usize = 100;
 const OTHERS: usize = 1000;
 pub(crate) const CONNECTIONS: usize = FIRST + OTHERS;
-/// For a contender to put aside what it needed only for the handshakes.
+/// Time for the contender to release memory used only for handshakes.
 const REST: Duration = Duration::from_secs(2);
-/// For one to have its answer.
+/// Timeout for connecting and receiving the response.
 const PATIENCE: Duration = Duration::from_secs(10);
 const ANSWER_MAX_BYTES: usize = 1 << 20;
-/// Of the question, since which a client says what program it is.
+/// The first ApiVersions version with the client software name.
 const VERSION: i16 = 3;
 
-/// How many clients a contender gets through that each connect, ask, and leave.
-///
-/// # Errors
-/// One of them was not served.
+/// Measures the rate of connect, request and disconnect cycles.
 pub(super) async fn come_and_go(
     pid: u32,
     target: &Target,
@@ -61,10 +58,7 @@ pub(super) async fn come_and_go(
     Ok(warmed(numbers, warm_up))
 }
 
-/// What a contender has in memory for a client that asked once and does nothing more.
-///
-/// # Errors
-/// One of them was not served, or nobody says what is in memory.
+/// Measures the contender's memory per idle connection.
 pub(super) async fn stay(contender: Contender, pid: u32, target: &Target) -> Outcome<Numbers> {
     let visitor = Visitor::new(target, false)?;
     let mut stayed = Vec::with_capacity(CONNECTIONS);
@@ -81,7 +75,7 @@ pub(super) async fn stay(contender: Contender, pid: u32, target: &Target) -> Out
     Ok(Numbers::from([(Measure::KbPerConnection, grown as f64 / 1e3 / OTHERS as f64)]))
 }
 
-/// How many there were, and how many of them went on with the session that they had.
+/// Counts of all connections and of resumed sessions.
 #[derive(Default)]
 struct Visits {
     all: f64,
@@ -110,7 +104,7 @@ async fn visits(target: &Target, length: Duration, resumes: bool) -> Outcome<Vis
     Ok(sum)
 }
 
-/// A client, with what it remembers of its sessions, as each of Java's has.
+/// A client with its own TLS session cache, like each Java client.
 struct Visitor {
     address: SocketAddr,
     connector: TlsConnector,
@@ -133,11 +127,11 @@ impl Visitor {
         })
     }
 
-    /// Answers whether it went on with the session that it had.
+    /// Connects and disconnects once. Returns whether the TLS session was resumed.
     async fn come_and_go(&self) -> Outcome<bool> {
         let mut stream = self.come().await?;
         let is_resumed = stream.get_ref().1.handshake_kind() == Some(HandshakeKind::Resumed);
-        // Who says goodbye does not wait for an answer, nor mind that the other has gone.
+        // The server may already have closed the connection.
         let _ = stream.shutdown().await;
         Ok(is_resumed)
     }
@@ -158,7 +152,7 @@ impl Visitor {
         }
         let mut answer = vec![0; size];
         stream.read_exact(&mut answer).await?;
-        // The number of the request, then the error code.
+        // The error code follows the correlation ID.
         match answer.get(4..6) {
             Some([0, 0]) => Ok(stream),
             _ => Err("a new client is refused".into()),

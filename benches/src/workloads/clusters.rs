@@ -1,4 +1,4 @@
-//! Three brokers as one cluster, on topics of three replicas of which two have to be in sync.
+//! Three-broker workloads, with replication factor 3 and `min.insync.replicas=2`.
 
 use client::Acks;
 use load::Produce;

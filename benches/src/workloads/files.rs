@@ -1,5 +1,5 @@
-//! Workload files of the OpenMessaging Benchmark. They say what is sent and how many clients there are; how clients
-//! behave is said here, as that benchmark's own settings for Kafka have it.
+//! OpenMessaging Benchmark workload files. A file defines the messages and client counts; the client settings here
+//! follow that benchmark's Kafka driver.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,7 @@ use super::{Group, Kind, Row};
 
 const EXAMPLE: &str = include_str!("../../workloads/1-topic-16-partitions-1kb.yaml");
 
-/// Clients as the file's benchmark configures them for Kafka; values and counts come from the file.
+/// The benchmark's Kafka producer settings. The file overrides values and counts.
 fn clients() -> Produce {
     Produce {
         connections: 1,
@@ -32,10 +32,7 @@ fn clients() -> Produce {
     }
 }
 
-/// A file as a workload. It lasts as long as it says, or `seconds` after a warm-up of half of that.
-///
-/// # Errors
-/// What cannot be read or done, with the file's name.
+/// Loads a workload file. If given, `seconds` overrides its duration, with a warm-up of half that time.
 pub(crate) fn from_file(path: &Path, seconds: Option<f64>) -> Result<Row, String> {
     let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
     let text = fs::read_to_string(path).map_err(|error| failed(&error))?;
@@ -43,7 +40,7 @@ pub(crate) fn from_file(path: &Path, seconds: Option<f64>) -> Result<Row, String
     parse(&text, directory, seconds).map_err(|error| failed(&error))
 }
 
-/// The one that comes with the harness.
+/// The bundled example workload.
 pub(super) fn example(seconds: f64) -> Option<Row> {
     parse(EXAMPLE, Path::new("."), Some(seconds)).ok()
 }
@@ -51,7 +48,7 @@ pub(super) fn example(seconds: f64) -> Option<Row> {
 fn parse(text: &str, directory: &Path, seconds: Option<f64>) -> Result<Row, LoadError> {
     let file = OpenMessaging::parse(text)?;
     let mut workload: Workload = file.workload(&clients(), directory, "benches")?;
-    // There is one broker, and not the three that a broker's own default may be made for.
+    // There is only one broker, and its default replication factor may assume three.
     if let Some(create) = &mut workload.topics.create {
         create.replication_factor = 1;
     }

@@ -1,6 +1,6 @@
-//! The same load over ever more partitions, connections and data: cost is to grow gently.
+//! Scaling workloads: the same load with increasing partitions, connections or data.
 //!
-//! Each step has a contender that was just started, so that its memory is that of the step and not of a larger one before.
+//! Each step uses a newly started contender, so that earlier steps do not affect its memory.
 
 use std::time::Duration;
 
@@ -15,12 +15,12 @@ const PARTITIONS: [i32; 5] = [1, 10, 100, 1000, 10_000];
 const CONNECTIONS: [usize; 4] = [1, 16, 200, 2000];
 const BACKLOG_GIGABYTES: [u32; 3] = [1, 3, 10];
 const LOGS_GIGABYTES: [u32; 3] = [1, 10, 100];
-/// Where the other of the two grows.
+/// Fixed partition and connection counts, used while the other dimension varies.
 const FEW_PARTITIONS: i32 = 12;
 const FEW_CONNECTIONS: usize = 4;
-/// Apache Kafka refuses to make more than 9,999 partitions in one go; where there are more, there are several topics.
+/// Apache Kafka refuses to create more than 9,999 partitions at once, so larger counts are split across topics.
 const TOPIC_PARTITIONS_MAX: i32 = 5000;
-/// For a partition's first batch, which makes its files: the warm-up is to reach every partition.
+/// Extra warm-up per partition, so that each gets its first batch (which creates its files) before the measurement.
 const FIRST_TOUCH: Duration = Duration::from_millis(2);
 
 pub(super) fn rows(seconds: f64) -> Vec<Row> {

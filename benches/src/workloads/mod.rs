@@ -1,4 +1,4 @@
-//! The workloads by name: what is measured when somebody says nothing else, and the rest.
+//! The catalog of named workloads.
 
 mod clusters;
 mod files;
@@ -49,63 +49,63 @@ pub(crate) const TLS_NEW: &str = "over TLS, connect, ApiVersions, close";
 pub(crate) const TLS_RESUMED: &str = "over TLS, the same with the session before";
 pub(crate) const TLS_IDLE: &str = "over TLS, clients that do nothing";
 pub(crate) const THREE_LARGE: &str = "three brokers, 64 KB batches";
-/// The one that asks the most of memory.
+/// The workload that uses the most memory.
 pub(crate) const HEAVIEST: &str = MILLION;
 
 const KIB: usize = 1024;
 const MB: usize = 1_000_000;
-/// What other people's clients read, bytes.
+/// Bytes that third-party consumers read.
 const BACKLOG: u64 = 1 << 30;
 
-/// One line of the table.
+/// A named workload.
 #[derive(Clone)]
 pub(crate) struct Row {
     pub(crate) name: String,
     pub(crate) group: Group,
     pub(crate) kind: Kind,
-    /// Whether it runs when nothing else is asked for.
+    /// Whether the workload runs by default.
     pub(crate) is_core: bool,
-    /// Whether it wants a contender that has done nothing before.
+    /// Whether the workload needs a newly started contender.
     pub(crate) is_fresh: bool,
 }
 
-/// Which workloads belong together.
+/// A category of workloads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Group {
-    /// Records in and out.
+    /// Produce and consume.
     Records,
-    /// What is no stream of records.
+    /// Non-streaming scenarios.
     Scenes,
-    /// One broker and clients with TLS.
+    /// A single broker with TLS.
     Tls,
-    /// Three brokers as one cluster.
+    /// A three-broker cluster.
     Clusters,
-    /// One load over ever more partitions, connections and data.
+    /// Scaling with partitions, connections and data.
     Growth,
-    /// Other people's clients.
+    /// Third-party clients.
     Drivers,
     /// Workload files.
     Files,
 }
 
-/// How a line is measured.
+/// How a workload is measured.
 #[derive(Clone)]
 pub(crate) enum Kind {
-    /// Records in and out.
+    /// Produce and consume.
     Load(Box<Workload>),
-    /// From the start of a broker to the first acknowledged record.
+    /// Time from broker start to the first acknowledged record.
     Start,
-    /// From the start of a broker that was killed over so much data, until all partitions take records.
+    /// Time from restart after a kill until all partitions accept records.
     Restart {
         gigabytes: u32,
     },
-    /// Records are read that `backlog` has written; once from the disk if they are to be cold, else again and again.
+    /// Consumes the records that `backlog` produced: once from disk if `cold`, otherwise repeatedly.
     CatchUp {
         backlog: Box<Workload>,
         read: Box<Workload>,
         cold: bool,
     },
-    /// A client that is not ours.
+    /// A third-party client.
     Drive(Drive),
     ThousandPartitions,
     TopicStorm,
@@ -117,9 +117,9 @@ pub(crate) enum Kind {
         seconds: f64,
     },
     TransactionalIds,
-    /// On a broker of its own, which speaks TLS.
+    /// Runs on a separate broker with TLS.
     Tls(OverTls),
-    /// On three brokers of their own.
+    /// Runs on a separate three-broker cluster.
     Three(Part),
 }
 
@@ -138,13 +138,15 @@ impl Group {
 }
 
 impl Row {
-    /// Whether somebody who says `word` means it: a group, or a part of a name.
+    /// Whether `word` is this workload's group or a substring of its name.
     pub(crate) fn is_meant(&self, word: &str) -> bool {
         self.group.name() == word || self.name.contains(word)
     }
 
-    /// Whether the contender can do it: the limit has no groups, no producer ids and no topics that cost anything, keeps a
-    /// thread for each client, and is made for our client only. Nisshi is asked for records in and out.
+    /// Whether the workload applies to the contender.
+    ///
+    /// The baseline server has no groups, producer IDs or realistic topics, uses a thread per client and supports only
+    /// Ottla's client. Nisshi runs only the startup and plain record workloads.
     pub(crate) fn is_for(&self, contender: Contender) -> bool {
         let is_plain = match &self.kind {
             Kind::Load(workload) => {
@@ -156,7 +158,7 @@ impl Row {
             _ => false,
         };
         match (contender, &self.kind) {
-            // Its files are written behind its back.
+            // This benchmark writes Ottla's data files directly.
             (_, Kind::Restart { .. }) => contender == Contender::Ottla,
             (Contender::OttlaKafkaMode, _) => self.waits_for_disk(),
             (Contender::Nisshi, Kind::Start) => true,
@@ -166,7 +168,7 @@ impl Row {
         }
     }
 
-    /// Whether a broker may answer later when it flushes first. Where nothing does, both modes of Ottla are the same.
+    /// Whether flushing can delay responses. If not, Ottla's two durability modes behave identically.
     fn waits_for_disk(&self) -> bool {
         match &self.kind {
             Kind::Load(workload) => workload.produce.as_ref().is_some_and(|produce| produce.acks == Acks::All),
@@ -176,7 +178,7 @@ impl Row {
         }
     }
 
-    /// About how long it takes, its preparation included.
+    /// Estimated duration, including setup.
     pub(crate) fn estimate(&self) -> Duration {
         let seconds = match &self.kind {
             Kind::Load(workload) => match workload.length {
@@ -201,14 +203,14 @@ impl Row {
         Duration::from_secs_f64(seconds)
     }
 
-    /// File descriptors that the client and the broker each need at least.
+    /// Minimum number of file descriptors that the client and the broker each need.
     pub(crate) fn descriptors(&self) -> u64 {
         const OTHERS: u64 = 500;
         match &self.kind {
             Kind::Load(workload) => {
                 let partitions = workload.topics.create.as_ref().map_or(1, |create| create.partitions.unsigned_abs());
                 let writers = workload.produce.as_ref().map_or(0, |produce| produce.connections);
-                // A log and its indexes are a file each to some broker.
+                // Some brokers keep a separate file open for a log and for each index.
                 let topics = workload.topics.names.len() as u64;
                 OTHERS + topics * (u64::from(partitions) + writers as u64)
             }
@@ -220,7 +222,7 @@ impl Row {
     }
 }
 
-/// Every line, in the order in which they run. `seconds` is how long each is measured.
+/// Returns all workloads in execution order. `seconds` is the measurement time of each.
 pub(crate) fn rows(seconds: f64) -> Vec<Row> {
     let mut rows = streams(seconds);
     rows.extend(scenes(seconds));

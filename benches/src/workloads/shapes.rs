@@ -1,4 +1,4 @@
-//! What workloads are made of: writers, readers, topics, lengths.
+//! Building blocks for workloads: producers, consumers, topics and durations.
 
 use std::time::Duration;
 
@@ -8,14 +8,14 @@ use protocol::records::Codec;
 
 use super::{Group, KIB, Kind, Row};
 
-/// The topic of every workload that needs one.
+/// The topic name that workloads use.
 pub(crate) const NAME: &str = "bench";
 
-/// What is read from memory and from the disk, bytes.
+/// Backlog sizes for reads from the page cache and from disk.
 const WARM_BYTES: u64 = 1 << 29;
 const COLD_BYTES: u64 = 1 << 30;
 
-/// Producers of batches that are encoded once, flat out.
+/// Unthrottled producers of pre-encoded batches.
 pub(super) fn writers(connections: usize, value_bytes: usize, batch_bytes: usize, acks: Acks) -> Produce {
     Produce {
         connections,
@@ -33,7 +33,7 @@ pub(super) fn writers(connections: usize, value_bytes: usize, batch_bytes: usize
     }
 }
 
-/// Readers of whole batches that deal the partitions out among them.
+/// Consumers that read whole batches from manually assigned partitions.
 pub(super) fn readers(groups: usize, start: Start) -> Consume {
     Consume {
         groups,
@@ -51,7 +51,7 @@ fn topic(partitions: i32) -> Topics {
     Topics { names: vec![NAME.to_owned()], create: Some(create), keep: false }
 }
 
-/// `seconds` after half as long a warm-up, which is what a JVM needs at least.
+/// Runs for `seconds` after a warm-up of half that time, the minimum for a JVM.
 fn timed(partitions: i32, seconds: f64) -> Workload {
     let length = Duration::from_secs_f64(seconds);
     Workload {
@@ -63,12 +63,12 @@ fn timed(partitions: i32, seconds: f64) -> Workload {
     }
 }
 
-/// A workload in the group of records; nobody runs it unless asked.
+/// A workload in the `Records` group that does not run by default.
 pub(super) fn row(name: &str, kind: Kind) -> Row {
     Row { name: name.to_owned(), group: Group::Records, kind, is_core: false, is_fresh: false }
 }
 
-/// One that runs when nothing else is asked for.
+/// Marks a workload to run by default.
 pub(super) fn core(row: Row) -> Row {
     Row { is_core: true, ..row }
 }
@@ -77,7 +77,7 @@ pub(super) fn produce(name: &str, partitions: i32, produce: Produce, seconds: f6
     row(name, Kind::Load(Box::new(written(partitions, produce, seconds))))
 }
 
-/// Records that nobody reads.
+/// A produce-only workload.
 pub(super) fn written(partitions: i32, produce: Produce, seconds: f64) -> Workload {
     Workload { produce: Some(produce), ..timed(partitions, seconds) }
 }
@@ -87,7 +87,7 @@ pub(super) fn end_to_end(name: &str, partitions: i32, from: Produce, to: Consume
     row(name, Kind::Load(Box::new(workload)))
 }
 
-/// So many bytes in batches of 64 KB, in 12 partitions, on a topic that stays.
+/// Produces `bytes` bytes in 64 KB batches to 12 partitions and keeps the topic.
 pub(crate) fn backlog(bytes: u64) -> Workload {
     spread(bytes, 12)
 }
@@ -102,12 +102,12 @@ fn spread(bytes: u64, partitions: i32) -> Workload {
     }
 }
 
-/// A backlog in memory that consumers read from the beginning to the end, and again, for so long.
+/// Consumers repeatedly read a cached backlog from start to end for `seconds`.
 pub(super) fn catch_up(name: &str, consumers_and_partitions: (usize, i32), seconds: f64) -> Row {
     catch_up_on(name, WARM_BYTES, consumers_and_partitions, seconds)
 }
 
-/// The same with a backlog of so many bytes.
+/// Like `catch_up`, with a backlog of `bytes` bytes.
 pub(super) fn catch_up_on(name: &str, bytes: u64, (consumers, partitions): (usize, i32), seconds: f64) -> Row {
     let (backlog, read) = written_and_read(spread(bytes, partitions), consumers);
     let Workload { warmup, length, .. } = timed(partitions, seconds);
@@ -115,13 +115,13 @@ pub(super) fn catch_up_on(name: &str, bytes: u64, (consumers, partitions): (usiz
     row(name, Kind::CatchUp { backlog, read: Box::new(Workload { consume, warmup, length, ..*read }), cold: false })
 }
 
-/// A backlog on the disk that consumers read once.
+/// Consumers read a backlog once from disk.
 pub(super) fn cold(name: &str, (consumers, partitions): (usize, i32)) -> Row {
     let (backlog, read) = written_and_read(spread(COLD_BYTES, partitions), consumers);
     row(name, Kind::CatchUp { backlog, read, cold: true })
 }
 
-/// What writes a backlog, and what reads all of it once for each consumer.
+/// Returns the workload that produces a backlog and one in which each consumer reads all of it once.
 fn written_and_read(backlog: Workload, consumers: usize) -> (Box<Workload>, Box<Workload>) {
     let read = Box::new(Workload {
         topics: Topics { create: None, ..backlog.topics.clone() },

@@ -1,4 +1,4 @@
-//! One broker with TLS: records in and out, connections that come, go and stay.
+//! TLS workloads on a single broker: produce, consume, connection churn and idle connections.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::shapes::{catch_up, row, writers, written};
 use super::{Group, KIB, Kind, Row, TLS_CONSUME, TLS_IDLE, TLS_LARGE, TLS_NEW, TLS_RESUMED, TLS_SMALL};
 use crate::tls::OverTls;
 
-/// For topics and connections, which are new while the broker is warm.
+/// Warm-up for the new topics and connections on an already warm broker.
 const FIRST_TOUCH: Duration = Duration::from_millis(500);
 
 pub(super) fn rows(seconds: f64) -> Vec<Row> {
@@ -23,7 +23,7 @@ pub(super) fn rows(seconds: f64) -> Vec<Row> {
         unreachable!("that is how one catches up")
     };
     vec![
-        // Nobody else is to have left memory behind that would be used again.
+        // Use a new broker, so that memory freed by earlier workloads cannot be reused.
         Row { is_fresh: true, ..over_tls(TLS_IDLE, OverTls::Idle) },
         over_tls(TLS_NEW, visits(false)),
         over_tls(TLS_RESUMED, visits(true)),

@@ -1,5 +1,5 @@
-//! Writes the frames of the protocol's golden files, logins, key stores, requests of HTTP, schemas and records of them as files
-//! that the fuzzer starts from, one directory a target.
+//! Writes the seed corpus, one directory per fuzz target: golden protocol frames, SASL exchanges, keystores, HTTP
+//! requests, schemas and registry records.
 
 use std::path::Path;
 use std::{fs, io};
@@ -53,7 +53,7 @@ fn main() -> io::Result<()> {
     write_all(&root.join("store"), stores()?)
 }
 
-/// What the tests of TLS read.
+/// The keystores of the TLS tests.
 fn stores() -> io::Result<Vec<Vec<u8>>> {
     let stores = Path::new(env!("CARGO_MANIFEST_DIR")).join("../security/tests/tls/stores");
     fs::read_dir(stores)?.map(|entry| fs::read(entry?.path())).collect()
