@@ -8,7 +8,7 @@ use std::fmt::{self, Write as _};
 
 use crate::Invalid;
 
-/// The budget of any input, however short.
+/// The minimum budget, regardless of input size.
 const BASE_BYTES: usize = 4 << 20;
 /// Ordinary schemas and records need 2 to 6 bytes for each byte of text.
 const BYTES_PER_INPUT_BYTE: usize = 8;

@@ -1,15 +1,16 @@
-//! JSON as it was written: members in their order, numbers with their digits.
+//! A JSON parser that preserves member order and the original digits of numbers.
 //!
-//! `serde_json` can do both, but only for the whole program at once, and then reads numbers of the metadata log another way.
+//! `serde_json` can do both, but only through features that apply to the whole program and would change how numbers in
+//! the metadata log are parsed.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt::{self, Write as _};
 
 use crate::budget::{Budget, allocation_bytes};
 
-/// Deeper documents are refused, so that whoever walks through one needs little stack.
+/// The maximum nesting depth, which bounds the stack use of recursive traversals.
 pub const DEPTH_MAX: usize = 256;
-/// Objects with more members find those that occur twice by a map.
+/// Larger objects use a hash table to find duplicate names.
 const FEW_MEMBERS: usize = 16;
 
 /// A JSON value.
@@ -19,24 +20,24 @@ pub enum Value {
     Null,
     /// `true`, `false`
     Bool(bool),
-    /// The digits as they stand in the text, valid JSON.
+    /// A valid JSON number, exactly as written.
     Number(String),
-    /// A text without its escapes.
+    /// An unescaped string.
     String(String),
-    /// `[…]`
+    /// An array.
     Array(Vec<Value>),
-    /// `{…}`, in the order of the text; of two members with one name the later value stands in the earlier's place.
+    /// An object, with its members in source order. For a duplicate name, the last value takes the first position.
     Object(Vec<(String, Value)>),
 }
 
-/// What is wrong with a text, and where.
+/// A JSON syntax error and its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyntaxError {
-    /// From 1.
+    /// 1-based.
     pub line: usize,
-    /// From 1, characters.
+    /// 1-based, in characters.
     pub column: usize,
-    /// What was found there.
+    /// A description of the error.
     pub why: String,
 }
 
@@ -49,10 +50,10 @@ impl fmt::Display for SyntaxError {
 impl std::error::Error for SyntaxError {}
 
 impl Value {
-    /// Reads a document.
+    /// Parses a document without a memory limit.
     ///
     /// # Errors
-    /// When it is not JSON, or nested deeper than [`DEPTH_MAX`].
+    /// The text is not JSON, or is nested deeper than [`DEPTH_MAX`].
     pub fn parse(text: &str) -> Result<Value, SyntaxError> {
         Value::parse_within(text, &Budget::new(usize::MAX))
     }
@@ -65,10 +66,7 @@ impl Value {
         read(Reader { text, at: 0, has_comments: false, budget })
     }
 
-    /// The same, with comments as in Java, which Avro's library takes.
-    ///
-    /// # Errors
-    /// The same.
+    /// Like `parse_within`, but allows Java-style comments, as Avro's library does.
     pub fn parse_with_comments(text: &str, budget: &Budget) -> Result<Value, SyntaxError> {
         read(Reader { text, at: 0, has_comments: true, budget })
     }
@@ -83,12 +81,12 @@ impl Value {
         }
     }
 
-    /// The member of an object.
+    /// Returns the named member of an object.
     pub fn get(&self, name: &str) -> Option<&Value> {
         self.members().iter().find(|(other, _)| other == name).map(|(_, value)| value)
     }
 
-    /// The members of an object; none of anything else.
+    /// Returns the members of an object, or an empty slice for other values.
     pub fn members(&self) -> &[(String, Value)] {
         if let Value::Object(members) = self { members } else { &[] }
     }
@@ -122,7 +120,7 @@ pub(crate) fn members_heap_bytes(members: &[(String, Value)]) -> usize {
     bytes
 }
 
-/// Without white space, and with numbers as they were written.
+/// Prints compact JSON, with numbers as they were written.
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -154,7 +152,7 @@ impl fmt::Display for Value {
     }
 }
 
-/// A text in quotes, escaped where JSON demands it and nowhere else, as Jackson does.
+/// Displays a JSON string with only the required escapes, as Jackson does.
 pub struct Quoted<'a>(pub &'a str);
 
 impl fmt::Display for Quoted<'_> {
@@ -420,10 +418,10 @@ impl Reader<'_> {
     }
 }
 
-/// As a map would keep them that was filled in this order.
+/// Removes duplicate names as an insertion-ordered map would: the last value takes the first position.
 fn last_of_each(mut members: Vec<(String, Value)>) -> Vec<(String, Value)> {
     if members.len() > FEW_MEMBERS {
-        // Large objects rarely repeat a name, and are then not copied.
+        // Avoid the copy in the common case of a large object without duplicates.
         let names: HashSet<&str> = members.iter().map(|(name, _)| name.as_str()).collect();
         if names.len() == members.len() {
             members.shrink_to_fit();

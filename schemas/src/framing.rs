@@ -1,29 +1,29 @@
-//! How a record says which schema it was written with: before its payload, or in a header.
+//! Confluent's wire format, which identifies a record's schema in a payload prefix or in a header.
 
 use std::fmt;
 
 use crate::{Budget, Invalid, Kind, LogicalScope, Schema};
 
-/// What stands before a number of four bytes, and the payload behind it.
+/// The magic byte that precedes a 4-byte schema ID and the payload.
 const MAGIC: u8 = 0;
-/// What stands in a header, before sixteen bytes.
+/// The magic byte that precedes a 16-byte GUID in a header.
 const HEADER_MAGIC: u8 = 1;
 
-/// The header that says it of keys.
+/// The header that holds the key's schema GUID.
 pub const KEY_HEADER: &str = "__key_schema_id";
-/// The header that says it of values.
+/// The header that holds the value's schema GUID.
 pub const VALUE_HEADER: &str = "__value_schema_id";
 
-/// By what a registry finds a schema.
+/// Identifies a schema in the registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SchemaId {
-    /// Before the payload.
+    /// A numeric ID from the payload prefix.
     Number(u32),
-    /// In a header.
+    /// A GUID from a header.
     Guid([u8; 16]),
 }
 
-/// As people write it.
+/// Formats a decimal number or a hyphenated UUID.
 impl fmt::Display for SchemaId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -38,17 +38,18 @@ impl fmt::Display for SchemaId {
     }
 }
 
-/// A payload with the schema that it names.
+/// A payload and the ID of its schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Framed<'a> {
-    /// The schema.
+    /// The ID of the writer's schema.
     pub id: SchemaId,
-    /// Which message of Protobuf it is, where the header says so.
+    /// The Protobuf message indexes, if the ID came from a header.
     in_header: Option<&'a [u8]>,
     payload: &'a [u8],
 }
 
-/// Reads what a key or a value names; nothing if it names no schema. `header` is the value of the header that may say it.
+/// Extracts the schema ID of a key or value, or returns `None` if it has none. `header` is the value of the
+/// corresponding schema ID header.
 pub fn framed<'a>(payload: &'a [u8], header: Option<&'a [u8]>) -> Option<Framed<'a>> {
     if let Some((&HEADER_MAGIC, rest)) = header.and_then(<[u8]>::split_first) {
         let (guid, indexes) = rest.split_first_chunk()?;
@@ -64,10 +65,10 @@ impl Framed<'_> {
         self.payload.len()
     }
 
-    /// The payload as JSON.
+    /// Decodes the payload to JSON.
     ///
     /// # Errors
-    /// When it was not written with this schema.
+    /// The payload does not match the schema.
     pub fn decode(&self, schema: &Schema) -> Result<String, Invalid> {
         self.decode_within(schema, &Budget::for_input(self.payload.len()))
     }
@@ -109,10 +110,10 @@ impl Framed<'_> {
     }
 }
 
-/// Writes JSON as a schema says, with the schema's number before it. Of Protobuf it is the first message.
+/// Encodes JSON with a schema and prefixes the schema ID. For Protobuf, uses the first message.
 ///
 /// # Errors
-/// When the text does not fit the schema: where, and what was wanted.
+/// The JSON does not match the schema. The message gives the location and what was expected.
 pub fn encode(id: u32, schema: &Schema, json: &str) -> Result<Vec<u8>, Invalid> {
     encode_within(id, schema, json, &Budget::for_input(json.len()))
 }
@@ -153,17 +154,17 @@ pub fn encode_message(
     Ok(bytes)
 }
 
-/// The places of a message among those around it; a lone 0 stands for the first.
+/// Reads the Protobuf message indexes. A single 0 means the first message.
 fn message_indexes(bytes: &mut &[u8]) -> Option<Vec<usize>> {
     let count = usize::try_from(zigzag(bytes)?).ok()?;
-    // Each takes a byte at least.
+    // Each index takes at least one byte.
     if count > bytes.len() {
         return None;
     }
     (0..count).map(|_| usize::try_from(zigzag(bytes)?).ok()).collect()
 }
 
-/// A number of varying length, the sign in its last bit.
+/// Reads a zigzag varint.
 fn zigzag(bytes: &mut &[u8]) -> Option<i64> {
     let mut number = 0_u64;
     for shift in (0..35).step_by(7) {

@@ -1,11 +1,11 @@
-//! The order in which Java's hash maps give back their keys: the registry's messages come in it.
+//! Reproduces the iteration order of Java's `HashMap`, which determines the order of Confluent's messages.
 
 use std::collections::HashSet;
 use std::hash::Hash;
 
 use crate::document::Value;
 
-/// What Java calculates the place of a key from.
+/// A key with Java's `hashCode`.
 pub(crate) trait Key: Copy + Eq + Hash {
     fn java_hash(self) -> u32;
 }
@@ -22,16 +22,16 @@ impl Key for i32 {
     }
 }
 
-/// A new map's places.
+/// The initial number of buckets.
 const PLACES_MIN: usize = 16;
 
-/// The keys, each of which occurs once, as a map gives them back that was filled with them.
+/// Returns distinct keys in the iteration order of a `HashMap` into which they were inserted.
 pub(crate) fn of_map<K: Key>(keys: Vec<K>) -> Vec<K> {
     let places = places_for(keys.len(), PLACES_MIN);
     sorted(keys, places)
 }
 
-/// The members of an object as such a map gives them back.
+/// Returns an object's members in `HashMap` order.
 pub(crate) fn of_members(members: &[(String, Value)]) -> Vec<&(String, Value)> {
     let places = places_for(members.len(), PLACES_MIN);
     let mut members: Vec<_> = members.iter().collect();
@@ -39,7 +39,7 @@ pub(crate) fn of_members(members: &[(String, Value)]) -> Vec<&(String, Value)> {
     members
 }
 
-/// The same for a set that is made of one collection and then takes in another.
+/// Returns the order of a `HashSet` that is constructed from `first` and then extended with `second`.
 pub(crate) fn of_sets<K: Key>(first: &[K], second: &[K]) -> Vec<K> {
     let mut seen = HashSet::new();
     let keys: Vec<_> = first.iter().chain(second).copied().filter(|key| seen.insert(*key)).collect();
@@ -48,7 +48,7 @@ pub(crate) fn of_sets<K: Key>(first: &[K], second: &[K]) -> Vec<K> {
     sorted(keys, places)
 }
 
-/// A map doubles its places when three quarters of them are taken.
+/// Returns the bucket count, which doubles at a load factor of 0.75.
 fn places_for(keys: usize, mut places: usize) -> usize {
     while keys > places / 4 * 3 {
         places *= 2;

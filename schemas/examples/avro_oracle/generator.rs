@@ -1,8 +1,8 @@
-//! Random schemas, and schemas that somebody changed.
+//! Generates random Avro schemas and mutations of them.
 
 use schemas::document::Value;
 
-/// The same seed gives the same schemas on every machine (SplitMix64).
+/// A SplitMix64 generator, so that a seed gives the same schemas on every machine.
 pub(crate) struct Source(u64);
 
 impl Source {
@@ -50,10 +50,10 @@ const NUMBERS: [&str; 15] = [
 ];
 const TEXTS: [&str; 7] = ["", "text", "a \"b\" \\ /", "é\u{1}\n\t\u{7f}", "😀", "\u{2028}", "NaN"];
 
-/// Makes schemas; each has names of its own, as a rule.
+/// Generates schemas, usually with unique type names.
 pub(crate) struct Generator {
     source: Source,
-    /// Full names that may be used, also of types that follow only later.
+    /// The full names that references may use, including those of types defined later.
     names: Vec<String>,
     count: usize,
 }
@@ -63,12 +63,12 @@ impl Generator {
         Generator { source, names: Vec::new(), count: 0 }
     }
 
-    /// Any 64 bits.
+    /// Returns 64 random bits.
     pub(crate) fn bits(&mut self) -> u64 {
         self.source.bits()
     }
 
-    /// A schema that may use the names of those before it.
+    /// Generates a schema that may refer to the types of earlier schemas.
     pub(crate) fn schema(&mut self) -> Value {
         if self.source.one_in(6) { self.any(None, 0) } else { self.record(None, 0) }
     }
@@ -119,7 +119,7 @@ impl Generator {
         Value::Array(branches)
     }
 
-    /// The beginning of a named type, and the namespace inside of it.
+    /// Returns the initial members of a named type, and the namespace inside it.
     fn named(&mut self, kind: &str, around: Option<&str>) -> (Vec<(String, Value)>, Option<String>) {
         if !self.source.one_in(40) {
             self.count += 1;
@@ -201,7 +201,7 @@ impl Generator {
         if self.names.is_empty() {
             return text("int");
         }
-        // Names beyond the last are of types that may follow.
+        // An index past the end produces a forward reference.
         let name = match self.source.below(self.names.len() + 1) {
             at if at < self.names.len() => self.names[at].clone(),
             _ => format!("T{}", self.count + 1),
@@ -212,7 +212,7 @@ impl Generator {
         }
     }
 
-    /// A default that fits, if the type is not a name.
+    /// Generates a default value, which is valid unless the type is a reference.
     fn default(&mut self, of: &Value) -> Value {
         let kind = match of {
             Value::Array(branches) => {
@@ -257,7 +257,7 @@ impl Generator {
         }
     }
 
-    /// Adds what Avro does not know, and changes the order.
+    /// Randomly adds custom attributes and reorders the members.
     fn finish(&mut self, mut members: Vec<(String, Value)>) -> Value {
         while self.source.one_in(5) {
             let name =
@@ -273,7 +273,7 @@ impl Generator {
         Value::Object(members)
     }
 
-    /// The schema as somebody else would have it a year later.
+    /// Returns a randomly evolved copy of the schema.
     pub(crate) fn changed(&mut self, schema: &Value) -> Value {
         match schema {
             Value::String(name) if PRIMITIVES.contains(&name.as_str()) && self.source.one_in(12) => {

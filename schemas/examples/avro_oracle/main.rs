@@ -1,5 +1,5 @@
-//! Holds random schemas, pairs of them and payloads against Avro's own library: `tests/schemas/avro/run` starts it with the
-//! command that runs the library behind a pipe.
+//! Differential test of random schemas, schema pairs and payloads against Avro's Java library.
+//! `tests/schemas/avro/run` passes the command that runs the library over a pipe.
 
 mod generator;
 
@@ -30,7 +30,7 @@ impl Oracle {
         Oracle { process, requests, answers }
     }
 
-    /// The words of the answer, or why the library refuses.
+    /// Returns the fields of the response, or the library's error.
     fn ask(&mut self, words: &[&str]) -> Result<Vec<String>, String> {
         writeln!(self.requests, "{}", words.join("\t")).expect("the library reads");
         let mut line = String::new();
@@ -45,7 +45,7 @@ impl Oracle {
 
 #[derive(Default)]
 struct Tally {
-    /// How often each kind of question was asked, and how many answers were neither refusals nor empty.
+    /// For each kind of query, the number sent and the number of responses that were neither errors nor empty.
     asked: BTreeMap<&'static str, (usize, usize)>,
     wrong: usize,
 }
@@ -94,7 +94,8 @@ fn main() -> ExitCode {
     if ended && asked > 0 && tally.wrong == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// The text of a schema, and of the second with the first as its reference; a refusal is no text.
+/// Compares the printed text of the first schema, and of the second with the first as its reference. A rejected schema
+/// counts as empty text.
 fn texts(oracle: &mut Oracle, tally: &mut Tally, seed: u64, schemas: &[Value; 2]) {
     let [first, second] = schemas.each_ref().map(Value::to_string);
     let import = Import { name: "first".to_owned(), text: first.clone() };
@@ -103,7 +104,7 @@ fn texts(oracle: &mut Oracle, tally: &mut Tally, seed: u64, schemas: &[Value; 2]
             let mut question = vec![word, text.as_str()];
             question.extend(imports.iter().map(|import| import.text.as_str()));
             let theirs = oracle.ask(&question);
-            // When it reads on after a type that refers to itself, the library stumbles over defaults that it has taken before.
+            // After a self-referencing import, the library fails on defaults that it accepted earlier.
             if theirs.as_ref().is_err_and(|why| !imports.is_empty() && why.contains("Schema fields not set yet")) {
                 continue;
             }
@@ -128,7 +129,7 @@ fn verdicts(oracle: &mut Oracle, tally: &mut Tally, seed: u64, reader: &Value, w
     let question = ["compare", reader.as_str(), writer.as_str()];
     let ours = reading.differences(&writing);
     let theirs = oracle.ask(&question);
-    // The library fails with an exception where a field matches several.
+    // The library throws if a field matches several writer fields.
     let is_ambiguous = ours.iter().any(|difference| difference.error_type == "AMBIGUOUS_FIELD");
     let theirs = match theirs {
         Err(why) if is_ambiguous && why.contains("matches multiple fields") => return,
@@ -146,7 +147,7 @@ fn verdicts(oracle: &mut Oracle, tally: &mut Tally, seed: u64, reader: &Value, w
 
 fn values(oracle: &mut Oracle, tally: &mut Tally, seed: u64, schema: &Value) {
     let Some((text, schema)) = parsed(schema) else { return };
-    // Confluent's serializers write these without their length, which the library does not know.
+    // Confluent's serializers write top-level bytes without a length prefix, unlike the library.
     if schema.text().starts_with("\"bytes\"") || schema.text().starts_with("{\"type\":\"bytes\"") {
         return;
     }
@@ -154,7 +155,7 @@ fn values(oracle: &mut Oracle, tally: &mut Tally, seed: u64, schema: &Value) {
     let question = ["value", text.as_str(), &seed_word];
     let Ok(words) = oracle.ask(&question) else { return };
     let [hex, json] = words.as_slice() else { panic!("two words were expected: {words:?}") };
-    // For a record without fields it writes nothing at all.
+    // The library prints nothing for a record without fields.
     if json.is_empty() {
         return;
     }
@@ -167,7 +168,7 @@ fn values(oracle: &mut Oracle, tally: &mut Tally, seed: u64, schema: &Value) {
     tally.compare("encode", seed, &question, hex, &ours.unwrap_or_else(|e| e.to_string()));
 }
 
-/// What two numbers of random bits look like.
+/// Compares the formatting of a double and a float made from random bits.
 fn numbers(oracle: &mut Oracle, tally: &mut Tally, seed: u64, bits: u64) {
     let word = bits.cast_signed().to_string();
     let question = ["numbers", word.as_str()];

@@ -1,39 +1,40 @@
-//! Whether a reader's schema can take what a writer's has written: the rules, and the order, of Java's `SchemaCompatibility`.
+//! Checks whether a reader schema can read data written with a writer schema, with the rules and ordering of Java's
+//! `SchemaCompatibility`.
 //!
-//! Each pair of types is compared once, so that schemas that refer to themselves come to an end. The comparison keeps its own
-//! stack: two circles of different lengths are compared along the product of both. Of a pair it remembers only whether it is
-//! bad; the mismatches are found again when they are told.
+//! Each pair of types is compared once, so recursive schemas terminate. The comparison uses an explicit stack, because
+//! two cycles of different lengths can nest as deeply as the product of their lengths. Only a verdict is stored per
+//! pair; the mismatches are recomputed for reporting.
 
 use super::names::Name;
 use super::types::{Enum, Field, Named, Primitive, Record, Shape, TypeId, Types};
 use std::collections::{HashMap, HashSet};
 
-/// How many pairs of types are compared at most. They take 12 MB then.
+/// The maximum number of type pairs compared, which take 12 MB.
 const PAIRS_MAX: usize = 114_000;
-/// How many steps the pairs that are being compared may have together, each pair counting as [`FRAME_STEPS`] more.
+/// The maximum total steps of the pairs on the stack. Each pair counts as [`FRAME_STEPS`] extra steps.
 const OPEN_STEPS_MAX: usize = 120_000;
 const FRAME_STEPS: usize = 4;
-/// No more mismatches are collected once their paths have this length together.
+/// Reporting stops once the mismatch paths reach this total length.
 const PATHS_MAX_BYTES: usize = 256 * 1024;
-/// How many fields, symbols and types of unions may be looked at.
+/// The maximum number of fields, symbols and union branches examined.
 const STEPS_MAX: usize = 4_000_000;
-/// Of a reader's union with more types, only those are compared that a writer's type could be, by its name. Java compares
-/// them all, and tells the place of some mismatches by where it first met two types.
+/// In larger reader unions, only the branches whose name could match the writer type are compared. Java compares all
+/// branches, and the path that it reports for some mismatches depends on where it first met the pair.
 const UNION_COMPARED_WHOLE: usize = 32;
-/// How many mismatches are told. Java repeats one for each way that leads to it.
+/// The maximum number of mismatches reported. Java repeats a mismatch for each path that leads to it.
 const MISMATCHES_MAX: usize = 1000;
-/// How many steps are made to tell more than the first.
+/// The step budget for reporting mismatches after the first.
 const TOLD_STEPS_MAX: usize = 1_000_000;
 
-/// What is wrong between two types.
+/// An incompatibility between two types.
 #[derive(Clone, Debug)]
 pub(super) struct Mismatch {
     pub(super) why: Why,
     pub(super) reader: TypeId,
     pub(super) writer: TypeId,
-    /// As in a JSON pointer.
+    /// The location, as a JSON pointer.
     pub(super) path: String,
-    /// The reader's field that it is about, and the record that has it.
+    /// The reader's record and the index of the affected field.
     pub(super) field: Option<(TypeId, usize)>,
 }
 
@@ -44,7 +45,7 @@ pub(super) enum Why {
     EnumSymbols,
     MissingDefault,
     Type,
-    /// No type of the reader's union takes this one of the writer's.
+    /// No branch of the reader's union can read this writer type.
     UnionBranch(TypeId),
 }
 
@@ -52,7 +53,7 @@ pub(super) enum Why {
 #[derive(Clone, Debug)]
 pub(super) enum Failure {
     TooLarge,
-    /// A field of the reader and its aliases mean several fields of the writer.
+    /// A reader field and its aliases match several writer fields.
     Ambiguous {
         record: TypeId,
         at: usize,
@@ -74,7 +75,7 @@ pub(super) fn mismatches(reader: (&Types, TypeId), writer: (&Types, TypeId)) -> 
     checker.told()
 }
 
-/// A number among the checker's pairs; the first is that of the schemas themselves.
+/// An index into the checker's pairs. Pair 0 is the two root types.
 type PairId = usize;
 
 /// A reader's type and a writer's.
@@ -82,18 +83,19 @@ type PairId = usize;
 struct Pair {
     reader: TypeId,
     writer: TypeId,
-    /// Where it was first met.
+    /// The enclosing pair in which this pair was first met.
     around: PairId,
     spot: Spot,
-    /// The how-manieth it was to be finished; none while it is being compared, which counts as compatible.
+    /// The pair's position in completion order. `None` while it is being compared, during which it counts as
+    /// compatible.
     ended: Option<usize>,
     is_bad: bool,
 }
 
-/// A place within a pair.
+/// A location within a pair.
 #[derive(Clone, Copy)]
 enum Spot {
-    /// What is compared for the sake of a union is told as if it stood alone.
+    /// Starts a new path: comparisons made for a union are reported as if they were at the root.
     Alone,
     Here,
     Word(&'static str),
@@ -102,14 +104,14 @@ enum Spot {
     TypeOfField(usize),
 }
 
-/// What the verdicts on the steps mean for the pair.
+/// How the results of the steps combine into the pair's result.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Rule {
-    /// All of them count.
+    /// Every step must be compatible.
     All,
-    /// The reader is a union: one that is compatible is enough.
+    /// The reader is a union, so one compatible branch is enough.
     AnyBranch,
-    /// Both are unions: each of the writer's types has to be taken by the reader's union.
+    /// Both are unions, so the reader's union must accept each writer branch.
     EachBranch,
 }
 
@@ -119,16 +121,16 @@ enum Step {
     Mismatch { why: Why, spot: Spot },
 }
 
-/// A pair whose steps are being made.
+/// A stack frame for a pair that is being compared.
 struct Frame {
     pair: PairId,
     rule: Rule,
     steps: std::vec::IntoIter<Step>,
-    /// What the frame adds to the open steps.
+    /// The frame's contribution to `open_steps`.
     weight: usize,
 }
 
-/// The types of a union by their simple names and those of their aliases; what has no name is under the empty one.
+/// The branches of a union by simple name and alias. Unnamed types are under the empty name.
 type ByName<'a> = HashMap<&'a str, Vec<TypeId>>;
 
 struct Checker<'a> {
@@ -168,7 +170,7 @@ impl<'a> Checker<'a> {
                 },
                 None => {
                     let pair = &mut self.pairs[frame.pair];
-                    // Had a branch been compatible, the rule would be another.
+                    // A compatible branch would have changed the rule to `All`.
                     pair.is_bad |= frame.rule == Rule::AnyBranch;
                     pair.ended = Some(self.ended);
                     self.ended += 1;
@@ -204,7 +206,7 @@ impl<'a> Checker<'a> {
         Ok(Frame { pair, rule, steps: steps.into_iter(), weight })
     }
 
-    /// Takes the verdict on a step into account.
+    /// Folds the result of a step into its frame.
     fn conclude(&mut self, frame: &mut Frame, is_bad: bool) {
         match frame.rule {
             Rule::All | Rule::EachBranch => self.pairs[frame.pair].is_bad |= is_bad,
@@ -216,7 +218,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// The mismatches in the order in which Java finds them.
+    /// Returns the mismatches in the order in which Java finds them.
     fn told(&self) -> Result<Vec<Mismatch>, Failure> {
         let (mut mismatches, mut steps) = (Vec::<Mismatch>::new(), 0);
         let (mut measured, mut paths_bytes) = (0, 0);
@@ -247,7 +249,7 @@ impl<'a> Checker<'a> {
                 Some(Step::Mismatch { why, spot }) => mismatches.push(self.mismatch(pair, why, spot)),
                 Some(Step::Compare { reader, writer, .. }) => {
                     let known = self.known.get(&(reader, writer)).copied();
-                    // What ended later was still being compared when its turn came here.
+                    // A pair that finished later was still in progress at this step, so it counted as compatible.
                     let bad =
                         known.filter(|&id| self.pairs[id].is_bad && self.pairs[id].ended < self.pairs[pair].ended);
                     match bad {
@@ -269,7 +271,7 @@ impl<'a> Checker<'a> {
         Ok(Frame { pair, rule, weight: steps.len() + FRAME_STEPS, steps: steps.into_iter() })
     }
 
-    /// The place of a type in the writer's union, from how many are left after it.
+    /// Returns the index of a writer's union branch, given the number of branches after it.
     fn branch_at(&self, pair: PairId, left: usize) -> usize {
         match &self.writer[self.pairs[pair].writer].shape {
             Shape::Union(branches) => branches.len().saturating_sub(left + 1),
@@ -364,7 +366,7 @@ impl<'a> Checker<'a> {
                 Some(found) if self.takes_primitive(field.of, found.of) => continue,
                 Some(found) => found.of,
                 None if field.default.is_some() => continue,
-                // Java holds an enum that has a default of its own against the record.
+                // If the field's enum type has its own default, Java compares that enum with the writer's record.
                 None if matches!(&self.reader[field.of].shape, Shape::Enum(of) if of.default.is_some()) => writer,
                 None => {
                     steps.push(Step::Mismatch { why: Why::MissingDefault, spot: Spot::Field(at) });
@@ -391,7 +393,7 @@ fn by_name<'a>(types: &'a Types, branches: &[TypeId]) -> ByName<'a> {
     by_name
 }
 
-/// How much there is to look at besides the types inside.
+/// The cost of examining a type, excluding nested types.
 fn size(shape: &Shape) -> usize {
     match shape {
         Shape::Record(record) => record.fields.len(),
@@ -402,7 +404,7 @@ fn size(shape: &Shape) -> usize {
 
 fn names(reader: &Named, writer: &Named) -> Vec<Step> {
     let (name, written) = (&reader.name, &writer.name);
-    // An alias without a namespace does not count for a type that has one.
+    // An alias without a namespace does not apply to a type that has one.
     let is_alias = || {
         let mut aliases = reader.aliases.iter();
         aliases.any(|alias| alias == written && (alias.namespace().is_some() || name.namespace().is_none()))
@@ -413,13 +415,13 @@ fn names(reader: &Named, writer: &Named) -> Vec<Step> {
     vec![Step::Mismatch { why: Why::Name, spot: Spot::Word("name") }]
 }
 
-/// What the reader's enum lacks.
+/// Returns the writer's symbols that the reader's enum lacks.
 pub(super) fn missing_symbols<'a>(reader: &Enum, writer: &'a Enum) -> Vec<&'a str> {
     let known: HashSet<&String> = reader.symbols.iter().collect();
     writer.symbols.iter().filter(|symbol| !known.contains(symbol)).map(String::as_str).collect()
 }
 
-/// The writer's field that a reader's field takes its values from, by its name or an alias. An error if there are several.
+/// Finds the writer field that matches a reader field by name or alias. Fails if several match.
 fn written_field<'a>(written: &'a Record, field: &Field) -> Result<Option<&'a Field>, ()> {
     let names = std::iter::once(&field.name).chain(&field.aliases);
     let mut found = names.filter_map(|name| written.field(name));
@@ -427,7 +429,7 @@ fn written_field<'a>(written: &'a Record, field: &Field) -> Result<Option<&'a Fi
     if found.next().is_some() { Err(()) } else { Ok(first) }
 }
 
-/// The primitive types that another can read.
+/// Avro's promotion rules for primitive types.
 fn reads(reader: Primitive, writer: Primitive) -> bool {
     use Primitive::{Bytes, Double, Float, Int, Long, String};
     reader == writer

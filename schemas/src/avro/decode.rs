@@ -1,4 +1,5 @@
-//! Payloads in Avro's binary encoding as its JSON: values of unions have the name of their type, bytes are characters up to U+00FF.
+//! Decodes Avro's binary encoding to its JSON encoding, in which union values are wrapped in their type name and bytes
+//! are characters up to U+00FF.
 
 use super::logical_json::{Logical, LogicalTypes};
 use super::numbers;
@@ -7,11 +8,11 @@ use crate::Invalid;
 use crate::document::Quoted;
 use std::fmt::{self, Write as _};
 
-/// As deep as Java writes JSON.
+/// The same depth limit as Java's JSON writer.
 const DEPTH_MAX: usize = 1000;
 
-/// A payload as JSON text of about `max_bytes` at most: items of no size let a few bytes stand for any amount of it.
-/// With `logical`, values of logical types get their readable form.
+/// Decodes a payload to JSON of at most about `max_bytes`. The limit is needed because zero-size items let a few bytes
+/// expand without bound. With `logical`, values of logical types are shown in readable form.
 pub(super) fn json(
     types: &Types,
     root: TypeId,
@@ -20,7 +21,7 @@ pub(super) fn json(
     logical: Option<LogicalTypes>,
 ) -> Result<String, Invalid> {
     let mut decoder = Decoder { types, payload, at: 0, out: String::new(), max_bytes, logical };
-    // Confluent's serializers write bytes as they are if they are the whole payload.
+    // Confluent's serializers write top-level bytes without a length prefix.
     if matches!(types[root].shape, Shape::Primitive(Primitive::Bytes)) {
         decoder.binary(root, payload);
     } else {
@@ -44,7 +45,7 @@ impl<'a> Decoder<'a> {
     }
 
     fn push(&mut self, text: fmt::Arguments<'_>) {
-        // A String takes everything.
+        // Writing to a `String` cannot fail.
         let _ = self.out.write_fmt(text);
     }
 
@@ -148,7 +149,7 @@ impl<'a> Decoder<'a> {
         Ok(bytes)
     }
 
-    /// A number of up to ten bytes, seven bits in each, the sign in the lowest.
+    /// Reads a zigzag varint of up to ten bytes.
     fn long(&mut self) -> Result<i64, Invalid> {
         let mut bits = 0_u64;
         for shift in (0..64).step_by(7) {
@@ -178,7 +179,7 @@ impl<'a> Decoder<'a> {
         self.push(format_args!("{}", Quoted(&text)));
     }
 
-    /// Arrays and maps are blocks of items; a negative count says that the block's size in bytes follows.
+    /// Reads the blocks of an array or map. A negative count is followed by the block's size in bytes.
     fn blocks(&mut self, of: TypeId, depth: usize, is_map: bool) -> Result<(), Invalid> {
         self.out.push(if is_map { '{' } else { '[' });
         let mut is_first = true;

@@ -1,13 +1,14 @@
-//! Whether the default of a field is a value of its type.
+//! Checks that a field's default is a valid value of its type.
 
 use super::numbers;
 use super::types::{Primitive, Record, Shape, TypeId, Types};
 use crate::document::Value;
 
-/// How many values are held against types for one schema; unions in unions of records would else take for ever.
+/// The maximum number of value-type comparisons per schema. Nested unions of records would otherwise take exponential
+/// time.
 const COMPARED_MAX: usize = 2_000_000;
 
-/// What has been compared for a schema so far.
+/// The state of default validation for one schema.
 #[derive(Debug, Default)]
 pub(super) struct Measure {
     compared: usize,
@@ -18,7 +19,7 @@ pub(super) struct Measure {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fit {
-    /// It fits; it is not settled where a type is not known yet, which takes any object.
+    /// The value is valid. `is_settled` is false if the check met an unresolved type, which accepts any object.
     Yes {
         is_settled: bool,
     },
@@ -27,8 +28,8 @@ pub(super) enum Fit {
 }
 
 impl Measure {
-    /// Java fails at values of records that are still open where the field stands: the one `within` which it is, and those
-    /// around.
+    /// Checks a default value. As in Java, it may not contain a value of a record that is still being defined at the
+    /// field: the record `within`, or one that encloses it.
     pub(super) fn fit(&mut self, types: &Types, of: TypeId, value: &Value, within: Option<TypeId>) -> Fit {
         (self.meets_reference, self.meets_open, self.within) = (false, false, within);
         let fits = self.fits(types, of, value);
@@ -62,7 +63,7 @@ impl Measure {
         }
     }
 
-    /// What the value lacks is taken from the fields' own defaults, which are looked at where they stand.
+    /// Missing fields take their own defaults, which are validated where they are declared.
     fn fits_record(&mut self, types: &Types, record: &Record, members: &[(String, Value)]) -> bool {
         let mut required = record.required;
         for (name, value) in members {

@@ -1,11 +1,11 @@
-//! Mismatches in the words of Confluent's registry, and in ours: which change would pass.
+//! Formats mismatches with Confluent Schema Registry's messages, and adds advice on how to fix them.
 
 use super::compatibility::{self, Failure, Mismatch, Why};
 use super::normalize::java_order;
 use super::types::{Field, Primitive, Shape, TypeId, Types};
 use crate::Difference;
 
-/// No more is told after as many bytes: each difference may have all symbols of an enum in it.
+/// Reporting stops after this many bytes, because each difference may list all symbols of an enum.
 const TOLD_MAX_BYTES: usize = 256 * 1024;
 
 pub(super) fn between(reader: (&Types, TypeId), writer: (&Types, TypeId)) -> Vec<Difference> {
@@ -80,7 +80,7 @@ impl Words<'_> {
         Difference { error_type, description, additional_info: Some(info), advice: Some(self.advice(mismatch)) }
     }
 
-    /// What Avro's library says.
+    /// The detail message of Avro's Java library.
     fn info(&self, mismatch: &Mismatch) -> String {
         let (reader, writer) = (&self.reader[mismatch.reader], &self.writer[mismatch.writer]);
         match &mismatch.why {
@@ -122,7 +122,7 @@ impl Words<'_> {
         }
     }
 
-    /// Which of the two schemas is new, and so can be changed, is not known here.
+    /// The advice is neutral, because this code does not know which of the two schemas is the new one.
     fn advice(&self, mismatch: &Mismatch) -> String {
         let (reader, writer) = (&self.reader[mismatch.reader], &self.writer[mismatch.writer]);
         let field = mismatch.field.map_or("schema".to_owned(), |field| field_in_words(self.reader, field));
@@ -156,7 +156,7 @@ impl Words<'_> {
         }
     }
 
-    /// A default that the type takes.
+    /// Returns an example of a valid default for a type.
     fn example(&self, of: TypeId) -> &'static str {
         match &self.reader[of].shape {
             Shape::Primitive(Primitive::Null) => "null",

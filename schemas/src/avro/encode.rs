@@ -1,4 +1,4 @@
-//! Avro's JSON as a payload in its binary encoding: the way back from `decode`.
+//! Converts Avro's JSON encoding to its binary encoding. The inverse of `decode`.
 
 use super::logical_json::{Logical, LogicalTypes};
 use super::numbers;
@@ -8,10 +8,10 @@ use crate::{Budget, Invalid};
 use std::collections::HashMap;
 use std::fmt;
 
-/// How many names a refusal proposes.
+/// The maximum number of names that an error suggests.
 const SHOWN_MAX: usize = 20;
 
-/// JSON text as a payload.
+/// Encodes JSON text as a binary payload.
 pub(super) fn payload(types: &Types, root: TypeId, json: &str, budget: &Budget) -> Result<Vec<u8>, Invalid> {
     let value = Value::parse_within(json, budget).map_err(|e| Invalid(format!("invalid JSON: {e}")))?;
     let mut encoder = Encoder {
@@ -23,7 +23,7 @@ pub(super) fn payload(types: &Types, root: TypeId, json: &str, budget: &Budget) 
         values: 0,
         max_bytes: budget.limit_bytes(),
     };
-    // Confluent's serializers write bytes as they are if they are the whole payload.
+    // Confluent's serializers write top-level bytes without a length prefix.
     if matches!(types[root].shape, Shape::Primitive(Primitive::Bytes)) {
         return encoder.binary(root, &value);
     }
@@ -34,12 +34,12 @@ pub(super) fn payload(types: &Types, root: TypeId, json: &str, budget: &Budget) 
 struct Encoder<'a> {
     types: &'a Types,
     out: Vec<u8>,
-    /// The way to the value at hand.
+    /// The path to the current value, for error messages.
     place: Vec<Step<'a>>,
-    /// Where the symbols of enums and the types of unions stand, for those that were met.
+    /// Cached indexes of enum symbols and union branches, by name.
     positions: HashMap<TypeId, HashMap<&'a str, usize>>,
     logical: LogicalTypes,
-    /// How many values were written. Through aliases several fields can take the same member, at every level.
+    /// The number of values written. Aliases let several fields consume the same member, at every level.
     values: usize,
     /// The limit on the payload, in which each value counts as at least one byte.
     max_bytes: usize,
@@ -179,7 +179,7 @@ impl<'a> Encoder<'a> {
     }
 
     fn count(&mut self, count: usize) {
-        // No text has more items than an i64 can count.
+        // No input has more than `i64::MAX` items.
         self.long(i64::try_from(count).unwrap_or(i64::MAX));
     }
 
@@ -198,7 +198,7 @@ impl<'a> Encoder<'a> {
         self.characters(value)
     }
 
-    /// Bytes that are written as characters.
+    /// Parses a string with one character per byte.
     fn characters(&self, value: &Value) -> Result<Vec<u8>, Invalid> {
         let text = value.as_str().ok_or_else(|| self.misfit("bytes as a string", value))?;
         let byte = |char: char| {
@@ -208,7 +208,7 @@ impl<'a> Encoder<'a> {
         text.chars().map(byte).collect()
     }
 
-    /// The items of an array or a map, as one block and an empty one.
+    /// Writes the items of an array or map as one block, followed by the terminating empty block.
     fn items(
         &mut self,
         of: TypeId,
@@ -284,18 +284,18 @@ impl<'a> Encoder<'a> {
     }
 }
 
-/// A whole number, also one that is written as `1.0` or `1e3`.
+/// Parses an integer, which may be written as `1.0` or `1e3`.
 fn whole(value: &Value) -> Option<i64> {
     let Value::Number(digits) = value else { return None };
     if numbers::is_integer(digits) {
         return digits.parse().ok();
     }
     let number: f64 = digits.parse().ok()?;
-    // Beyond 2^53 not every whole number has a double.
+    // Above 2^53, a double cannot represent every integer.
     (number.fract() == 0.0 && number.abs() <= 9_007_199_254_740_992.0).then_some(number as i64)
 }
 
-/// What JSON has no number for.
+/// Parses NaN and the infinities, which JSON can only express as strings.
 fn special(value: &Value) -> Option<f64> {
     value.as_str().filter(|text| matches!(*text, "NaN" | "Infinity" | "-Infinity")).and_then(numbers::parse_text)
 }

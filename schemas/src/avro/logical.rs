@@ -1,4 +1,5 @@
-//! Logical types. They change no text and no verdict; but where Java recognizes one, it may write it before other properties.
+//! Recognizes logical types. They do not affect compatibility, but Java may print a recognized one before the other
+//! properties.
 
 use super::numbers;
 use super::types::{Primitive, Shape, Type, TypeId, Types};
@@ -6,10 +7,10 @@ use crate::document::Value;
 
 pub(super) const PROPERTY: &str = "logicalType";
 
-/// With one of these, Java ignores the logical type.
+/// Java ignores the logical type if one of these properties is present.
 const EXCLUDING: [&str; 4] = ["avro.java.string", "java-class", "java-key-class", "java-element-class"];
 
-/// The logical type of a type, if the type can have it. `map` and `variant` are Confluent's.
+/// Returns the logical type's name if it is valid for the type. `map` and `variant` are Confluent extensions.
 pub(super) fn of(types: &Types, id: TypeId) -> Option<&str> {
     let of = &types[id];
     let name = of.text_property(PROPERTY)?;
@@ -53,7 +54,7 @@ pub(super) fn decimal(of: &Type) -> Option<(i32, i32)> {
     is_valid.then_some((precision, scale))
 }
 
-/// Java copies arrays and records when it has read all, the logical type first.
+/// After parsing, Java copies arrays and records, and the copy has the logical type as its first property.
 pub(super) fn move_to_front(types: &mut Types, id: TypeId) {
     if matches!(types[id].shape, Shape::Array(_) | Shape::Record(_)) && of(types, id).is_some() {
         let properties = &mut types[id].properties;

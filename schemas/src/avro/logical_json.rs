@@ -113,7 +113,7 @@ impl Temporal {
         })
     }
 
-    /// The value of a readable form, or a description of what was expected.
+    /// Parses the readable form. The error describes the expected format.
     pub(super) fn parse(self, text: &str) -> Result<i64, String> {
         let of_time = |time: NaiveDateTime, digits| units(time.and_utc().timestamp(), time.nanosecond(), digits);
         let (value, example, digits) = match self {

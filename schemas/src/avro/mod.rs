@@ -1,7 +1,7 @@
-//! Apache Avro, as version 1.12 of its Java library and Confluent's registry on top of it have it.
+//! Apache Avro schemas, matching the behavior of the Java library 1.12 as used by Confluent Schema Registry.
 //!
-//! `parse` makes types out of a text, `print` and `normalize` a text out of types, `compatibility` holds one schema against
-//! another, `decode` and `encode` turn payloads into Avro's JSON and back.
+//! `parse` builds types from text, `print` and `normalize` turn types into text, `compatibility` compares two schemas,
+//! and `decode` and `encode` convert between binary payloads and Avro's JSON encoding.
 
 mod compatibility;
 mod decimal;
@@ -29,13 +29,13 @@ use logical_json::LogicalTypes;
 use parse::Parser;
 use types::{TypeId, Types};
 
-/// A schema that was understood.
+/// A parsed Avro schema.
 #[derive(Clone, Debug)]
 pub struct Schema {
     types: Types,
     root: TypeId,
     text: String,
-    /// What the imports define, and their texts: a normalized text is read again with them.
+    /// The root types of the imports. The import texts are kept too, because normalization parses the schema again.
     imported: Vec<TypeId>,
     imports: Vec<Import>,
     strictness: Strictness,
@@ -68,7 +68,7 @@ impl Schema {
         self.text.clone()
     }
 
-    /// The text itself where Java fails to normalize it.
+    /// Falls back to the canonical text where Java fails to normalize.
     pub(crate) fn normalized_text(&self) -> String {
         let normalized = normalize::text(&self.types, self.root, &names(&self.types, &self.imported));
         // Full names make the text longer, but must not raise the budget.
@@ -77,7 +77,7 @@ impl Schema {
             .map_or_else(|_| self.text(), |schema| schema.text)
     }
 
-    /// `resolved` has the types of the references in it.
+    /// The only format is `resolved`, which inlines referenced types.
     pub(crate) fn formatted_text(&self, format: &str) -> Option<String> {
         if format == "resolved" { print::text(&self.types, self.root, &[]).ok() } else { None }
     }

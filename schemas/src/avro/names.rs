@@ -1,6 +1,6 @@
-//! Names of types: a simple name in a namespace, printed as short as the surroundings allow.
+//! Avro type names: a simple name and a namespace, printed in the shortest form that the enclosing namespace allows.
 
-/// A name with its namespace. Equal names are equal in full.
+/// A qualified name. Equality compares the full name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Name {
     full: String,
@@ -8,14 +8,14 @@ pub(super) struct Name {
     simple_at: usize,
 }
 
-/// Types that a name in the same namespace would hide, had it none in front.
+/// Built-in type names. A type with such a simple name is always printed with its namespace, to avoid ambiguity.
 const TYPE_WORDS: [&str; 14] = [
     "record", "enum", "array", "map", "union", "fixed", "string", "bytes", "int", "long", "float", "double", "boolean",
     "null",
 ];
 
 impl Name {
-    /// A name as it stands in a text: what is before its last dot is the namespace, else it is `namespace`.
+    /// Parses a name. The part before the last dot is the namespace; an undotted name takes `namespace`.
     pub(super) fn new(name: &str, namespace: Option<&str>) -> Name {
         let (space, simple) = name.rsplit_once('.').map_or((namespace, name), |(space, simple)| (Some(space), simple));
         match space.filter(|space| !space.is_empty()) {
@@ -36,14 +36,14 @@ impl Name {
         (self.simple_at > 0).then(|| &self.full[..self.simple_at - 1])
     }
 
-    /// How it is written inside of `namespace`.
+    /// Returns the name as written inside `namespace`.
     pub(super) fn within(&self, namespace: Option<&str>) -> &str {
         let is_near = self.namespace().is_some() && self.namespace() == namespace;
         if is_near && !TYPE_WORDS.contains(&self.simple()) { self.simple() } else { self.full() }
     }
 }
 
-/// What Avro's specification allows: a letter or `_`, then digits too, all of them ASCII.
+/// Whether the Avro specification allows the name: ASCII letters, digits and `_`, not starting with a digit.
 pub(super) fn is_valid(name: &str) -> bool {
     let is_letter = |byte: u8| byte.is_ascii_alphabetic() || byte == b'_';
     name.bytes().next().is_some_and(is_letter) && name.bytes().all(|byte| is_letter(byte) || byte.is_ascii_digit())

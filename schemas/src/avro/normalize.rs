@@ -1,7 +1,7 @@
-//! Schemas that differ in nothing but their looks, written alike: full names, properties in alphabetic order.
+//! Normalizes a schema so that purely cosmetic differences disappear: uses full names and sorts properties.
 //!
-//! What comes out is read and printed once more, as Confluent's registry does it. That decides more than one would think: an
-//! error becomes a record, and a type without a namespace takes the one around it.
+//! As in Confluent Schema Registry, the result is parsed and printed once more. This has side effects: an `error`
+//! becomes a `record`, and a type without a namespace takes the enclosing one.
 
 use super::types::{Field, Named, Order, Primitive, Shape, Type, TypeId, Types};
 use super::{logical, numbers};
@@ -9,7 +9,7 @@ use crate::document::{Quoted, Value};
 use std::collections::HashSet;
 use std::fmt::{self, Write as _};
 
-/// The text to read again. Types with one of the `known` names are not in it.
+/// Returns the intermediate text to parse again. Types named in `known` are referenced, not defined.
 pub(super) fn text<'a>(types: &'a Types, root: TypeId, known: &[&'a str]) -> String {
     let mut normalizer = Normalizer { types, known: known.iter().copied().collect(), out: String::new() };
     normalizer.any(root);
@@ -23,7 +23,7 @@ struct Normalizer<'a> {
 }
 
 impl<'a> Normalizer<'a> {
-    /// Goes as deep as `print` did when the schema was read.
+    /// Needs no depth limit, because it recurses no deeper than `print` did during parsing.
     fn any(&mut self, id: TypeId) {
         let of = &self.types[id];
         if let Shape::Union(branches) = &of.shape {
@@ -58,7 +58,7 @@ impl<'a> Normalizer<'a> {
     }
 
     fn push(&mut self, text: fmt::Arguments<'_>) {
-        // A String takes everything.
+        // Writing to a `String` cannot fail.
         let _ = self.out.write_fmt(text);
     }
 
@@ -120,7 +120,7 @@ impl<'a> Normalizer<'a> {
         if let Some(doc) = named.doc.as_deref().filter(|doc| !doc.is_empty()) {
             self.push(format_args!(",\"doc\":{}", Quoted(doc)));
         }
-        // A dot in front keeps the namespace around from an alias that has none.
+        // A leading dot stops an alias without a namespace from taking the type's namespace.
         let has_namespace = named.name.namespace().is_some();
         let aliases = named.aliases.iter().map(|alias| match alias.namespace() {
             None if has_namespace => format!(".{}", alias.simple()),
@@ -147,7 +147,8 @@ impl<'a> Normalizer<'a> {
         self.out.push('}');
     }
 
-    /// Before the other properties; written again among them, it keeps this place.
+    /// Writes the logical type before the other properties. It is repeated among them, but parsing keeps this first
+    /// position.
     fn logical_type(&mut self, id: TypeId) {
         let Some(name) = logical::of(self.types, id) else { return };
         self.push(format_args!(",\"{}\":{}", logical::PROPERTY, Quoted(name)));
@@ -167,8 +168,8 @@ impl<'a> Normalizer<'a> {
         }
     }
 
-    /// A default as a value of its type, which makes `1` of a double `1.0`. Nothing if Java finds none: it looks only at the
-    /// first type of a union.
+    /// Converts a default to its field's type, so that `1` becomes `1.0` for a double. Returns `None` where Java's
+    /// conversion fails; it considers only the first branch of a union.
     fn default(&self, of: Option<TypeId>, value: &Value) -> Option<Value> {
         let shape = of.map(|of| &self.types[of].shape);
         if let Some(Shape::Union(branches)) = shape {
@@ -200,7 +201,7 @@ impl<'a> Normalizer<'a> {
         }
     }
 
-    /// Java fails where there is none; the value as it stands is the better answer.
+    /// Keeps a nested value unchanged if it cannot be converted. Java fails in that case.
     fn inner_default(&self, of: Option<TypeId>, value: &Value) -> Value {
         self.default(of, value).unwrap_or_else(|| value.clone())
     }
@@ -219,7 +220,7 @@ fn default_number(shape: Option<&Shape>, digits: &str) -> Option<String> {
     match primitive {
         None => Some(digits.to_owned()),
         Some(Primitive::Int | Primitive::Long) if is_integer => Some(digits.to_owned()),
-        // What is no number, such as "NaN", stays.
+        // Non-numeric values such as "NaN" stay unchanged.
         Some(Primitive::Double) => Some(digits.parse().map_or_else(|_| digits.to_owned(), numbers::double)),
         Some(Primitive::Float) => {
             Some(digits.parse::<f64>().map_or_else(|_| digits.to_owned(), |value| numbers::float(value as f32)))
@@ -240,7 +241,7 @@ fn sorted(value: &Value) -> Value {
     }
 }
 
-/// Java compares UTF-16 units, which is another order beyond the first 65536 characters.
+/// Compares UTF-16 code units, as Java does. This differs from code point order outside the BMP.
 pub(super) fn java_order(a: &str, b: &str) -> std::cmp::Ordering {
     a.encode_utf16().cmp(b.encode_utf16())
 }

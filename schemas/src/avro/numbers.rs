@@ -1,9 +1,9 @@
-//! Numbers as Java prints them: `1e2` is `100.0`, and `1e7` is `1.0E7`. Java before 19 has a digit too many now and then;
-//! Confluent's registry 8.x runs on 21.
+//! Formats numbers as Java does: `1e2` is `100.0`, and `1e7` is `1.0E7`. Java before 19 sometimes prints an extra
+//! digit; this follows Java 21, on which Confluent Schema Registry 8.x runs.
 
 use crate::document::Value;
 
-/// A value with its numbers as Java has them after reading and printing it.
+/// Rewrites the numbers in a value as Java would print them after parsing.
 pub(super) fn as_java(value: &Value) -> Value {
     match value {
         Value::Number(digits) => Value::Number(number(digits)),
@@ -23,12 +23,12 @@ fn number(digits: &str) -> String {
     }
 }
 
-/// Whether Java takes it for an `int`, `long` or `BigInteger`.
+/// Whether Java parses the number as an `int`, `long` or `BigInteger`.
 pub(super) fn is_integer(digits: &str) -> bool {
     digits.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-')
 }
 
-/// A number that was given as a text, which the defaults of `float` and `double` may be.
+/// Parses a number given as a string, which is allowed for `float` and `double` defaults.
 pub(super) fn parse_text(text: &str) -> Option<f64> {
     let text = text.trim();
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
@@ -42,7 +42,7 @@ pub(super) fn parse_text(text: &str) -> Option<f64> {
     }
 }
 
-/// A `double` in JSON: what is no number stands in quotes.
+/// Formats a `double` as JSON. NaN and the infinities are quoted.
 pub(super) fn double(value: f64) -> String {
     if !value.is_finite() {
         return special(value);
@@ -52,7 +52,7 @@ pub(super) fn double(value: f64) -> String {
     java_layout(if nearest.parse() == Ok(value) { nearest } else { shortest })
 }
 
-/// A `float` in JSON.
+/// Formats a `float` as JSON.
 pub(super) fn float(value: f32) -> String {
     if !value.is_finite() {
         return special(f64::from(value));
@@ -71,7 +71,8 @@ fn special(value: f64) -> String {
     format!("\"{word}\"")
 }
 
-/// With as many digits as the shortest text, Java takes the nearest number, of two the even one; and it has two digits at least.
+/// Returns the number of fraction digits, at least 1. Java prints the nearest decimal of the shortest length, with
+/// ties to even and at least two digits.
 fn places(shortest: &str) -> usize {
     let mantissa = shortest.split('e').next().unwrap_or_default();
     mantissa.split('.').nth(1).map_or(1, str::len)
@@ -103,7 +104,7 @@ fn java_layout(exponential: String) -> String {
 mod tests {
     use super::*;
 
-    /// Texts that Java's `Double.toString` gave, of a JDK that is newer than 18.
+    /// The expected values are from `Double.toString` on JDK 19 or later.
     #[test]
     fn doubles_are_those_of_java() {
         let cases = [

@@ -1,4 +1,4 @@
-//! Reads a text as Java's `Schema.Parser` does: a name may be used before its type is defined, and be defined twice alike.
+//! Parses schema text like Java's `Schema.Parser`. Forward references and identical redefinitions are allowed.
 
 use super::defaults::{Fit, Measure};
 use super::names::{self, Name};
@@ -9,32 +9,34 @@ use crate::document::Value;
 use crate::{Budget, Invalid, Strictness};
 use std::collections::{HashMap, HashSet};
 
-/// Java has no longer arrays, and refuses such types.
+/// Java's maximum array length. Java rejects larger `fixed` types.
 const FIXED_MAX_BYTES: usize = 2_147_483_639;
 
-/// Names in the description of a place are cut to this length: one is made for every field and every symbol.
+/// Names in a location description are truncated to this length, because a description is built for every field and
+/// symbol.
 const PLACE_NAME_MAX_BYTES: usize = 200;
 
-/// What a type's text says to Avro; the rest are properties.
+/// The attributes that Avro defines for types. All others are custom properties.
 const OF_TYPES: [&str; 10] =
     ["doc", "fields", "items", "name", "namespace", "size", "symbols", "values", "type", "aliases"];
 const OF_FIELDS: [&str; 6] = ["default", "doc", "name", "order", "type", "aliases"];
 
-/// Texts are read one after the other, and each may use the types of those before it.
+/// Parses texts in sequence. Each may use the types of the earlier ones.
 pub(super) struct Parser {
     types: Types,
-    /// By full name; the first definition counts.
+    /// Named types by full name. The first definition wins.
     known: HashMap<String, TypeId>,
     strictness: Strictness,
-    /// The fields around what is being read.
+    /// The enclosing fields, for error messages.
     place: Vec<String>,
-    /// Unions and fields of records that used a name before its type was defined: they are looked at again.
+    /// Unions and field defaults that involve forward references, to be checked again after linking.
     unsettled_unions: Vec<TypeId>,
     unsettled_defaults: Vec<(TypeId, usize)>,
     measure: Measure,
-    /// Pairs of definitions of one name that were found to be the same.
+    /// Pairs of definitions of the same name that are known to be equal.
     same: HashSet<(TypeId, TypeId)>,
-    /// Covers the types and every use of a full name: each repeats its namespace, here and in the normalized text.
+    /// Covers the types and every use of a full name, because each use repeats the namespace, here and in the
+    /// normalized text.
     budget: Budget,
 }
 
@@ -58,7 +60,7 @@ impl Parser {
         self.types
     }
 
-    /// Reads a text, and says which type it is.
+    /// Parses a text and returns its root type.
     pub(super) fn read(&mut self, text: &str) -> Result<TypeId, Invalid> {
         let budget = Budget::new(self.budget.limit_bytes().min(Budget::for_input(text.len()).limit_bytes()));
         let document = Value::parse_with_comments(text, &budget)
@@ -66,7 +68,7 @@ impl Parser {
         let start = self.types.len();
         let root = self.any(&document, None)?;
         self.link(start)?;
-        // Of two definitions alike the first one counts, a reference's too.
+        // The first of two equal definitions wins, even if it is in an import.
         let first = self.types[root].named().and_then(|named| self.known.get(named.name.full()));
         Ok(first.copied().unwrap_or(root))
     }
@@ -215,7 +217,7 @@ impl Parser {
         Err(self.refusal(format!("the {what} {name:?} is not valid: {cure}")))
     }
 
-    /// Makes a type known by its name, once all of it has been read.
+    /// Registers a fully parsed type under its name.
     fn define(&mut self, id: TypeId) -> Result<TypeId, Invalid> {
         let Some(named) = self.types[id].named() else { return Ok(id) };
         for part in named.name.namespace().into_iter().flat_map(|namespace| namespace.split('.')) {
@@ -263,7 +265,7 @@ impl Parser {
         self.define(id)
     }
 
-    /// A field, and whether its default has to be looked at again.
+    /// Parses a field. Also returns whether its default must be checked again after linking.
     fn field(&mut self, name: &str, text: &Value, namespace: Option<&str>) -> Result<(Field, bool), Invalid> {
         self.check_name(name, "name")?;
         let of = text.get("type").ok_or_else(|| self.refusal("it has no \"type\""))?;
@@ -297,7 +299,8 @@ impl Parser {
         }
     }
 
-    /// Whether it has to be looked at again. `within` is the record that has the field, once all types are known.
+    /// Returns whether the default must be checked again after linking. In that second check, `within` is the field's
+    /// record.
     fn check_default(&mut self, default: &Value, of: TypeId, within: Option<TypeId>) -> Result<bool, Invalid> {
         match self.measure.fit(&self.types, of, default, within) {
             Fit::Yes { is_settled } => Ok(!is_settled),
@@ -356,7 +359,7 @@ impl Parser {
         self.define(id)
     }
 
-    /// Puts types in the place of names that were used before them.
+    /// Resolves forward references.
     fn link(&mut self, start: TypeId) -> Result<(), Invalid> {
         let mut targets = HashMap::new();
         for id in start..self.types.len() {
@@ -413,7 +416,7 @@ fn properties(text: &Value, reserved: &[&str]) -> Vec<(String, Value)> {
     others
 }
 
-/// The beginning of a text, for people.
+/// Truncates a value for an error message.
 fn shown(value: &Value) -> String {
     const SHOWN_MAX_BYTES: usize = 100;
     clipped(value, SHOWN_MAX_BYTES)

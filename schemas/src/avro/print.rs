@@ -1,4 +1,5 @@
-//! The text of a schema as Java's `Schema.toString()` has it: each type is defined where it is first met, then named.
+//! Prints a schema like Java's `Schema.toString()`: each named type is defined at its first use and referenced by name
+//! afterwards.
 
 use super::types::{Enum, Field, Fixed, Named, Order, Record, Shape, TypeId, Types};
 use crate::Invalid;
@@ -6,10 +7,11 @@ use crate::document::{Quoted, Value};
 use std::collections::HashSet;
 use std::fmt::Write as _;
 
-/// Java writes no deeper JSON either. A text that is flat can be printed deep: definitions move to their first use.
+/// Java's depth limit for writing JSON. Flat input can print deeply nested, because definitions move to their first
+/// use.
 const DEPTH_MAX: usize = 1000;
 
-/// Prints a type. What has one of the `known` names is not defined in the text.
+/// Prints a type. Types named in `known` are referenced, not defined.
 pub(super) fn text<'a>(types: &'a Types, root: TypeId, known: &[&'a str]) -> Result<String, Invalid> {
     let mut printer = Printer { types, known: known.iter().copied().collect(), out: String::new() };
     printer.any(root, None, 1)?;
@@ -74,11 +76,11 @@ impl<'a> Printer<'a> {
     }
 
     fn push(&mut self, text: std::fmt::Arguments<'_>) {
-        // A String takes everything.
+        // Writing to a `String` cannot fail.
         let _ = self.out.write_fmt(text);
     }
 
-    /// Writes the name alone if the type has been defined.
+    /// If the type is already defined, writes only its name and returns true.
     fn is_known(&mut self, named: &'a Named, namespace: Option<&str>) -> bool {
         if self.known.insert(named.name.full()) {
             return false;
@@ -119,7 +121,7 @@ impl<'a> Printer<'a> {
         for (at, field) in record.fields.iter().enumerate() {
             let comma = if at > 0 { "," } else { "" };
             self.push(format_args!("{comma}{{\"name\":{},\"type\":", Quoted(&field.name)));
-            // The record, its list of fields, and the field.
+            // Three JSON levels: the record, its field list and the field.
             self.any(field.of, record.named.name.namespace(), depth + 3)?;
             self.rest_of_field(field);
         }
@@ -163,7 +165,7 @@ impl<'a> Printer<'a> {
         }
     }
 
-    /// A list of names, if there are any.
+    /// Writes a list of names, unless it is empty.
     fn names<'n>(&mut self, member: &str, names: impl Iterator<Item = &'n str>) {
         let mut names = names.peekable();
         if names.peek().is_none() {

@@ -1,11 +1,11 @@
-//! Whether two definitions of a name are the same to Java: descriptions, aliases and an enum's default do not count.
+//! Compares two definitions of a name as Java does, ignoring docs, aliases and enum defaults.
 
 use super::types::{Field, Shape, TypeId, Types};
 use crate::document::Value;
 use std::collections::{HashMap, HashSet};
 
-/// `seen` has the pairs of records that are the same unless this call finds otherwise. Definitions can form a chain of any
-/// length through their names, so the comparison keeps its own stack.
+/// `seen` holds the pairs of named types assumed equal unless this call finds a difference. Uses an explicit stack,
+/// because definitions can form arbitrarily long chains through their names.
 pub(super) fn types(types: &Types, pair: (TypeId, TypeId), seen: &mut HashSet<(TypeId, TypeId)>) -> bool {
     let mut open = vec![pair];
     while let Some((one, other)) = open.pop() {
@@ -39,7 +39,7 @@ pub(super) fn types(types: &Types, pair: (TypeId, TypeId), seen: &mut HashSet<(T
     true
 }
 
-/// Apart from their types.
+/// Compares two fields, except for their types.
 fn same_fields(a: &Field, b: &Field) -> bool {
     let same_default = match (&a.default, &b.default) {
         (Some(a), Some(b)) => same_values(a, b),
@@ -57,7 +57,7 @@ fn same_values(a: &Value, b: &Value) -> bool {
     }
 }
 
-/// Their order does not count.
+/// Compares members regardless of order.
 fn same_members(a: &[(String, Value)], b: &[(String, Value)]) -> bool {
     if a.len() != b.len() {
         return false;

@@ -1,4 +1,4 @@
-//! Tags in the text of a schema, on records and their fields.
+//! Lists and edits the tags on Avro records and fields.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::rc::Rc;
@@ -8,13 +8,13 @@ use crate::Invalid;
 use crate::document::Value;
 use crate::tags::{Change, Entity, Found, PROPERTY, Tagged, of_property};
 
-/// What is still to be looked at.
+/// An item still to be visited.
 enum Open<'a> {
     Type(TypeId),
     Field(&'a str, &'a Field),
 }
 
-/// What has tags, in references too: whoever comes first in the text, with all that is in it.
+/// Lists the tagged records and fields depth-first in text order, including those of referenced schemas.
 pub(super) fn list(types: &Types, root: TypeId) -> Result<Vec<Tagged>, Invalid> {
     let mut found = Found::default();
     let mut seen = HashSet::new();
@@ -45,7 +45,7 @@ fn tags_of(properties: &[(String, Value)]) -> Vec<String> {
     of_property(properties.iter().find(|(name, _)| name == PROPERTY).map(|(_, tags)| tags))
 }
 
-/// The way to a record or a field. Without a namespace it is the first record of the name, wherever that stands.
+/// A parsed path to a record or field. Without a namespace, it matches the first record of that name in any namespace.
 struct Wanted<'a> {
     namespace: &'a str,
     record: &'a str,
@@ -71,7 +71,7 @@ pub(super) fn change(text: &str, changes: &[Change]) -> Result<String, Invalid> 
         let path = Wanted::of(change).ok_or_else(|| change.error())?;
         wanted.entry(path.record).or_default().push((change, path));
     }
-    // The shallowest record of a name is the one that is meant.
+    // Search breadth-first, because a path means the shallowest record of that name.
     let mut open = VecDeque::from([(&mut document, Rc::<str>::from(""))]);
     while let Some((value, around)) = open.pop_front() {
         let namespace = value.get("namespace").and_then(Value::as_str).map_or(around, Rc::from);
@@ -99,7 +99,7 @@ pub(super) fn change(text: &str, changes: &[Change]) -> Result<String, Invalid> 
     }
 }
 
-/// The fields or types that stand in a member of a type.
+/// Returns the fields or types nested in a member of a type.
 fn of_member<'a>(name: &str, inner: &'a mut Value) -> Vec<&'a mut Value> {
     match (name, inner) {
         ("fields", Value::Array(fields)) => fields.iter_mut().collect(),

@@ -1,4 +1,4 @@
-//! Values that Avro's Java library 1.12.1 gave for the same texts, and what only we have: limits and advice.
+//! Compares results with those of Avro's Java library 1.12.1, and tests Ottla's own limits and advice.
 
 use crate::{Difference, Import, Invalid, Kind, Schema, Strictness};
 
@@ -51,7 +51,7 @@ fn texts_are_those_of_java() {
     }
 }
 
-/// Only the type that a reference is named for is left out, not those inside of it.
+/// Only the root type of a reference is printed as a name. Types nested in it are inlined.
 #[test]
 fn references_stay_names() {
     let imports = [import(
@@ -156,7 +156,7 @@ fn payloads_are_those_of_java() {
     assert_eq!(schema.encode(&[], &json).unwrap(), payload);
 }
 
-/// Confluent's serializers write them without a length.
+/// Confluent's serializers write top-level bytes without a length prefix.
 #[test]
 fn a_payload_of_bytes_is_what_was_written() {
     let schema = schema(r#""bytes""#);
@@ -222,7 +222,7 @@ fn payloads_that_do_not_fit_are_refused() {
     ] {
         assert_eq!(record.encode(&[], json).expect_err(json).0, why);
     }
-    // A length of 2^62 allocates nothing, and as many items of no size end at the limit of the text.
+    // A length of 2^62 allocates nothing, and that many zero-size items stop at the output limit.
     let long = [0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f];
     assert!(schema(r#""string""#).decode(&[], &long).unwrap_err().0.contains("more bytes, found"));
     assert!(schema(r#"{"type":"array","items":"null"}"#).decode(&[], &long).unwrap_err().0.contains("longer than"));
@@ -230,7 +230,7 @@ fn payloads_that_do_not_fit_are_refused() {
     assert!(list.decode(&[], &[2; 100_000]).unwrap_err().0.contains("levels deep"));
 }
 
-/// Circles of coprime lengths are compared along their product, and no stack grows with it.
+/// Cycles of coprime lengths nest as deeply as their product, which must not overflow the stack.
 #[test]
 fn circles_come_to_an_end() {
     let circle = |length: usize| {
@@ -245,7 +245,7 @@ fn circles_come_to_an_end() {
     assert!(!differences(&reader, &writer).is_empty());
 }
 
-/// Each record is reached in two ways from the one before.
+/// Each record has two fields of the previous record's type, so the number of paths is exponential.
 #[test]
 fn what_doubles_with_each_level_is_compared_and_told_in_time() {
     let doubling = |leaf: &str| {
@@ -271,7 +271,7 @@ fn definitions_that_move_inside_each_other_are_refused_beyond_a_depth() {
     assert!(refused(&format!("[{}]", records.join(","))).contains("levels deep"));
 }
 
-/// Types of a union are found by their names; where all have the same one, each has to be compared with each.
+/// Union branches are looked up by simple name. If all share one name, the comparison is quadratic.
 #[test]
 fn large_unions_are_compared_unless_all_types_have_one_name() {
     let union = |length: usize, name: fn(usize) -> String| {
@@ -291,7 +291,7 @@ fn large_unions_are_compared_unless_all_types_have_one_name() {
     assert_eq!(differences(&union(3000, common), &union(3000, common))[0].error_type, "TOO_LARGE");
 }
 
-/// Aliases and types without a name are found in a large union as in a small one.
+/// Aliases and unnamed types match in a large union just as in a small one.
 #[test]
 fn a_large_union_takes_what_a_small_one_does() {
     let filler =
@@ -310,7 +310,7 @@ fn a_large_union_takes_what_a_small_one_does() {
     assert!(!differences(&with(r#""long""#), r#""string""#).is_empty());
 }
 
-/// What Confluent's registry 8.3 answered when it was asked to normalize.
+/// The expected texts are normalized schemas from Confluent Schema Registry 8.3.
 #[test]
 fn normalized_texts_are_those_of_the_registry() {
     let cases = [
@@ -320,10 +320,10 @@ fn normalized_texts_are_those_of_the_registry() {
         ),
         (
             r#"{"type":"record","name":"x.y.T1","fields":[{"name":"f1","type":"double","default":1,"zeta":1.50,"eq":{"p1":null,"p0":{}}},{"name":"f2","type":["null","string"],"default":"a"}],"doc":"","aliases":["x.y.Old","Older"]}"#,
-            // Of a union's default only a value of the first type stays.
+            // A union's default is kept only if it matches the first branch.
             r#"{"type":"record","name":"T1","namespace":"x.y","fields":[{"name":"f1","type":"double","default":1.0,"eq":{"p0":{},"p1":null},"zeta":1.5},{"name":"f2","type":["null","string"]}],"aliases":["Old","Older"]}"#,
         ),
-        // An error becomes a record, and takes what is inside of it into its namespace.
+        // An error becomes a record, and its nested types take its namespace.
         (
             r#"{"type":"error","name":"x.E","fields":[{"name":"a","type":{"type":"enum","name":"Inner","namespace":"","symbols":["B","A"],"default":"A"}},{"name":"d","type":{"type":"bytes","scale":0,"precision":4,"logicalType":"decimal","a":1}}]}"#,
             r#"{"type":"record","name":"E","namespace":"x","fields":[{"name":"a","type":{"type":"enum","name":"Inner","symbols":["B","A"],"default":"A"}},{"name":"d","type":{"type":"bytes","logicalType":"decimal","precision":4,"a":1,"scale":0}}]}"#,

@@ -1,22 +1,22 @@
-//! The types of a schema, each known by its number: they refer to each other, in circles too.
+//! The type graph of a schema. Types refer to each other by index, so cycles are possible.
 
 use super::names::Name;
 use crate::allocation_bytes;
 use crate::document::{Value, members_heap_bytes};
 use std::ops::{Index, IndexMut};
 
-/// The place of a type among the [`Types`].
+/// An index into [`Types`].
 pub(super) type TypeId = usize;
 
-/// All types that a text and its references have.
+/// All types of a schema and its imports.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Types(Vec<Type>);
 
-/// A type, with what else its text says.
+/// A type and its custom properties.
 #[derive(Clone, Debug)]
 pub(super) struct Type {
     pub(super) shape: Shape,
-    /// What Avro does not know, in the order of the text; logical types too.
+    /// Custom properties in source order, including logical types.
     pub(super) properties: Vec<(String, Value)>,
 }
 
@@ -29,7 +29,7 @@ pub(super) enum Shape {
     Record(Box<Record>),
     Enum(Box<Enum>),
     Fixed(Box<Fixed>),
-    /// A name that was used before its type was defined. None is left when a schema has been read.
+    /// A forward reference. None is reachable once parsing has finished.
     Reference(Box<Reference>),
 }
 
@@ -45,7 +45,7 @@ pub(super) enum Primitive {
     String,
 }
 
-/// What records, enums and fixed have in common.
+/// The attributes common to records, enums and fixed types.
 #[derive(Clone, Debug)]
 pub(super) struct Named {
     pub(super) name: Name,
@@ -56,14 +56,14 @@ pub(super) struct Named {
 #[derive(Clone, Debug)]
 pub(super) struct Record {
     pub(super) named: Named,
-    /// Written as `error`, for protocols.
+    /// Whether the record is declared as `error`, as in Avro protocols.
     pub(super) is_error: bool,
     pub(super) fields: Vec<Field>,
-    /// The types from this one up to the record itself are written inside of it.
+    /// The types from this index up to the record's own are defined inside the record.
     pub(super) begin: TypeId,
     /// How many fields have no default.
     pub(super) required: usize,
-    /// The places of the fields in the order of their names.
+    /// Field indexes, sorted by field name.
     by_name: Vec<u32>,
 }
 
@@ -83,7 +83,7 @@ pub(super) struct Fixed {
 #[derive(Clone, Debug)]
 pub(super) struct Reference {
     pub(super) full_name: String,
-    /// Where it was used.
+    /// The location of the reference, for error messages.
     pub(super) place: String,
 }
 
@@ -98,7 +98,7 @@ pub(super) struct Field {
     pub(super) properties: Vec<(String, Value)>,
 }
 
-/// How values of a field are sorted.
+/// The sort order of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Order {
     Ascending,
@@ -194,12 +194,12 @@ impl Type {
         }
     }
 
-    /// The name by which a union tells it from its other types.
+    /// The name that identifies the type within a union.
     pub(super) fn full_name(&self) -> &str {
         self.named().map_or_else(|| self.kind(), |named| named.name.full())
     }
 
-    /// `record`, `int`: the word for what it is.
+    /// The Avro type keyword, such as `record` or `int`.
     pub(super) fn kind(&self) -> &'static str {
         match &self.shape {
             Shape::Primitive(primitive) => primitive.name(),
@@ -212,7 +212,7 @@ impl Type {
         }
     }
 
-    /// A property with a text.
+    /// Returns a property if its value is a string.
     pub(super) fn text_property(&self, name: &str) -> Option<&str> {
         self.property(name)?.as_str()
     }

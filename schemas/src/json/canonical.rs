@@ -1,12 +1,12 @@
-//! The texts by which the registry tells schemas apart.
+//! The canonical and normalized forms that determine the identity of a JSON Schema.
 
 use super::number;
 use crate::document::Value;
 
-/// The document with its numbers as Java prints them.
+/// Rewrites the numbers of a document as Java prints them.
 ///
 /// # Errors
-/// The number that Java cannot read.
+/// Returns the first number that Java cannot parse.
 pub(super) fn canonical(value: Value) -> Result<Value, String> {
     Ok(match value {
         Value::Number(digits) => match number::printed(&digits) {
@@ -22,7 +22,7 @@ pub(super) fn canonical(value: Value) -> Result<Value, String> {
     })
 }
 
-/// The document with the members of all objects in the order of their names, which for Java are UTF-16.
+/// Sorts the members of all objects by name, in Java's UTF-16 order.
 pub(super) fn sorted(mut value: Value) -> Value {
     let mut open = vec![&mut value];
     while let Some(next) = open.pop() {

@@ -1,4 +1,4 @@
-//! The document of a schema, those that it refers to by name, and the ways to what stands in them.
+//! A schema's root document and its imports, and JSON Pointer helpers.
 
 use std::collections::HashSet;
 
@@ -10,7 +10,7 @@ use crate::{Budget, Import, Invalid, allocation_bytes};
 /// A base URI is scanned again for every schema below it.
 const URI_MAX_BYTES: usize = 4096;
 
-/// The schemas of schemas, without `http://`, and their drafts.
+/// The meta-schema URIs, without the scheme, and their drafts.
 const META_SCHEMAS: [(&str, &str); 6] = [
     ("json-schema.org/schema", "4"),
     ("json-schema.org/draft-04/schema", "4"),
@@ -20,7 +20,7 @@ const META_SCHEMAS: [(&str, &str); 6] = [
     ("json-schema.org/draft/2020-12/schema", "2020-12"),
 ];
 
-/// The draft whose schema of schemas has this URI.
+/// Returns the draft of a meta-schema URI.
 pub(super) fn draft_of(uri: &str) -> Option<&'static str> {
     let uri = uri.strip_suffix('#').unwrap_or(uri);
     let uri = uri.strip_prefix("http://").or_else(|| uri.strip_prefix("https://"))?;
@@ -31,7 +31,7 @@ pub(super) fn draft_of(uri: &str) -> Option<&'static str> {
 #[derive(Debug)]
 pub(super) struct Documents {
     pub(super) root: Value,
-    /// With the names by which they are referred to.
+    /// The imported documents, with their reference names.
     pub(super) imports: Vec<(String, Value)>,
     /// Covers the documents and the URIs that are resolved in them: each URI repeats its base, which may be long.
     budget: Budget,
@@ -57,7 +57,7 @@ impl Documents {
         Ok(Documents { root, imports, budget })
     }
 
-    /// Copies what is defined below `definitions` to `$defs`, where the later drafts read it.
+    /// Copies `definitions` to `$defs`, where the later drafts expect them.
     pub(super) fn with_definitions_in_both_places(mut self) -> Result<Documents, Invalid> {
         for document in std::iter::once(&mut self.root).chain(self.imports.iter_mut().map(|(_, import)| import)) {
             self.budget.spend(document.get("definitions").map_or(0, Value::heap_bytes))?;
@@ -74,12 +74,12 @@ impl Documents {
         self.budget.spend(allocation_bytes(uri.len()))
     }
 
-    /// Charges a part of a document that is read once more while other parts are held.
+    /// Charges a part of a document that is parsed again while other parts are held.
     pub(super) fn charge_copy(&self, value: &Value) -> Result<(), Invalid> {
         self.budget.spend(value.heap_bytes())
     }
 
-    /// Documents are numbered: the root, then the imports.
+    /// Returns a document by number: 0 is the root, followed by the imports.
     pub(super) fn get(&self, number: usize) -> &Value {
         match number.checked_sub(1) {
             Some(import) => &self.imports[import].1,
@@ -102,7 +102,7 @@ fn copy_definitions(document: &mut Value) {
     }
 }
 
-/// The steps of a pointer into a document. What is defined below `definitions` is also found below `$defs`.
+/// Splits a JSON Pointer into steps. A name missing from `$defs` is looked up in `definitions`.
 pub(super) fn steps_with_fallback<'a>(document: &Value, fragment: &'a str) -> impl Iterator<Item = String> + use<'a> {
     let mut rest = fragment.trim_end_matches('/').split('/').skip(1).map(step).peekable();
     let mut first = rest.next();
@@ -116,7 +116,7 @@ pub(super) fn steps_with_fallback<'a>(document: &Value, fragment: &'a str) -> im
     first.into_iter().chain(rest)
 }
 
-/// A step of a way such as `#/definitions/a~1b%20c`, as it is written in the document.
+/// Unescapes one step of a pointer such as `#/definitions/a~1b%20c`.
 pub(super) fn step(written: &str) -> String {
     let mut bytes = Vec::with_capacity(written.len());
     let mut rest = written.as_bytes();
@@ -136,7 +136,7 @@ pub(super) fn step(written: &str) -> String {
     String::from_utf8_lossy(&bytes).replace("~1", "/").replace("~0", "~")
 }
 
-/// What stands one step further.
+/// Returns the member or item that a pointer step selects.
 pub(super) fn child<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
     match value {
         Value::Object(_) => value.get(name),

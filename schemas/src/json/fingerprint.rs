@@ -1,18 +1,18 @@
-//! Which schemas are equal: the registry counts the branches of a combination without repetitions, by what they are printed as.
+//! Schema equality. Confluent deduplicates the branches of a combination by their printed form.
 
 use std::fmt::Write;
 
 use super::model::{Kept, Model, Node, NodeId, Rule};
 use crate::document::{Quoted, Value};
 
-/// A text that two schemas share if they are printed alike. Order counts only where it does for JSON.
+/// Returns a string that is equal for schemas that Confluent prints equally. Order matters only where it does in JSON.
 pub(super) fn fingerprint(model: &Model, id: NodeId) -> String {
     let mut printer = Printer { model, text: String::new() };
     printer.schema(id);
     printer.text
 }
 
-/// The text that equal values share, for Java's `equals`.
+/// Returns a string that is equal for values that are equal under Java's `equals`.
 pub(super) fn of_value(value: &Value) -> String {
     let mut text = String::new();
     write_value(&mut text, value);

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Size limits that compilation tries in turn. The first that is enough bounds both memory and matching time.
+/// The size limits that compilation tries in turn. The first that suffices bounds both memory and matching time.
 const SIZES: [usize; 6] = [1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20];
-/// Matching one byte takes at most a microsecond for each this many bytes of a compiled pattern.
+/// Matching one input byte takes at most 1 µs per this many bytes of compiled pattern.
 const BYTES_PER_MICROSECOND: usize = 16 << 10;
 /// Compiling takes about as long as matching this many bytes.
 const COMPILE_AS_BYTES: usize = 16;
@@ -65,7 +65,7 @@ impl Cache {
     }
 }
 
-/// A search that has not run yet, so that the caller can refuse it by its cost.
+/// A prepared search, which lets the caller reject it by its cost before running it.
 pub(super) struct Search<'a> {
     compiled: Arc<Compiled>,
     text: &'a str,

@@ -1,7 +1,7 @@
-//! JSON Schema as Confluent's registry reads it: drafts 4, 6 and 7, which is what a schema has that does not say, 2019-09 and
-//! 2020-12.
+//! JSON Schema as Confluent Schema Registry interprets it: drafts 4, 6, 7 (the default), 2019-09 and 2020-12.
 //!
-//! The text is the document without white space. A schema is only taken apart when somebody needs more than the text.
+//! The canonical text is the document without whitespace. The model is built lazily, when more than the text is
+//! needed.
 
 mod canonical;
 mod compare;
@@ -29,7 +29,7 @@ use compare::Policy;
 use documents::Documents;
 use model::{Model, Nodes, Rule};
 
-/// A schema that was understood.
+/// A parsed JSON Schema.
 #[derive(Clone, Debug)]
 pub struct Schema {
     text: String,
@@ -66,7 +66,7 @@ impl Schema {
         Value::parse(&self.text).map_or_else(|_| self.text.clone(), |document| canonical::sorted(document).to_string())
     }
 
-    /// The registry has no other format for these schemas.
+    /// JSON Schema has no alternative formats.
     pub(crate) fn formatted_text(&self, _format: &str) -> Option<String> {
         None
     }

@@ -1,4 +1,5 @@
-//! What a schema demands, as the registry's library has it in memory: the verdicts follow from this form, not from the text.
+//! The in-memory form of a JSON Schema, mirroring that of Confluent's library. Compatibility results depend on this
+//! form, not on the text.
 
 use std::collections::HashMap;
 
@@ -7,19 +8,20 @@ use super::weight;
 use crate::document::Value;
 use crate::{Budget, allocation_bytes};
 
-/// More schemas in one are refused: a few letters can stand for many.
+/// The maximum number of nodes, because a short text can expand to many.
 const NODES_MAX: usize = 250_000;
-/// Nodes within nodes, not counting references. A level of JSON makes up to three; only `$dynamicRef` can make more.
+/// The maximum node depth, not counting references. One JSON level creates up to three; only `$dynamicRef` can create
+/// more.
 const DEPTH_MAX: u16 = 800;
-/// The refusal of a model that passes a limit.
+/// The error message for a model that exceeds a limit.
 pub(super) const TOO_MANY: &str = "the schema has more than 250000 subschemas, or they are too large or nested too deeply; a subschema counts \
      again each time a type list or a reference repeats it";
 
-/// A node's place in its [`Model`].
+/// An index into a [`Model`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct NodeId(u32);
 
-/// A schema with all schemas in it, and those that it refers to.
+/// A schema with all its subschemas and reference targets.
 #[derive(Clone, Debug)]
 pub(super) struct Model {
     nodes: Vec<Node>,
@@ -47,12 +49,12 @@ impl Model {
 #[derive(Clone, Copy, Debug)]
 struct Extent {
     rule_bytes: u32,
-    /// With all nodes in it, each as often as it occurs.
+    /// The size including all descendants, counting shared ones at each occurrence.
     expanded_bytes: u32,
     depth: u16,
 }
 
-/// A [`Model`] that is being made.
+/// A [`Model`] under construction.
 pub(super) struct Nodes {
     nodes: Vec<Node>,
     extents: Vec<Extent>,
@@ -60,12 +62,13 @@ pub(super) struct Nodes {
 }
 
 impl Nodes {
-    /// For a schema of this length. The later drafts read a definition twice, so a model may be larger than its document.
+    /// Sets the budget by input length. The later drafts parse a definition twice, so a model may be larger than its
+    /// document.
     pub(super) fn for_input(input_bytes: usize) -> Nodes {
         Nodes { nodes: Vec::new(), extents: Vec::new(), budget: Budget::for_input(input_bytes + input_bytes / 2) }
     }
 
-    /// Nothing if the model passes a limit.
+    /// Returns `None` if the model exceeds a limit.
     pub(super) fn add(&mut self, node: Node) -> Option<NodeId> {
         let id = NodeId(u32::try_from(self.nodes.len()).ok().filter(|_| self.nodes.len() < NODES_MAX)?);
         let extent = self.charge_node(&node)?;
@@ -74,14 +77,14 @@ impl Nodes {
         Some(id)
     }
 
-    /// Replaces a placeholder that only references lead to. Nothing if the model passes a limit.
+    /// Replaces a placeholder that only references point to. Returns `None` if the model exceeds a limit.
     pub(super) fn set(&mut self, id: NodeId, node: Node) -> Option<()> {
         self.extents[id.0 as usize] = self.charge_node(&node)?;
         self.nodes[id.0 as usize] = node;
         Some(())
     }
 
-    /// Charges a node that is held outside the model while it is made. Nothing if the model passes a limit.
+    /// Charges a node that is held outside the model during construction. Returns `None` if the model exceeds a limit.
     pub(super) fn charge_copy(&self, node: &Node) -> Option<()> {
         self.charge_node(node).map(drop)
     }
@@ -119,7 +122,7 @@ impl Nodes {
         Model { nodes: self.nodes, extents: self.extents, heap_bytes, root }
     }
 
-    /// The same where references were made before what they lead to.
+    /// Like `finish`, but first redirects references from their placeholders to their targets.
     pub(super) fn finish_with_ends(mut self, root: NodeId, ends: &HashMap<NodeId, NodeId>) -> Model {
         for node in &mut self.nodes {
             if let Rule::Reference(reference) = &mut node.rule
@@ -132,7 +135,7 @@ impl Nodes {
     }
 }
 
-/// One schema.
+/// A schema or subschema.
 #[derive(Clone, Debug)]
 pub(super) struct Node {
     pub(super) rule: Rule,
@@ -154,19 +157,19 @@ impl Node {
         self.notes.as_ref().is_some_and(|notes| notes.default.is_some())
     }
 
-    /// A keyword that the library only keeps.
+    /// Returns a keyword that Confluent's library keeps unprocessed.
     pub(super) fn kept(&self, name: &str) -> Option<&Kept> {
         let kept = self.notes.as_ref()?.kept.iter().find(|(other, _)| other == name);
         kept.map(|(_, value)| value)
     }
 
-    /// A schema that is kept in such a keyword.
+    /// Returns the schema held by an unprocessed keyword.
     pub(super) fn kept_schema(&self, name: &str) -> Option<NodeId> {
         if let Some(Kept::Schema(id)) = self.kept(name) { Some(*id) } else { None }
     }
 }
 
-/// What demands nothing.
+/// Annotations, which do not constrain values.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Notes {
     pub(super) id: Option<String>,
@@ -179,7 +182,7 @@ pub(super) struct Notes {
 }
 
 impl Notes {
-    /// Whether there are any.
+    /// Whether any annotation is set.
     pub(super) fn is_worth_keeping(&self) -> bool {
         self.id.is_some()
             || self.title.is_some()
@@ -191,7 +194,8 @@ impl Notes {
     }
 }
 
-/// The value of a keyword that the library does not read, or that the translation from later drafts hides there.
+/// The value of a keyword that Confluent's library does not interpret, or that its translation from later drafts
+/// stores as unprocessed.
 #[derive(Clone, Debug)]
 pub(super) enum Kept {
     /// Anything but an object.
@@ -210,12 +214,12 @@ impl Kept {
     }
 }
 
-/// What a schema demands.
+/// The constraint that a schema imposes.
 #[derive(Clone, Debug)]
 pub(super) enum Rule {
     /// `true`
     True,
-    /// An object without demands.
+    /// A schema object without constraints.
     Empty,
     /// `false`
     False,
@@ -231,13 +235,13 @@ pub(super) enum Rule {
     If(Box<IfRule>),
     Combined(Combined),
     Reference(Box<Reference>),
-    /// A draft's schema of schemas, by its URI.
+    /// A draft's meta-schema, identified by the draft's name.
     MetaSchema(Box<str>),
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct StringRule {
-    /// Nothing but a text will do.
+    /// Whether the value must be a string. Otherwise, values of other types pass.
     pub(super) is_required: bool,
     pub(super) min_length: Option<i32>,
     pub(super) max_length: Option<i32>,
@@ -253,7 +257,7 @@ pub(super) struct NumberRule {
     pub(super) maximum: Option<String>,
     pub(super) exclusive_minimum: Option<String>,
     pub(super) exclusive_maximum: Option<String>,
-    /// Draft 4: the bounds themselves are out.
+    /// Draft 4: whether the bounds are exclusive.
     pub(super) is_above_minimum: bool,
     pub(super) is_below_maximum: bool,
     pub(super) multiple_of: Option<String>,
@@ -269,7 +273,7 @@ pub(super) struct ObjectRule {
     pub(super) additional: Option<NodeId>,
     pub(super) min_properties: Option<i32>,
     pub(super) max_properties: Option<i32>,
-    /// Who has the first must have the others.
+    /// If the named property is present, the listed ones are required.
     pub(super) dependencies: Named<Vec<String>>,
     pub(super) schema_dependencies: Named<NodeId>,
     pub(super) names: Option<NodeId>,
@@ -301,9 +305,9 @@ pub(super) struct ArrayRule {
     pub(super) min_items: Option<i32>,
     pub(super) max_items: Option<i32>,
     pub(super) has_unique_items: bool,
-    /// What all items are.
+    /// The schema for all items.
     pub(super) all: Option<NodeId>,
-    /// What the first items are, each.
+    /// The positional schemas for the leading items.
     pub(super) first: Option<Vec<NodeId>>,
     pub(super) allows_additional: bool,
     pub(super) additional: Option<NodeId>,
@@ -339,7 +343,7 @@ pub(super) struct IfRule {
     pub(super) otherwise: Option<NodeId>,
 }
 
-/// How many of several schemas have to hold.
+/// How many branches of a combination must match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Criterion {
     All,
@@ -361,21 +365,21 @@ impl Criterion {
 pub(super) struct Combined {
     pub(super) criterion: Criterion,
     pub(super) schemas: Vec<NodeId>,
-    /// No keyword says so: a schema demands things that the library keeps apart.
+    /// Whether the combination is synthetic, grouping constraints that Confluent's library models separately.
     pub(super) is_implied: bool,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Reference {
-    /// As the library prints it.
+    /// The reference as Confluent's library prints it.
     pub(super) text: String,
     pub(super) target: NodeId,
 }
 
-/// Values by their names, which are found quickly, and in the order of the text.
+/// A map with fast lookup by name that also remembers source order.
 #[derive(Clone, Debug)]
 pub(super) struct Named<T> {
-    /// By name; the number is the place in the text.
+    /// Sorted by name. The number is the position in the source.
     entries: Vec<(String, u32, T)>,
 }
 
@@ -408,19 +412,19 @@ impl<T> Named<T> {
         self.entries.len()
     }
 
-    /// In the order of the text.
+    /// Returns the names in source order.
     pub(super) fn names(&self) -> Vec<&str> {
         let mut entries: Vec<_> = self.entries.iter().map(|(name, at, _)| (at, name.as_str())).collect();
         entries.sort_unstable();
         entries.into_iter().map(|(_, name)| name).collect()
     }
 
-    /// By name.
+    /// Iterates in name order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &T)> {
         self.entries.iter().map(|(name, _, value)| (name.as_str(), value))
     }
 
-    /// With those of another, which count where both have the name.
+    /// Merges two maps. `other` wins conflicts.
     pub(super) fn merged(self, other: Named<T>) -> Named<T> {
         if self.is_empty() {
             return other;

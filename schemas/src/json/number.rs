@@ -1,21 +1,21 @@
-//! Numbers as Java's `BigDecimal` has them: all digits, however many.
+//! Arbitrary-precision decimals, like Java's `BigDecimal`.
 
 use std::cmp::Ordering;
 
-/// What a multiple is looked for of has at most this many digits; they fit into 64 bits.
+/// The maximum number of digits in a `multipleOf` divisor for exact arithmetic, so that it fits in 64 bits.
 const DIVISOR_DIGITS_MAX: usize = 18;
 
-/// A number without its exponent: `digits` with a point before the last `scale` of them.
+/// The number `digits` × 10^-`scale`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Decimal {
     is_negative: bool,
-    /// Without zeros in front, except for zero itself.
+    /// No leading zeros, except for zero itself.
     digits: String,
     scale: i32,
 }
 
 impl Decimal {
-    /// Reads valid JSON; nothing if the exponent is none that Java takes.
+    /// Parses a valid JSON number. Returns `None` if the exponent is outside Java's range.
     pub(super) fn parse(text: &str) -> Option<Decimal> {
         let (mantissa, exponent) = match text.find(['e', 'E']) {
             Some(at) => (&text[..at], text[at + 1..].parse::<i32>().ok()?),
@@ -41,12 +41,12 @@ impl Decimal {
         self.digits == "0"
     }
 
-    /// The power of ten that the first digit stands for.
+    /// The power of ten of the first digit.
     fn magnitude(&self) -> i64 {
         i64::try_from(self.digits.len()).unwrap_or(i64::MAX) - 1 - i64::from(self.scale)
     }
 
-    /// The same number with as few digits as possible, and their scale.
+    /// Returns the digits without trailing zeros, and the adjusted scale.
     fn shortest(&self) -> (&str, i64) {
         let digits = self.digits.trim_end_matches('0');
         let zeros = i64::try_from(self.digits.len() - digits.len()).unwrap_or(0);
@@ -66,12 +66,12 @@ impl Decimal {
         if self.is_negative { larger.reverse() } else { larger }
     }
 
-    /// Whether it has nothing behind the point.
+    /// Whether the number is an integer.
     pub(super) fn is_whole(&self) -> bool {
         self.is_zero() || self.shortest().1 <= 0
     }
 
-    /// Whether it is so many times the other, without a rest.
+    /// Whether the number is an integer multiple of `other`.
     pub(super) fn is_multiple_of(&self, other: &Decimal) -> bool {
         if other.is_zero() {
             return false;
@@ -92,7 +92,7 @@ impl Decimal {
     }
 }
 
-/// Ten to this power, of which only the rest of a division counts.
+/// Returns 10^`exponent` modulo `divisor`.
 fn power_of_ten(mut exponent: i64, divisor: u128) -> u128 {
     let (mut power, mut base) = (1 % divisor, 10 % divisor);
     while exponent > 0 {
@@ -105,7 +105,7 @@ fn power_of_ten(mut exponent: i64, divisor: u128) -> u128 {
     power
 }
 
-/// A JSON number as Java prints it after reading it. Nothing if the exponent is none that Java takes.
+/// Formats a JSON number as Java prints it after parsing. Returns `None` if the exponent is outside Java's range.
 pub(super) fn printed(text: &str) -> Option<String> {
     if !text.contains(['.', 'e', 'E']) {
         return Some(if text == "-0" { "0".to_owned() } else { text.to_owned() });

@@ -1,4 +1,4 @@
-//! The order in which the registry numbers the schemas of an `allOf`, `anyOf` or `oneOf` when it names them in a path.
+//! The order in which Confluent numbers the branches of an `allOf`, `anyOf` or `oneOf` in tag paths.
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -6,12 +6,12 @@ use std::rc::Rc;
 use super::model::{Model, NodeId, Rule};
 use crate::document::Value;
 
-/// What schemas are sorted by. Where these are the same, they keep their order.
+/// The sort key of a schema. The sort is stable.
 #[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Key {
     kind: Kind,
     notes: [Option<String>; 3],
-    /// Fewer come first.
+    /// Shorter lists sort first.
     names: Vec<(usize, Vec<String>)>,
     schemas: (usize, Vec<Rc<Key>>),
 }
@@ -36,12 +36,12 @@ enum Kind {
     True,
 }
 
-/// The keys of a model's schemas. Those within schemas are part of the keys around them, and made once.
+/// Memoized sort keys. A schema's key includes the keys of its subschemas.
 #[derive(Default)]
 pub(super) struct Keys(HashMap<NodeId, Rc<Key>>);
 
 impl Keys {
-    /// The schemas in their order.
+    /// Returns the schemas in Confluent's order.
     pub(super) fn sorted(&mut self, model: &Model, schemas: &[NodeId]) -> Vec<NodeId> {
         let mut schemas = schemas.to_vec();
         schemas.sort_by_cached_key(|schema| self.key(model, *schema));
@@ -58,7 +58,7 @@ impl Keys {
     }
 }
 
-/// The places of schemas, each of which has a model of its own, in their order.
+/// Returns the indexes of the models, sorted by their root schemas.
 pub(super) fn places(models: &[Model]) -> Vec<usize> {
     let mut places: Vec<usize> = (0..models.len()).collect();
     places.sort_by_cached_key(|place| Keys::default().key(&models[*place], models[*place].root));
@@ -93,7 +93,7 @@ fn key(keys: &mut Keys, model: &Model, id: NodeId) -> Key {
             let criterion = std::iter::once(combined.criterion.keyword().to_owned());
             (Kind::Combined, vec![counted(criterion)], schemas)
         }
-        // What it leads to may lead back.
+        // Do not follow references, which may be cyclic.
         Rule::Reference(_) | Rule::MetaSchema(_) => (Kind::Reference, vec![], vec![]),
     };
     let notes = model.node(id).notes.as_deref();

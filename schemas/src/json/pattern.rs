@@ -1,7 +1,7 @@
-//! Patterns: Java decides whether one is right, and `re2` matches, in time linear in the text.
+//! Regular expressions in schemas. They are validated by Java's syntax rules and matched by `re2` in linear time.
 //!
-//! `re2` lacks what only backtracking can do, such as looking ahead. A pattern with that is taken, as the registry does, and
-//! said to match nothing and forbid nothing.
+//! `re2` lacks features that need backtracking, such as lookahead. A pattern that uses them is accepted, as in
+//! Confluent Schema Registry, but neither matches nor rejects anything.
 
 use super::matcher::{self, Search};
 
@@ -12,8 +12,7 @@ pub(super) struct Pattern {
 }
 
 impl Pattern {
-    /// # Errors
-    /// What Java finds wrong with it.
+    /// Validates a pattern against Java's syntax.
     pub(super) fn parse(text: &str) -> Result<Pattern, &'static str> {
         check(text)?;
         Ok(Pattern { text: text.to_owned() })
@@ -25,7 +24,7 @@ impl Pattern {
     }
 }
 
-/// What the next letter may be repeated as.
+/// The previous token, which determines whether a quantifier may follow.
 #[derive(Clone, Copy, PartialEq)]
 enum Last {
     Nothing,
@@ -33,7 +32,7 @@ enum Last {
     Repetition,
 }
 
-/// Goes through the expression as far as Java's errors need it.
+/// Scans a pattern in just enough detail to detect Java's syntax errors.
 fn check(pattern: &str) -> Result<(), &'static str> {
     let mut rest = pattern;
     let mut groups = 0_usize;
@@ -82,7 +81,7 @@ fn check(pattern: &str) -> Result<(), &'static str> {
     if groups == 0 { Ok(()) } else { Err("unclosed group: missing )") }
 }
 
-/// What follows a text that means itself.
+/// Skips quoted text through `\E`.
 fn after_quote(quoted: &str) -> &str {
     quoted.split_once("\\E").map_or("", |(_, after)| after)
 }
@@ -113,7 +112,7 @@ fn after_escape(rest: &str) -> Result<&str, &'static str> {
     }
 }
 
-/// What follows `[`; classes may stand in classes.
+/// Skips a character class after its `[`. Classes may be nested.
 fn after_class(mut rest: &str) -> Result<&str, &'static str> {
     const OPEN: &str = "unclosed character class: missing ]";
     let mut open = 1_usize;
@@ -142,7 +141,7 @@ fn after_class(mut rest: &str) -> Result<&str, &'static str> {
     Ok(rest)
 }
 
-/// What follows flags that stand alone, such as `(?i)`, from behind the `(` on.
+/// Skips standalone flags such as `(?i)`, starting after the `(`.
 fn after_flags(rest: &str) -> Option<&str> {
     rest.strip_prefix('?')?.trim_start_matches(is_flag).strip_prefix(')')
 }
@@ -151,7 +150,7 @@ fn is_flag(letter: char) -> bool {
     "idmsuxU-".contains(letter)
 }
 
-/// What follows `(` and, if there is one, the mark of its kind.
+/// Skips the prefix of a special group, if any, starting after the `(`.
 fn after_group_kind(rest: &str) -> Result<&str, &'static str> {
     let Some(kind) = rest.strip_prefix('?') else { return Ok(rest) };
     for mark in [":", "=", "!", ">", "<=", "<!"] {
@@ -169,7 +168,7 @@ fn after_group_kind(rest: &str) -> Result<&str, &'static str> {
     flags.strip_prefix(':').ok_or("unknown group syntax: Java supports forms such as (?: (?= (?! and (?<name>")
 }
 
-/// What follows a count, which begins after `{`.
+/// Skips a repetition count, starting after the `{`.
 fn after_count(rest: &str) -> Option<&str> {
     let (count, after) = rest.split_once('}')?;
     let (least, most) = count.split_once(',').unwrap_or((count, ""));

@@ -1,4 +1,4 @@
-//! What stands where in a schema, and what was expected there.
+//! Locations in a document, with typed accessors that report errors at that location.
 
 use std::fmt;
 
@@ -7,10 +7,11 @@ use crate::Invalid;
 use crate::budget::clipped;
 use crate::document::Value;
 
-/// The place and the reason of an error are each cut to this length: validation holds an error for every open branch.
+/// The location and the reason of an error are each truncated to this length, because validation holds an error for
+/// every open branch.
 const MESSAGE_PART_MAX_BYTES: usize = 2048;
 
-/// The way from the top of a document to a value, for messages.
+/// The path from the root of a document to a value, for error messages.
 #[derive(Clone, Copy)]
 pub(super) struct Place<'a> {
     before: Option<&'a Place<'a>>,
@@ -18,7 +19,7 @@ pub(super) struct Place<'a> {
 }
 
 impl<'a> Place<'a> {
-    /// A document, or what is referred to in it, such as `#/definitions/a`.
+    /// The root of a path: a document, or a reference target such as `#/definitions/a`.
     pub(super) fn top(name: &'a str) -> Place<'a> {
         Place { before: None, name }
     }
@@ -52,7 +53,7 @@ impl<'a> Place<'a> {
         if let Value::Number(digits) = value { Ok(digits) } else { Err(self.unexpected("a number", value)) }
     }
 
-    /// What something may be a multiple of.
+    /// Reads a `multipleOf` value, which must not be zero.
     pub(super) fn divisor<'v>(&self, value: &'v Value) -> Result<&'v str, Invalid> {
         let digits = self.number(value)?;
         if digits.parse::<f64>() == Ok(0.0) {
@@ -62,13 +63,13 @@ impl<'a> Place<'a> {
         }
     }
 
-    /// What fits into Java's `int`, without a point.
+    /// Reads an integer literal that fits in Java's `int`.
     pub(super) fn whole(&self, value: &Value) -> Result<i32, Invalid> {
         let whole = if let Value::Number(digits) = value { digits.parse().ok() } else { None };
         whole.ok_or_else(|| self.unexpected("an integer of at most 2147483647", value))
     }
 
-    /// As Java cuts a number down to an `int`.
+    /// Reads a number and narrows it to an `int` as Java does.
     pub(super) fn truncated(&self, value: &Value) -> Result<i32, Invalid> {
         let digits = self.number(value)?;
         let whole = digits.parse::<i64>().ok().or_else(|| digits.parse::<f64>().ok().map(|number| number as i64));
@@ -92,7 +93,7 @@ impl<'a> Place<'a> {
             .map_err(|why| self.error(format_args!("not a valid Java regular expression: {why}")))
     }
 
-    /// Whose values are the names of properties.
+    /// Reads the property names of `required`.
     pub(super) fn required(&self, value: &Value) -> Result<Vec<String>, Invalid> {
         if let Value::Bool(_) = value {
             return Err(
@@ -112,7 +113,7 @@ impl<'a> Place<'a> {
         self.boolean(value)
     }
 
-    /// The same since draft 6.
+    /// `exclusiveMinimum` or `exclusiveMaximum` of draft 6 and later.
     pub(super) fn exclusion<'v>(&self, value: &'v Value) -> Result<&'v str, Invalid> {
         if let Value::Bool(_) = value {
             return Err(self
@@ -126,12 +127,12 @@ impl<'a> Place<'a> {
         self.error(format_args!("unknown type {name}: use array, boolean, integer, null, number, object or string"))
     }
 
-    /// The error of true or false where draft 4 has only objects.
+    /// The error for a boolean schema in draft 4.
     pub(super) fn no_old_schema(&self, found: &Value) -> Invalid {
         self.unexpected("an object (draft 4 has no boolean schemas)", found)
     }
 
-    /// The error of what should be a schema.
+    /// The error for a value that is not a schema.
     pub(super) fn no_schema(&self, found: &Value) -> Invalid {
         self.unexpected("a schema (an object, true or false)", found)
     }
@@ -148,7 +149,7 @@ impl fmt::Display for Place<'_> {
     }
 }
 
-/// The beginning of a text, as much as a message should repeat.
+/// Truncates a value for an error message.
 pub(super) fn shortened(value: impl fmt::Display) -> String {
     const CHARS_MAX: usize = 80;
     let text = clipped(value, 4 * CHARS_MAX);

@@ -1,7 +1,7 @@
-//! Tags in the text of a schema, on objects and their properties.
+//! Lists and edits the tags on JSON Schema objects and properties.
 //!
-//! A path says what there is on the way: `object.address.object.street`, `object.lines.array.object.price`,
-//! `object.payment.oneof.1.object.iban`.
+//! A path names the kind of each schema along the way: `object.address.object.street`,
+//! `object.lines.array.object.price`, `object.payment.oneof.1.object.iban`.
 
 use std::collections::HashMap;
 
@@ -13,7 +13,7 @@ use crate::java_order;
 use crate::tags::{Change, Entity, Found, PROPERTY, Path, of_property};
 use crate::{Budget, Invalid};
 
-/// Adds what has tags in a schema, and in its definitions.
+/// Collects the tagged entities of a schema and its definitions.
 pub(super) fn list(model: &Model, found: &mut Found) -> Result<(), Invalid> {
     Visit { model, keys: Keys::default() }.visit(model.root, None, false, found)
 }
@@ -24,7 +24,7 @@ struct Visit<'a> {
 }
 
 impl Visit<'_> {
-    /// `is_property` says that the tags of the schema have been found as those of a property.
+    /// `is_property` means that the schema's tags were already reported as those of a property.
     fn visit(
         &mut self,
         id: NodeId,
@@ -76,7 +76,7 @@ impl Visit<'_> {
         Ok(())
     }
 
-    /// What an object defines for others, under both names that drafts have for it.
+    /// Visits an object's `definitions` and `$defs`.
     fn definitions(&mut self, node: &Node, around: &Path<'_>, found: &mut Found) -> Result<(), Invalid> {
         let path = Path { before: Some(around), name: "definitions" };
         let around_it = std::iter::successors(Some(around), |path| path.before);
@@ -86,7 +86,7 @@ impl Visit<'_> {
         if let Some(Kept::Object(definitions)) = node.kept("definitions") {
             let definitions = Value::parse(definitions).map_err(|error| Invalid(error.to_string()))?;
             for (name, definition) in java_order::of_members(definitions.members()) {
-                // What nobody refers to may be anything.
+                // Unreferenced definitions may be invalid, and are then skipped.
                 if let (Value::Object(_), Some(model)) = (definition, alone(definition)) {
                     Visit { model: &model, keys: Keys::default() }.visit(
                         model.root,
@@ -111,10 +111,11 @@ fn tags(node: &Node) -> Vec<String> {
     if let Some(Kept::Value(tags)) = node.kept(PROPERTY) { of_property(Some(tags)) } else { Vec::new() }
 }
 
-/// Definitions inside of definitions, which nobody needs. Each is read as a schema of its own while those around it are held.
+/// The maximum nesting depth of definitions. Each is parsed as a separate schema while the enclosing ones stay in
+/// memory.
 const MAX_DEFINITIONS: usize = 4;
 
-/// A part of a document as a schema of its own. What it refers to does not matter.
+/// Parses part of a document as a standalone schema, ignoring its references.
 fn alone(value: &Value) -> Option<Model> {
     let input_bytes = value.to_string().len();
     let documents = Documents::new(without_references(value), &[], Budget::for_input(input_bytes)).ok()?;
@@ -123,7 +124,7 @@ fn alone(value: &Value) -> Option<Model> {
 
 fn without_references(value: &Value) -> Value {
     let member = |(name, value): &(String, Value)| {
-        // A property may have that name, too: then this is a schema.
+        // A property can also be named `$ref`; its value is then a schema, not a string.
         let is_reference = name == "$ref" && value.as_str().is_some();
         let value = if is_reference { Value::String("#".to_owned()) } else { without_references(value) };
         (name.clone(), value)
@@ -154,21 +155,21 @@ pub(super) fn change(text: &str, changes: &[Change]) -> Result<String, Invalid> 
     Ok(document.to_string())
 }
 
-/// Follows paths. A step of a route is the place of a member or an item.
+/// Resolves tag paths to routes, which are sequences of member or item indexes.
 #[derive(Default)]
 struct Finder<'a> {
-    /// The order of schemas in lists that were passed, by the route to them.
+    /// The cached branch order of each visited combination, by route.
     orders: HashMap<Vec<usize>, Vec<usize>>,
-    /// The same of the places of properties by their names.
+    /// The cached member indexes of each visited object, by route and name.
     names: HashMap<Vec<usize>, HashMap<&'a str, usize>>,
-    /// What these orders took to find, bytes.
+    /// The number of bytes parsed to compute `orders`.
     read: usize,
 }
 
-/// Lists are in the lists that they are in, and read once with each.
+/// Limits `Finder::read`, because a nested combination is parsed again for each enclosing one.
 const READ_MAX_BYTES: usize = 8 * crate::TEXT_MAX_BYTES;
 
-/// A place on the way, with the rest of the path.
+/// A position in the document, and the rest of the path.
 struct Walk<'a> {
     value: &'a Value,
     route: Vec<usize>,
@@ -197,7 +198,7 @@ impl<'a> Walk<'a> {
         Some(())
     }
 
-    /// Goes to the member whose name the rest of the path begins with. Names may have dots; the shortest counts.
+    /// Enters the member whose name starts the remaining path. Names may contain dots; the shortest match wins.
     fn enter_dotted(&mut self) -> Option<()> {
         let rest = self.rest?;
         let after = |name: &str| match rest.strip_prefix(name)? {
@@ -212,7 +213,7 @@ impl<'a> Walk<'a> {
 }
 
 impl<'a> Finder<'a> {
-    /// Why a change was not found.
+    /// Returns the error for a change whose path could not be resolved.
     fn error(&self, change: &Change) -> Invalid {
         if self.read > READ_MAX_BYTES {
             return Invalid(format!(
@@ -248,9 +249,9 @@ impl<'a> Finder<'a> {
                 "oneof" => self.enter_numbered(&mut walk, "oneOf")?,
                 "anyof" if walk.value.get("anyOf").is_some() => self.enter_numbered(&mut walk, "anyOf")?,
                 "allof" if walk.value.get("allOf").is_some() => self.enter_numbered(&mut walk, "allOf")?,
-                // A list of types, which is no list in the text.
+                // An implicit `anyOf` from a list of types, which has no counterpart in the text.
                 "anyof" => _ = walk.next_word()?,
-                // Demands that stand side by side, one of which may be a condition.
+                // An implicit `allOf` of sibling keywords, one of which may be a conditional.
                 "allof" => {
                     walk.next_word()?;
                     if let Some(rest) = walk.rest.and_then(|rest| rest.strip_prefix("conditional.")) {

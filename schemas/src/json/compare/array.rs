@@ -1,4 +1,4 @@
-//! Lists. Like objects, they may be open behind the items that have schemas of their own.
+//! Compares array schemas. Like objects, tuples have a content model that may allow additional items.
 
 use super::findings::Findings;
 use super::kinds::Kind;
@@ -37,7 +37,7 @@ impl Comparison<'_> {
         compare_least(kept_number(old, names.0), kept_number(new, names.0), names, findings);
     }
 
-    /// The items that have a schema each.
+    /// Compares the positional (tuple) item schemas.
     fn compare_first(
         &mut self,
         old: &Side<'_, ArrayRule>,
@@ -79,7 +79,7 @@ impl Comparison<'_> {
         }
     }
 
-    /// What may come behind the items that have a schema each.
+    /// Returns the content model for items after the positional ones.
     fn further(&self, side: &Side<'_, ArrayRule>, unevaluated: Option<At>) -> Further {
         match (side.rule.additional, unevaluated) {
             (Some(schema), _) => Further::Schema(side.at(schema)),
@@ -113,7 +113,7 @@ enum Further {
     Nothing,
 }
 
-/// The limits of `contains`, which the library keeps as it found them.
+/// Reads `minContains` or `maxContains`, which Confluent's library keeps as unprocessed keywords.
 fn kept_number(node: &Node, keyword: &str) -> Option<i32> {
     let Some(Kept::Value(Value::Number(digits))) = node.kept(keyword) else { return None };
     digits.parse::<f64>().ok().map(|number| number as i32)

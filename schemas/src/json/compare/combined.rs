@@ -1,4 +1,4 @@
-//! `allOf`, `anyOf` and `oneOf`: branches are paired, whatever their order.
+//! Compares `allOf`, `anyOf` and `oneOf` by bipartite matching of their branches, regardless of order.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -28,7 +28,7 @@ impl Comparison<'_> {
         }
     }
 
-    /// The branches without those that are printed alike.
+    /// Returns the branches, deduplicated by fingerprint.
     fn branches(&mut self, at: At, combined: &Combined) -> Rc<[Branch]> {
         if let Some(branches) = self.branches.get(&at) {
             return Rc::clone(branches);
@@ -50,10 +50,11 @@ impl Comparison<'_> {
         branches
     }
 
-    /// Whether each old branch has a new one of its own that it fits, or, if there are more old ones, each new one.
+    /// Whether each old branch can be matched to a distinct compatible new branch. If there are fewer new branches,
+    /// all of those must be matched instead.
     fn can_be_paired(&mut self, old: &[Branch], new: &[Branch]) -> bool {
         let mut pairs = Pairs { of_old: vec![None; old.len()], of_new: vec![None; new.len()] };
-        // Most branches are still there, or where they were: whoever finds those need not compare each with each.
+        // Most branches are unchanged or in the same position. Trying those first avoids a quadratic comparison.
         let same: HashMap<u64, usize> = new.iter().enumerate().map(|(at, branch)| (branch.print, at)).collect();
         let mut next = 0;
         for (at, branch) in old.iter().enumerate() {
@@ -78,7 +79,7 @@ impl Comparison<'_> {
         true
     }
 
-    /// Looks for a free new branch, by way of partners that could take another.
+    /// Searches for an augmenting path from an unmatched old branch to a free new branch.
     fn find_partner(
         &mut self,
         alone: usize,
@@ -115,24 +116,24 @@ impl Comparison<'_> {
 /// A branch of a combination.
 pub(super) struct Branch {
     at: At,
-    /// Of what it is printed as.
+    /// The hash of the branch's fingerprint.
     print: u64,
 }
 
-/// Who belongs to whom, by their places.
+/// The current matching, by branch index.
 struct Pairs {
     of_old: Vec<Option<usize>>,
     of_new: Vec<Option<usize>>,
 }
 
 impl Pairs {
-    /// Returns the partner that the old branch had.
+    /// Matches two branches and returns the old branch's previous partner.
     fn join(&mut self, old: usize, new: usize) -> Option<usize> {
         self.of_new[new] = Some(old);
         self.of_old[old].replace(new)
     }
 
-    /// Gives a free new branch to the one that came to it, and what that one had to the one before.
+    /// Applies the augmenting path that ends at the new branch `free`.
     fn rejoin(&mut self, free: usize, came_from: &[Option<usize>]) {
         let mut free = Some(free);
         while let Some((new, old)) = free.and_then(|new| Some((new, came_from[new]?))) {

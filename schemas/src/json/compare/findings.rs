@@ -1,20 +1,21 @@
-//! What was found, and where.
+//! Collects incompatibilities and their paths.
 
 use super::kinds::{Kind, Policy};
 use crate::Difference;
 use crate::budget::clipped;
 
-/// More than this is not told of a schema: what many schemas refer to would be told once for each way there.
+/// The maximum number of findings per schema. A shared subschema is reported once for each path to it.
 const FOUND_MAX: usize = 1000;
-/// The memory of the findings of the outermost pair. Pairs within pairs get less, because all their lists are held at once.
+/// The memory limit for the findings of the outermost pair. Nested pairs get less, because all their lists are held at
+/// once.
 const FOUND_MAX_BYTES: usize = 256 << 10;
-/// Longer paths are cut.
+/// Longer paths are truncated.
 const PATH_MAX_BYTES: usize = 2048;
 
 #[derive(Clone, Debug)]
 pub(super) struct Found {
     pub(super) kind: Kind,
-    /// From the schema that was looked at, without `#/`.
+    /// Relative to the compared schema, without `#/`.
     pub(super) path: String,
 }
 
@@ -52,7 +53,7 @@ impl FoundList {
     }
 }
 
-/// A list of [`Found`], and the place that is looked at.
+/// A list of [`Found`], and the current path.
 pub(super) struct Findings<'a> {
     found: &'a mut FoundList,
     path: String,
@@ -64,7 +65,7 @@ impl<'a> Findings<'a> {
         Findings { found, path: String::new(), policy }
     }
 
-    /// The same list, one step further down.
+    /// Returns a view of the same list with `step` appended to the path.
     pub(super) fn below(&mut self, step: &str) -> Findings<'_> {
         Findings { path: joined(&self.path, step), found: self.found, policy: self.policy }
     }
@@ -79,7 +80,7 @@ impl<'a> Findings<'a> {
         self.below(step).note(kind);
     }
 
-    /// Adds what was found in a schema that stands here.
+    /// Adds the findings of the subschema at the current path.
     pub(super) fn extend(&mut self, found: &[Found]) {
         for Found { kind, path } in found {
             if self.found.is_full() {

@@ -1,13 +1,13 @@
-//! The registry's names and sentences for what is in the way, and what to do about it.
+//! The kinds of incompatibility, with Confluent's error types and messages, and Ottla's advice.
 
-/// What may be added to an open schema. The registry's `compatibilityPolicy`.
+/// The registry's `compatibilityPolicy`, which controls the changes allowed to properties and content models.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::json) enum Policy {
     Strict,
     Lenient,
 }
 
-/// Something that keeps a schema from taking what another allows.
+/// A kind of incompatibility.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     SchemaAdded,
@@ -80,18 +80,18 @@ pub(super) enum Kind {
 pub(super) struct Facts {
     kind: Kind,
     pub(super) name: &'static str,
-    /// With `{path}` for the place, and `%s` for whose schema it is.
+    /// The message template: `{path}` is the location, and each `%s` is "old" or "new".
     pub(super) sentence: &'static str,
     pub(super) advice: &'static str,
 }
 
 impl Kind {
     pub(super) fn facts(self) -> &'static Facts {
-        // There is a row for each, as a test knows.
+        // A test checks that every kind has a row.
         FACTS.iter().find(|facts| facts.kind == self).unwrap_or(&FACTS[0])
     }
 
-    /// Whether a policy lets it pass.
+    /// Whether the policy permits this change.
     pub(super) fn is_allowed(self, policy: Policy) -> bool {
         policy == Policy::Lenient
             && matches!(

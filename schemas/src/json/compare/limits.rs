@@ -1,4 +1,4 @@
-//! Schemas that have no others in them.
+//! Compares leaf schemas: strings, numbers, constants and enums.
 
 use std::collections::HashSet;
 
@@ -9,7 +9,7 @@ use crate::json::fingerprint::of_value;
 use crate::json::model::{NumberRule, StringRule};
 use crate::json::number::Decimal;
 
-/// Notes an upper limit that is new or lower.
+/// Reports an upper limit that was added or lowered.
 pub(super) fn compare_most(
     old: Option<i32>,
     new: Option<i32>,
@@ -23,7 +23,7 @@ pub(super) fn compare_most(
     }
 }
 
-/// Notes a lower limit that is new or higher.
+/// Reports a lower limit that was added or raised.
 pub(super) fn compare_least(
     old: Option<i32>,
     new: Option<i32>,
@@ -50,7 +50,7 @@ pub(super) fn compare_strings(old: &StringRule, new: &StringRule, findings: &mut
 }
 
 pub(super) fn compare_numbers(old: &NumberRule, new: &NumberRule, findings: &mut Findings<'_>) {
-    // The library compares bounds as doubles.
+    // Confluent's library compares bounds as doubles.
     let double = |digits: &Option<String>| digits.as_ref().and_then(|digits| digits.parse::<f64>().ok());
     let mut compare = |keyword, old: &Option<String>, new: &Option<String>, is_upper, added, narrowed| match (
         double(old),
@@ -62,7 +62,8 @@ pub(super) fn compare_numbers(old: &NumberRule, new: &NumberRule, findings: &mut
     };
     compare("maximum", &old.maximum, &new.maximum, true, Kind::MaximumAdded, Kind::MaximumDecreased);
     compare("minimum", &old.minimum, &new.minimum, false, Kind::MinimumAdded, Kind::MinimumIncreased);
-    // By a slip the library looks at `maximum` besides if the new schema has both.
+    // Reproduces a bug in Confluent's library, which also consults the new `maximum` when comparing
+    // `exclusiveMaximum`.
     let is_below_maximum =
         double(&old.exclusive_maximum).zip(double(&new.maximum)).is_some_and(|(old, new)| old <= new);
     let kinds = (Kind::ExclusiveMaximumAdded, Kind::ExclusiveMaximumDecreased);

@@ -1,7 +1,8 @@
-//! Whether all that one schema allows is allowed by another: the registry's rules, and its words for what is in the way.
+//! Checks whether a reader's JSON Schema accepts everything that a writer's does, with Confluent's rules and messages.
 //!
-//! Changes that do no harm are not noted. Each pair of schemas is compared once. Where schemas refer to themselves, a pair may
-//! depend on itself; it counts as fitting until something is found, and then all is compared again with what was found.
+//! Compatible changes are not reported. Results are memoized per pair of schemas. In recursive schemas, a pair that
+//! depends on itself is assumed compatible, and the comparison is repeated with the incompatibilities found until no
+//! new ones appear.
 
 mod array;
 mod combined;
@@ -22,45 +23,45 @@ use findings::{Findings, Found, FoundList};
 use kinds::Kind;
 pub(super) use kinds::Policy;
 
-/// More steps are not taken, of a microsecond or a few; each pair of schemas is one, and large objects are more. Two lists of
-/// five hundred branches have as many if each has to be compared with each.
+/// The step limit. A step takes one to a few microseconds; each pair of schemas costs one, and large objects cost
+/// more. Comparing two lists of 500 branches pairwise reaches the limit.
 const STEPS_MAX: usize = 250_000;
-/// Schemas within schemas, by way of references too, that are followed. Each takes some of the stack.
+/// The maximum depth of nested schemas, including references. Bounds stack use.
 const DEPTH_MAX: usize = 200;
 /// Comparing rules of this size counts as one more step.
 const RULE_BYTES_PER_STEP: usize = 2048;
-/// The rules that are being compared within each other. The comparison holds lists of their names.
+/// Limits the total size of the rules on the stack, because the comparison holds lists of their property names.
 const OPEN_MAX_BYTES: usize = 12 << 20;
 /// Above this size the memo takes only results that were expensive or that may depend on an assumption.
 const MEMO_SELECTIVE_BYTES: usize = 1 << 20;
 const MEMO_MAX_BYTES: usize = 6 << 20;
-/// An entry of the memo, without its findings.
+/// The size of a memo entry, excluding its findings.
 const MEMO_ENTRY_BYTES: usize = 96;
 /// A result that took no more steps than this is cheap to compute again.
 const CHEAP_STEPS: usize = 16;
 
-/// A schema in one of the two that are compared: below `not` they change places.
+/// A node in the reader's or the writer's model. The side is explicit because the two swap roles below `not`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct At {
     is_of_reader: bool,
     id: NodeId,
 }
 
-/// What was allowed, and what is.
+/// The old and the new schema.
 type Pair = (At, At);
 
 struct Comparison<'a> {
     reader: &'a Model,
     writer: &'a Model,
     policy: Policy,
-    /// What is known of pairs, with paths from there.
+    /// Memoized findings, with paths relative to the pair.
     done: HashMap<Pair, Rc<[Found]>>,
     begun: HashSet<Pair>,
-    /// The branches of combinations, without those that are equal.
+    /// The deduplicated branches of each combination.
     branches: HashMap<At, Rc<[Branch]>>,
-    /// Pairs that do not fit, as far as was found before.
+    /// The pairs found incompatible in earlier passes.
     known: HashMap<Pair, Rc<[Found]>>,
-    /// Whether a pair was taken to fit because it depends on itself.
+    /// Whether this pass assumed a self-dependent pair to be compatible.
     has_assumed: bool,
     steps: usize,
     depth: usize,
@@ -69,7 +70,7 @@ struct Comparison<'a> {
     is_too_large: bool,
 }
 
-/// What keeps the reader's schema from taking whatever the writer's allows.
+/// Returns the reasons why the reader's schema does not accept everything that the writer's does.
 pub(super) fn differences(reader: &Model, writer: &Model, policy: Policy) -> Vec<Difference> {
     let mut comparison = Comparison {
         reader,
@@ -98,7 +99,7 @@ pub(super) fn differences(reader: &Model, writer: &Model, policy: Policy) -> Vec
         if !comparison.has_assumed || is_nothing_new {
             return found.iter().map(Found::difference).collect();
         }
-        // Not every pair is compared each time, and what does not fit once never will.
+        // Accumulate, because not every pass visits every pair, and an incompatible pair stays incompatible.
         comparison.known.extend(misfits);
         comparison.memo_bytes = comparison.known.len() * MEMO_ENTRY_BYTES;
         comparison.has_assumed = false;
@@ -115,7 +116,7 @@ impl<'a> Comparison<'a> {
         if at.is_of_reader { self.reader } else { self.writer }.rule_bytes(at.id)
     }
 
-    /// What a reference leads to. The library follows one, not what that leads to.
+    /// Resolves a reference. Like Confluent's library, follows only one level.
     fn followed(&self, at: At) -> At {
         match &self.node(at).rule {
             Rule::Reference(reference) => At { id: reference.target, ..at },
@@ -123,7 +124,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Compares two schemas, either of which may be missing, and notes what was found.
+    /// Compares two schemas, either of which may be absent, and records the findings.
     fn compare(&mut self, old: Option<At>, new: Option<At>, findings: &mut Findings<'_>) {
         match (old, new) {
             (Some(old), Some(new)) => {
@@ -135,7 +136,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Whether the new schema takes all that the old one does.
+    /// Whether the new schema accepts everything that the old one does.
     fn fits(&mut self, old: At, new: At) -> bool {
         self.found(old, new).is_empty()
     }
@@ -147,7 +148,7 @@ impl<'a> Comparison<'a> {
             return Rc::clone(found);
         }
         let (old, new) = (self.node(pair.0), self.node(pair.1));
-        // Rules of different kinds are told apart without being read.
+        // Rules of different kinds are not examined, so they cost no extra steps.
         let is_same_kind = discriminant(&old.rule) == discriminant(&new.rule);
         let rule_bytes = if is_same_kind { self.rule_bytes(pair.0) + self.rule_bytes(pair.1) } else { 0 };
         let steps_before = self.steps;
@@ -219,7 +220,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Whether a schema and a combination fit because one branch does.
+    /// Whether a plain schema and a combination are compatible because of a single branch.
     fn fits_branch(&mut self, pair: Pair, old: &Node, new: &Node) -> bool {
         match (&old.rule, &new.rule) {
             (Rule::Combined(_), Rule::Combined(_)) => false,
@@ -238,7 +239,7 @@ impl<'a> Comparison<'a> {
     }
 }
 
-/// A rule with the schema that it is from.
+/// A rule and the model that it belongs to.
 struct Side<'a, T> {
     rule: &'a T,
     is_of_reader: bool,
@@ -258,12 +259,12 @@ fn has_schemas(rule: &Rule) -> bool {
     matches!(rule, Rule::Object(_) | Rule::Array(_) | Rule::Combined(_) | Rule::Not(_))
 }
 
-/// Whether a schema, itself and not what it refers to, allows everything.
+/// Whether a schema accepts everything. Does not follow references.
 fn is_empty(node: &Node) -> bool {
     matches!(node.rule, Rule::True | Rule::Empty)
 }
 
-/// Kafka Connect once wrote decimals as numbers, then as texts, and calls both bytes.
+/// Kafka Connect has encoded decimals both as numbers and as strings, and marks both as `bytes`.
 fn is_connect_bytes(node: &Node) -> bool {
     matches!(node.kept("connect.type"), Some(Kept::Value(Value::String(name))) if name == "bytes")
 }

@@ -1,4 +1,5 @@
-//! Objects. An open one allows properties that it does not name, a closed one none, and some allow a few or of one kind.
+//! Compares object schemas. An open content model allows any unlisted property, a closed one allows none, and a
+//! partially open one restricts their names or values.
 
 use std::collections::HashSet;
 
@@ -9,7 +10,7 @@ use super::{At, Comparison, Pair, STEPS_MAX, Side, is_empty};
 use crate::java_order;
 use crate::json::model::{ObjectRule, Rule};
 
-/// Two objects that are compared.
+/// The two object schemas being compared.
 struct Objects<'a> {
     old: Side<'a, ObjectRule>,
     new: Side<'a, ObjectRule>,
@@ -111,7 +112,7 @@ impl Comparison<'_> {
         }
     }
 
-    /// Whether properties without names may have any value.
+    /// Whether unlisted properties may have any value.
     fn is_open(&self, rule: &ObjectRule, unevaluated: Option<At>) -> bool {
         rule.allows_additional
             && rule.additional.is_none()
@@ -119,7 +120,7 @@ impl Comparison<'_> {
             && unevaluated.is_none_or(|schema| is_empty(self.node(schema)))
     }
 
-    /// The schema that a property has which is not named.
+    /// Returns the schema that applies to an unlisted property, if any.
     fn covering(&mut self, side: &Side<'_, ObjectRule>, unevaluated: Option<At>, name: &str) -> Option<At> {
         let rule = side.rule;
         let pattern = rule.patterns.iter().find(|(pattern, _)| {
@@ -183,7 +184,7 @@ impl Comparison<'_> {
         }
     }
 
-    /// For properties and items alike.
+    /// Compares `unevaluatedProperties` or `unevaluatedItems`.
     pub(super) fn compare_unevaluated(
         &mut self,
         (old, new): (Option<At>, Option<At>),
@@ -202,7 +203,7 @@ impl Comparison<'_> {
         }
     }
 
-    /// Notes properties that both have, and that have to be there now.
+    /// Reports existing properties that became required and have no default.
     fn compare_required(&self, objects: &Objects<'_>, findings: &mut Findings<'_>) {
         let (old, new) = (objects.old.rule, objects.new.rule);
         let set = |rule: &ObjectRule| rule.required.iter().cloned().collect::<HashSet<_>>();

@@ -1,7 +1,8 @@
-//! Drafts 4, 6 and 7 as the registry's library for them reads them: what it refuses, and what it keeps apart.
+//! Parses drafts 4, 6 and 7, with the same validation and resulting structure as the library that Confluent uses for
+//! them.
 //!
-//! A definition is read when something refers to it, and then once. Those that are still to be read wait in a list, so that a
-//! long chain of them needs no stack.
+//! A definition is parsed once, when it is first referenced. Pending definitions are queued, so a long chain of
+//! references uses no stack.
 
 mod object;
 
@@ -24,7 +25,7 @@ enum Draft {
 }
 
 impl Draft {
-    /// What a document says it is, or else what refers to it.
+    /// Returns the draft that a document declares, or `otherwise`.
     fn of(document: &Value, otherwise: Draft) -> Draft {
         let draft = document.get("$schema").and_then(Value::as_str).and_then(|schema| {
             let (uri, _) = uri::without_fragment(schema);
@@ -43,7 +44,7 @@ impl Draft {
     }
 }
 
-/// Where a schema stands: what it refers to depends on that.
+/// The context in which a schema's references are resolved.
 #[derive(Clone)]
 struct Scope {
     document: usize,
@@ -53,7 +54,7 @@ struct Scope {
 }
 
 impl Scope {
-    /// The scope of what stands in this value.
+    /// Returns the scope inside `value`, applying its ID.
     fn inside(&self, value: &Value, documents: &Documents) -> Result<Scope, Invalid> {
         let mut scope = self.clone();
         if let Some(id) = value.get(self.draft.id_keyword()).and_then(Value::as_str) {
@@ -69,28 +70,28 @@ impl Scope {
     }
 }
 
-/// A schema that something refers to, and that is still to be read.
+/// A referenced schema that has not been parsed yet.
 struct Waiting<'a> {
     node: NodeId,
     value: &'a Value,
-    /// That of what stands around it.
+    /// The enclosing scope.
     scope: Scope,
     place: String,
 }
 
 struct Reader<'a> {
     documents: &'a Documents,
-    /// The imports by what their names mean in this schema.
+    /// Document numbers by resolved import URI.
     imports: HashMap<String, usize>,
     nodes: Nodes,
-    /// What was referred to already, by its URI.
+    /// The reference targets seen so far, by URI.
     targets: HashMap<String, NodeId>,
     waiting: VecDeque<Waiting<'a>>,
-    /// The objects of each document that have an id, with the scope around them.
+    /// For each document, the objects that have an ID, with their enclosing scope.
     ids: HashMap<usize, HashMap<&'a str, (&'a Value, Scope)>>,
 }
 
-/// Reads the first of the documents.
+/// Builds the model of the root document.
 pub(super) fn read(documents: &Documents, nodes: Nodes) -> Result<Model, Invalid> {
     let root = &documents.root;
     if let Some(schema) = root.get("$schema") {
@@ -148,7 +149,7 @@ impl<'a> Reader<'a> {
         self.nodes.add(node).ok_or_else(|| place.error(TOO_MANY))
     }
 
-    /// What a `$ref` leads to, which is read later.
+    /// Resolves a `$ref` and queues its target for parsing.
     fn reference(&mut self, text: &str, scope: &Scope, place: &Place<'_>) -> Result<Node, Invalid> {
         let resolved = scope.resolve(text);
         self.documents.charge_uri(&resolved)?;
@@ -205,12 +206,12 @@ impl<'a> Reader<'a> {
         Ok((value, Scope { base: top.base, ..found }))
     }
 
-    /// The URI of an imported document; the root has only its id.
+    /// Returns the URI of an imported document. The root has no base URI other than its ID.
     fn base_of(&self, document: usize) -> Option<Rc<str>> {
         self.imports.iter().find(|(_, number)| **number == document).map(|(uri, _)| uri.as_str().into())
     }
 
-    /// What a fragment leads to in a document, and the scope around that.
+    /// Resolves a fragment in a document. Returns the target and its enclosing scope.
     fn follow(&mut self, fragment: &str, top: Scope, place: &Place<'_>) -> Result<(&'a Value, Scope), Invalid> {
         if let Some(found) = self.with_id(top.document, top.draft, fragment)? {
             return Ok(found);

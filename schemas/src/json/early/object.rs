@@ -1,4 +1,5 @@
-//! The keywords of a schema. What belongs to one type makes a schema of its own, and several of these are one `allOf`.
+//! Parses the keywords of a schema object. The keywords of each type form their own rule, and several rules are
+//! combined in an implicit `allOf`.
 
 use super::{Draft, Reader, Scope};
 use crate::Invalid;
@@ -21,7 +22,7 @@ const OBJECT_KEYWORDS: &[&str] = &[
 ];
 const NUMBER_KEYWORDS: &[&str] = &["minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"];
 const STRING_KEYWORDS: &[&str] = &["minLength", "maxLength", "pattern", "format"];
-/// The formats that the library knows, with the draft that brought them; it forgets others.
+/// The formats that Confluent's library knows, with the draft that introduced each. It drops all others.
 const FORMATS: [(&str, Draft); 13] = [
     ("date-time", Draft::Four),
     ("uri", Draft::Four),
@@ -38,13 +39,13 @@ const FORMATS: [(&str, Draft); 13] = [
     ("relative-json-pointer", Draft::Seven),
 ];
 
-/// A schema while it is read.
+/// A schema object being parsed.
 struct Object<'a, 'r> {
     reader: &'r mut Reader<'a>,
     members: &'a [(String, Value)],
     scope: &'r Scope,
     place: &'r Place<'r>,
-    /// The keywords that have been read.
+    /// The keywords consumed so far.
     taken: Vec<&'static str>,
 }
 
@@ -65,7 +66,7 @@ pub(super) fn read<'a>(
     let is_reference = matches!(node.rule, Rule::Reference(_));
     let mut notes = object.notes()?;
     if is_reference {
-        // The library has made the reference before it looks for a default.
+        // Confluent's library builds the reference before it reads the default, so the default is lost.
         notes.default = None;
     }
     node.notes = notes.is_worth_keeping().then(|| Box::new(notes));
@@ -83,12 +84,12 @@ impl<'a> Object<'a, '_> {
         Some(value)
     }
 
-    /// Whether one of them is there and has not been read.
+    /// Whether any of these keywords is present and not yet consumed.
     fn has_left(&self, keywords: &[&str]) -> bool {
         keywords.iter().any(|keyword| !self.taken.contains(keyword) && self.get(keyword).is_some())
     }
 
-    /// What a keyword says, read by one of the functions of [`Place`].
+    /// Reads a keyword's value with one of the [`Place`] accessors.
     fn read<T>(
         &self,
         keyword: &str,
@@ -158,7 +159,7 @@ impl<'a> Object<'a, '_> {
         Ok(rules.pop().unwrap_or(Rule::Empty).into())
     }
 
-    /// What keywords demand of a type that the schema does not ask for.
+    /// Adds rules for type-specific keywords whose type is not listed in `type`.
     fn rules_without_type(&mut self, rules: &mut Vec<Rule>) -> Result<(), Invalid> {
         let is_at_least_six = self.scope.draft > Draft::Four;
         if self.has_left(ARRAY_KEYWORDS) || is_at_least_six && self.has_left(&["contains"]) {

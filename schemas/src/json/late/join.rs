@@ -1,7 +1,7 @@
-//! How the registry puts the keywords of a later draft together into the form that it compares.
+//! Merges the keywords of a later draft into the form that Confluent compares.
 //!
-//! Its library for these drafts has a schema for each keyword. They are joined one after the other: keywords of one type
-//! become one schema, and what does not fit together becomes an `allOf` that nobody wrote.
+//! Confluent's library for these drafts produces one schema per keyword. They are joined in sequence: keywords of the
+//! same type merge into one schema, and the rest form an implicit `allOf`.
 
 use std::mem::{discriminant, take};
 
@@ -9,7 +9,7 @@ use crate::json::model::{
     ArrayRule, Combined, Criterion, Kept, Node, NodeId, Nodes, Notes, NumberRule, ObjectRule, Rule, StringRule,
 };
 
-/// Joins what two keywords demand. Nothing if there are too many schemas.
+/// Joins the constraints of two keywords. Returns `None` if the model exceeds a limit.
 pub(super) fn join(nodes: &mut Nodes, before: Node, next: Node) -> Option<Node> {
     let (before, next) = match merge(before, next) {
         Ok(merged) => return Some(merged),
@@ -30,12 +30,12 @@ pub(super) fn join(nodes: &mut Nodes, before: Node, next: Node) -> Option<Node> 
     Some(Rule::Combined(Combined { criterion: Criterion::All, schemas, is_implied: true }).into())
 }
 
-/// Whether a schema came about by joining, or by a list of types.
+/// Whether the node is an implicit combination, created by joining or by a list of types.
 pub(super) fn is_implied(node: &Node, criterion: Criterion) -> bool {
     matches!(&node.rule, Rule::Combined(combined) if combined.is_implied && combined.criterion == criterion)
 }
 
-/// The schemas of an `allOf` that nobody wrote; else the schema itself.
+/// Returns the branches of an implicit `allOf`, or else the schema itself.
 pub(super) fn schemas_of(nodes: &mut Nodes, mut node: Node) -> Option<Vec<NodeId>> {
     match &mut node.rule {
         Rule::Combined(combined) if combined.is_implied && combined.criterion == Criterion::All => {
@@ -50,7 +50,7 @@ fn has_type_of(nodes: &Nodes, types: &Node, node: &Node) -> bool {
     types.schemas.iter().any(|schema| discriminant(&nodes.get(*schema).rule) == discriminant(&node.rule))
 }
 
-/// A list of types in which one has got more demands.
+/// Merges a node's constraints into the matching branch of a list of types.
 fn with_type(nodes: &mut Nodes, mut types: Node, node: Node) -> Option<Node> {
     let Rule::Combined(combined) = &mut types.rule else { return None };
     let mut schemas = take(&mut combined.schemas);
@@ -59,7 +59,7 @@ fn with_type(nodes: &mut Nodes, mut types: Node, node: Node) -> Option<Node> {
     Some(Rule::Combined(Combined { criterion: Criterion::Any, schemas, is_implied: true }).into())
 }
 
-/// Adds a schema to others: to the first of its type, if it has a type with demands.
+/// Adds a schema to a list. An array, number, object or string schema is merged into the first one of the same type.
 fn add(nodes: &mut Nodes, schemas: &mut Vec<NodeId>, schema: NodeId) -> Option<()> {
     let rule = &nodes.get(schema).rule;
     let is_merged = matches!(rule, Rule::Array(_) | Rule::Number(_) | Rule::Object(_) | Rule::String(_));
@@ -75,7 +75,7 @@ fn add(nodes: &mut Nodes, schemas: &mut Vec<NodeId>, schema: NodeId) -> Option<(
     Some(())
 }
 
-/// One schema out of two of one type; else both as they were.
+/// Merges two schemas of the same type, or returns both unchanged.
 fn merge(before: Node, next: Node) -> Result<Node, (Node, Node)> {
     let rule = match (before.rule, next.rule) {
         (Rule::Array(one), Rule::Array(other)) => Rule::Array(Box::new(merged_arrays(*one, *other))),

@@ -1,4 +1,4 @@
-//! The keywords of a schema, each a schema of its own at first.
+//! Parses each keyword of a schema object into its own schema, and joins them.
 
 use std::rc::Rc;
 
@@ -14,7 +14,7 @@ use crate::json::model::{
 use crate::json::pattern::Pattern;
 use crate::json::place::Place;
 
-/// The keywords that hold schemas by names or numbers.
+/// The keywords whose value is a map or list of schemas.
 pub(super) const HOLDERS: [&str; 6] = ["$defs", "allOf", "anyOf", "oneOf", "properties", "patternProperties"];
 
 const KNOWN: [&str; 45] = [
@@ -66,12 +66,12 @@ const KNOWN: [&str; 45] = [
 ];
 const KNOWN_TOO: [&str; 3] = ["propertyNames", "pattern", "format"];
 
-/// Whether the library reads a keyword; it keeps the others.
+/// Whether Confluent's library interprets a keyword. It keeps other keywords unprocessed.
 pub(super) fn is_known(keyword: &str) -> bool {
     KNOWN.contains(&keyword) || KNOWN_TOO.contains(&keyword) || HOLDERS.contains(&keyword)
 }
 
-/// A schema while it is read.
+/// A schema object being parsed.
 struct Keywords<'a, 'r> {
     reader: &'r mut Reader<'a>,
     members: &'a [(String, Value)],
@@ -102,7 +102,7 @@ pub(super) fn read<'a>(
     if dynamic.is_some() { keywords.join(dynamic, node) } else { Ok(node) }
 }
 
-/// An `allOf` that nobody wrote, of nothing.
+/// An empty implicit `allOf`.
 fn nothing() -> Node {
     Rule::Combined(Combined { criterion: Criterion::All, schemas: Vec::new(), is_implied: true }).into()
 }
@@ -112,7 +112,7 @@ impl<'a> Keywords<'a, '_> {
         self.members.iter().find(|(name, _)| name == keyword).map(|(_, value)| value)
     }
 
-    /// The members in the order in which the library reads them.
+    /// Returns the members in the order in which Confluent's library reads them.
     fn ordered(&self, members: &'a [(String, Value)]) -> Vec<&'a (String, Value)> {
         if self.scope.document == 0 { java_order::of_members(members) } else { members.iter().collect() }
     }
@@ -124,7 +124,7 @@ impl<'a> Keywords<'a, '_> {
         }
     }
 
-    /// All that the schema demands.
+    /// Joins all constraints of the schema.
     fn joined(&mut self) -> Result<Node, Invalid> {
         let mut joined = None;
         for (name, value) in self.ordered(self.members) {
@@ -346,7 +346,7 @@ impl<'a> Keywords<'a, '_> {
         if let Some(value) = self.get("deprecated") {
             self.place.below("deprecated").boolean(value)?;
         }
-        // The library takes null for no default.
+        // Confluent's library treats a null default as absent.
         let default = self.get("default").filter(|default| **default != Value::Null).cloned();
         let default = default.filter(|_| !matches!(node.rule, Rule::Reference(_)));
         if title.is_some() || description.is_some() || default.is_some() {
@@ -361,7 +361,8 @@ impl<'a> Keywords<'a, '_> {
         Ok(())
     }
 
-    /// Keeps what the library does not read. It then forgets whatever the schema kept before, limits of `contains` too.
+    /// Keeps the unprocessed keywords. As in Confluent's library, they replace anything kept earlier, including the
+    /// limits of `contains`.
     fn keep_the_rest(&mut self, node: &mut Node) -> Result<(), Invalid> {
         let unknown = self.members.iter().filter(|(name, _)| !is_known(name));
         let mut kept: Vec<_> = unknown.map(|(name, value)| (name.clone(), Kept::of(value))).collect();

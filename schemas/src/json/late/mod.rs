@@ -1,7 +1,8 @@
-//! Drafts 2019-09 and 2020-12 as the registry reads them, both by the rules of the later one.
+//! Parses drafts 2019-09 and 2020-12 as Confluent does, applying the rules of 2020-12 to both.
 //!
-//! What is referred to is read when the definitions around the reference are, and then once. Who refers to it before gets it as
-//! it is then: the registry's comparison notices which schemas are the same, and which are only equal.
+//! A reference target is parsed once, when the definitions around the reference are closed. An earlier reference gets
+//! a copy of the target in its state at that time. This matters because Confluent's comparison distinguishes identical
+//! schemas from merely equal ones.
 
 mod join;
 mod keywords;
@@ -17,7 +18,8 @@ use crate::Invalid;
 use crate::document::Value;
 use targets::{Target, Targets};
 
-/// Definitions within definitions are closed one by one so far; what is open below waits for those above.
+/// Nested definitions resolve their references individually up to this depth. Deeper ones leave them to the enclosing
+/// level.
 const CLOSING_DEPTH_MAX: usize = 3;
 
 /// Where schemas are nested more deeply than this, a `$dynamicRef` is read as a `$ref`.
@@ -27,7 +29,7 @@ const INLINED_DEPTH_MAX: usize = 64;
 /// library; the difference shows only in how often a finding within a cycle is reported.
 const COPIES_MAX_BYTES: usize = 1 << 20;
 
-/// Where a schema stands.
+/// The context in which a schema's references are resolved.
 #[derive(Clone)]
 struct Scope {
     document: usize,
@@ -35,7 +37,7 @@ struct Scope {
     base: Rc<str>,
 }
 
-/// A reference that does not lead anywhere yet.
+/// An unresolved reference.
 struct Open {
     reference: NodeId,
     uri: Rc<str>,
@@ -44,30 +46,30 @@ struct Open {
 struct Reader<'a> {
     targets: Targets<'a>,
     nodes: Nodes,
-    /// Schemas that something refers to, by their URI, as far as they have been read.
+    /// The reference targets parsed so far, by URI.
     read: HashMap<Rc<str>, Node>,
-    /// Those that are being read.
+    /// The URIs of the schemas whose parsing has started.
     begun: HashSet<Rc<str>>,
     open: VecDeque<Open>,
-    /// Where references lead: they are made before what they refer to.
+    /// Maps the placeholder of each reference to its target, which is created later.
     ends: HashMap<NodeId, NodeId>,
     /// The latest copy of each schema in `read`.
     copies: HashMap<Rc<str>, NodeId>,
     closing_depth: usize,
-    /// How many schemas are being read, each within another.
+    /// The current nesting depth of the parser.
     depth: usize,
 }
 
-/// A schema whose references are being closed.
+/// A schema whose references are being resolved.
 #[derive(Default)]
 struct Closing {
-    /// Until it is done, all references to a schema lead to the same.
+    /// Within this step, all references to a URI share one node.
     shared: HashMap<Rc<str>, NodeId>,
-    /// What refers to the schema, and the schema.
+    /// The reference that led to this schema, and the schema.
     then: Option<(NodeId, Node)>,
 }
 
-/// Reads the first of the documents.
+/// Builds the model of the root document.
 pub(super) fn read(documents: &Documents, nodes: Nodes) -> Result<Model, Invalid> {
     let (targets, scope) = Targets::new(documents)?;
     let mut reader = Reader {
@@ -85,7 +87,7 @@ pub(super) fn read(documents: &Documents, nodes: Nodes) -> Result<Model, Invalid
     let uri = reader.targets.resolve("#", &reader.targets.inside(&documents.root, &scope, &place)?, &place)?;
     let node = reader.schema(&documents.root, &scope, &place, Some(&uri))?;
     reader.close()?;
-    // The library reads the whole of a document, whatever part of it was asked for, and finds what is wrong there.
+    // Confluent's library parses all of a referenced document, so errors in its unreferenced parts are reported too.
     while let Some(uri) = reader.targets.opened.pop() {
         if !reader.read.contains_key(&uri)
             && let Target::Schema(value, scope) = reader.targets.find(&uri)?
@@ -104,7 +106,7 @@ impl<'a> Reader<'a> {
         self.nodes.add(node).ok_or_else(|| place.error(TOO_MANY))
     }
 
-    /// `uri` is given if something may refer to the schema by it.
+    /// Parses a schema. `uri` is set if references may address it.
     fn schema(
         &mut self,
         value: &'a Value,
@@ -131,8 +133,8 @@ impl<'a> Reader<'a> {
         Ok(node)
     }
 
-    /// What a `$dynamicRef` leads to: the library puts it in the place of the reference. Where that would never end it fails, and
-    /// here it stays a reference.
+    /// Inlines the target of a `$dynamicRef`, as Confluent's library does. A recursive one, on which the library
+    /// fails, stays a reference.
     fn inlined(&mut self, text: &str, scope: &Scope, place: &Place<'_>) -> Result<Node, Invalid> {
         let uri = self.targets.resolve(text, scope, place)?;
         if let Some(node) = self.read.get(&uri) {
@@ -159,7 +161,7 @@ impl<'a> Reader<'a> {
         Ok(Rule::Reference(Box::new(Reference { text, target })).into())
     }
 
-    /// Finds what the open references lead to, and reads it if that has not happened.
+    /// Resolves the open references, parsing their targets if necessary.
     fn close(&mut self) -> Result<(), Invalid> {
         // The target of a reference is read on top of the current stack, so deep definitions leave it to an outer call.
         if self.closing_depth == CLOSING_DEPTH_MAX || self.depth > INLINED_DEPTH_MAX {

@@ -1,4 +1,4 @@
-//! What references lead to: documents by their names, schemas by `$id` and anchors, and ways from these.
+//! Resolves references by document name, `$id`, anchor and JSON Pointer.
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -11,27 +11,27 @@ use crate::json::documents::{Documents, child, draft_of, step};
 use crate::json::place::Place;
 use crate::json::uri;
 
-/// The URI of a document that does not say its own.
+/// The base URI of a document without an `$id`.
 pub(super) const NO_BASE: &str = "UNKNOWN";
 
 pub(super) enum Target<'a> {
-    /// With the scope around it.
+    /// A schema and its enclosing scope.
     Schema(&'a Value, Scope),
-    /// A draft's schema of schemas.
+    /// A draft's meta-schema.
     MetaSchema(&'static str),
 }
 
 pub(super) struct Targets<'a> {
     pub(super) documents: &'a Documents,
     names: HashMap<String, usize>,
-    /// Schemas that have a URI, with the scope in them.
+    /// The schemas that have a URI, with their inner scope.
     schemas: HashMap<Rc<str>, (&'a Value, Scope)>,
-    /// The documents besides the first that something refers to.
+    /// The imported documents that have been referenced.
     pub(super) opened: Vec<Rc<str>>,
 }
 
 impl<'a> Targets<'a> {
-    /// Also gives the scope around the first document.
+    /// Also returns the scope that encloses the root document.
     pub(super) fn new(documents: &'a Documents) -> Result<(Targets<'a>, Scope), Invalid> {
         let mut names = HashMap::new();
         for ((name, _), number) in documents.imports.iter().zip(1..) {
@@ -47,7 +47,7 @@ impl<'a> Targets<'a> {
         Ok((targets, scope))
     }
 
-    /// The scope of what stands in a schema.
+    /// Returns the scope inside `value`, applying its `$id`.
     pub(super) fn inside(&self, value: &Value, around: &Scope, place: &Place<'_>) -> Result<Scope, Invalid> {
         let mut scope = around.clone();
         if let Some(id) = value.get("$id").and_then(Value::as_str)
@@ -117,7 +117,7 @@ impl<'a> Targets<'a> {
         Ok(Target::Schema(value, scope))
     }
 
-    /// Notes all schemas below a value that have URIs of their own.
+    /// Indexes all schemas under `value` that have their own URI.
     fn collect(&mut self, value: &'a Value, around: &Scope, place: &Place<'_>, known: Known) -> Result<(), Invalid> {
         match value {
             Value::Object(members) => {
@@ -134,7 +134,7 @@ impl<'a> Targets<'a> {
                     }
                 }
                 for (name, value) in members.iter().filter(|(name, _)| name != "enum" && name != "const") {
-                    // Only in the documents that are referred to does the library know what it looks at.
+                    // Confluent's library skips unknown keywords only in imported documents.
                     let next = if scope.document == 0 { Known::Keyword } else { known.below(name) };
                     if next != Known::Unknown {
                         self.collect(value, &scope, &place.below(name), next)?;
@@ -161,11 +161,11 @@ impl<'a> Targets<'a> {
     }
 }
 
-/// What the library makes of where it looks for URIs.
+/// How Confluent's library classifies a member while it searches for URIs.
 #[derive(Clone, Copy, PartialEq)]
 enum Known {
     Keyword,
-    /// The value of a keyword like `properties`, in which every name will do.
+    /// The value of a keyword such as `properties`, whose members may have any name.
     Holder,
     Unknown,
 }
