@@ -1,4 +1,4 @@
-//! Walking the batches of a segment file in bounded memory.
+//! Scans the batches of a segment file in bounded memory.
 
 use std::path::Path;
 
@@ -8,23 +8,20 @@ use crate::StorageError;
 use crate::disk::DiskFile;
 use crate::files::read_exact;
 
-/// How much is read at a time.
+/// The read size.
 const BLOCK_BYTES: usize = 256 << 10;
 
-/// Where a walk ended.
+/// Where and why a scan ended.
 #[derive(Debug)]
 pub(crate) struct ScanEnd {
-    /// Behind the last batch that was accepted.
+    /// The position after the last accepted batch.
     pub(crate) position: u64,
-    /// What is wrong with what follows, if anything follows.
+    /// Why the scan stopped early, if it did.
     pub(crate) invalid: Option<String>,
 }
 
-/// Calls `visit` with each batch between two positions, and its position. With `check_crc`, a batch whose checksum is
-/// wrong ends the walk; `visit` ends it by answering a reason.
-///
-/// # Errors
-/// The disk's.
+/// Calls `visit` with each batch in `range` and its position. With `check_crc`, a checksum mismatch stops the scan.
+/// `visit` stops it by returning a reason.
 pub(crate) fn scan(
     file: &dyn DiskFile,
     path: &Path,
@@ -42,7 +39,7 @@ pub(crate) fn scan(
         let (taken, mut reason) = walk(&block, position, check_crc, &mut visit);
         position += taken as u64;
         if taken == 0 && reason.is_none() {
-            // A batch larger than a block is mapped: its length may be rubbish, and memory is not there for that.
+            // Map a batch that is larger than a block: its length may be corrupt, so it must not drive an allocation.
             let needed = announced(&block);
             if needed as u64 > left {
                 let invalid = Some(format!("the batch header declares {needed} bytes, but only {left} remain"));
@@ -60,7 +57,7 @@ pub(crate) fn scan(
     Ok(ScanEnd { position, invalid: None })
 }
 
-/// Visits the whole batches in `block`; answers how many bytes they have, and what is wrong with what follows.
+/// Visits the whole batches in `block`. Returns their total size, and the reason if an invalid batch follows.
 fn walk(
     block: &[u8],
     position: u64,
@@ -84,7 +81,7 @@ fn walk(
     (at, None)
 }
 
-/// The size a batch says it has.
+/// Returns the batch size that the header declares.
 fn announced(block: &[u8]) -> usize {
     if block.len() < HEADER_LEN {
         return HEADER_LEN;

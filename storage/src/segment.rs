@@ -1,4 +1,4 @@
-//! A part of a log: one `.log` file and its indexes.
+//! A log segment: one `.log` file and its indexes.
 
 mod cutting;
 mod damage;
@@ -32,63 +32,63 @@ use names::with_suffix;
 pub(crate) use names::{DELETED_SUFFIX, file_name};
 pub(crate) use read::ReadRange;
 
-/// Room is reserved in steps that grow with the segment, between these. Larger ones make nothing measurably faster.
+/// The bounds of the preallocation step, which grows with the segment. Larger steps are not measurably faster.
 const RESERVE_MIN_BYTES: u64 = 64 * 1024;
 const RESERVE_MAX_BYTES: u64 = 4 << 20;
-/// Reserved room makes small flushes cheap. Where flushes take more than this it gains nothing, and the writer would wait for the
-/// file system's lists of free blocks behind all that the disk has to write. Bytes.
+/// Preallocation makes small flushes cheap. It is skipped for flushes larger than this: it gains nothing there, and
+/// the writer would wait for the file system's free block lists behind all pending writes.
 const RESERVED_FLUSH_MAX_BYTES: u64 = 1 << 20;
 
-/// What is written out at a time: whoever waits for the disk meanwhile waits for so much.
+/// The writeback chunk size, which bounds how long other disk operations are delayed.
 const PIECE_BYTES: u64 = 2 << 20;
 
-/// A timestamp that nobody looked up yet.
+/// Marks a timestamp that has not been read from the file yet.
 const NOT_READ: i64 = i64::MIN;
-/// The position of a last batch that is not known.
+/// Marks an unknown position of the last batch.
 const NO_BATCH: u64 = u64::MAX;
-/// Where the largest timestamp stands in a batch.
+/// The position of the maximum timestamp in a batch header.
 const MAX_TIMESTAMP_AT: usize = 35;
 
-/// A segment. One thread appends; any number read.
+/// A log segment. It has one writer and any number of readers.
 #[derive(Debug)]
 pub(crate) struct Segment {
     base_offset: i64,
     path: PathBuf,
-    /// Published bytes: everything below is whole batches that readers may see.
+    /// The published size. Everything below it is whole batches that are visible to readers.
     size: AtomicU64,
-    /// Where the last batch begins.
+    /// The position of the last batch.
     last_position: AtomicU64,
     reserved: AtomicU64,
-    /// How long it was at its last flush, and how much that had to take.
+    /// The size at the last flush. `last_flush_bytes` is how much that flush covered.
     flushed_size: AtomicU64,
     last_flush_bytes: AtomicU64,
     max_timestamp: AtomicI64,
-    /// Last offset of the batch that has it.
+    /// The last offset of the batch with the maximum timestamp.
     offset_of_max_timestamp: AtomicI64,
-    /// Largest timestamp of the first batch, −1 if that has none, [`NOT_READ`] before anybody asked.
+    /// The first batch's maximum timestamp: −1 if it has none, or [`NOT_READ`] until first needed.
     first_timestamp: AtomicI64,
     created_ms: i64,
     last_append_ms: AtomicI64,
-    /// Whether it has bytes that were not flushed.
+    /// Whether the file has unflushed bytes.
     dirty: AtomicBool,
-    /// Whether a part of a batch stands behind the published end and could not be cut off yet.
+    /// Whether the file may have a partial batch after the published end that still must be truncated.
     torn: AtomicBool,
-    /// Whether its index was found to be wrong: said once.
+    /// Whether an index error has been logged, so that it is logged only once.
     astray: AtomicBool,
-    /// Whether the files stay open because others take their names.
+    /// Whether the files are held open because other files are taking their names.
     pinned: AtomicBool,
-    /// Kept open while it is written to.
+    /// The data file, kept open while the segment is written.
     file: Mutex<Option<Arc<dyn DiskFile>>>,
     indexes: Mutex<Indexes>,
-    /// The file as it is shown to those who send parts of it.
+    /// The file's mapping for zero-copy sends.
     showing: Showing,
-    /// Where reads ended that were sent, and the next ones of the same readers begin.
+    /// The end positions of recent zero-copy reads, where those readers will continue.
     ends: Mutex<Ends>,
-    /// Shared by those who look for batches in the file, and nobody else's while its end moves back.
+    /// Held shared while searching the file for batches, and exclusively while truncating.
     cutting: RwLock<()>,
-    /// How far parts of the file were given out that are its own memory.
+    /// The end of the furthest range that was handed out as mapped file memory.
     lent_until: AtomicU64,
-    /// What the scrubber has found, in the order of the file.
+    /// Damage found by the scrubber, in file order.
     damage: Mutex<Vec<Damage>>,
     truncations: AtomicU64,
 }
@@ -101,29 +101,29 @@ struct Indexes {
     bytes_since_entry: u64,
 }
 
-/// What a batch adds to a segment, known before it is written.
+/// The properties of a batch that a segment needs for indexing and rolling.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Extent {
-    /// Offset of its last record.
+    /// The offset of the last record.
     pub(crate) last_offset: i64,
-    /// Its largest timestamp.
+    /// The maximum timestamp.
     pub(crate) max_timestamp: i64,
-    /// Its bytes.
+    /// The size in bytes.
     pub(crate) size: usize,
 }
 
 impl Extent {
-    /// Of a batch with its final offsets.
+    /// The batch must have its final offsets.
     pub(crate) fn of(batch: &Batch<'_>) -> Extent {
-        // What compaction left of a batch for its producer's sake has no record that could have a time.
+        // An empty batch, which compaction keeps for its producer state, has no timestamp.
         let max_timestamp = if batch.record_count() > 0 { batch.max_timestamp() } else { -1 };
         Extent { last_offset: batch.last_offset(), max_timestamp, size: batch.size_bytes() }
     }
 }
 
 impl Segment {
-    /// Makes the file of a new segment; the caller makes the directory's change durable. The indexes get theirs when
-    /// they have something to write, or the segment is complete: a file costs more to make than a record to write.
+    /// Creates a new segment's data file. The caller must fsync the directory. Index files are created only when they
+    /// have entries to write or the segment is sealed, because creating a file costs more than writing a record.
     pub(crate) fn create(disk: &dyn Disk, dir: &Path, base_offset: i64, now_ms: i64) -> Result<Segment, StorageError> {
         let segment = Segment::at(dir, base_offset, 0, now_ms);
         segment.create_data(disk)?;
@@ -133,7 +133,7 @@ impl Segment {
         Ok(segment)
     }
 
-    /// Makes the files of a segment that is built beside the log, under names that end in `suffix`.
+    /// Creates a segment that is not part of the log yet, with `suffix` appended to its file names.
     pub(crate) fn create_aside(
         disk: &dyn Disk,
         dir: &Path,
@@ -156,13 +156,13 @@ impl Segment {
 
     fn create_data(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let file = disk.open(&self.path, true).map_err(StorageError::io("create", &self.path))?;
-        // An attempt that failed may have left something. Nothing behind the log's end was ever published.
+        // A failed attempt may have left data. Nothing beyond the log end was ever published, so it can be discarded.
         file.truncate(0).map_err(StorageError::io("truncate", &self.path))?;
         *lock(&self.file) = Some(file);
         Ok(())
     }
 
-    /// A segment whose state is filled in by recovery.
+    /// Creates the in-memory state of a segment, for recovery to fill in.
     pub(crate) fn at(dir: &Path, base_offset: i64, size: u64, now_ms: i64) -> Segment {
         let path = |suffix| dir.join(file_name(base_offset, suffix));
         let indexes = Indexes {
@@ -199,17 +199,18 @@ impl Segment {
         }
     }
 
-    /// Notes where the last batch begins of a segment that was not read.
+    /// Sets the last batch's position, for a segment that recovery did not scan in full.
     pub(crate) fn note_last_position(&self, position: u64) {
         self.last_position.store(position, Ordering::Release);
     }
 
-    /// Whatever stands behind the published end, like room that a crash left reserved, goes before the next append.
+    /// Makes the next append truncate the file at the published end first, for example to release space that was
+    /// preallocated before a crash.
     pub(crate) fn distrust_end(&self) {
         self.torn.store(true, Ordering::Release);
     }
 
-    /// Makes everything durable that is in the file.
+    /// Fsyncs the data file unconditionally.
     pub(crate) fn sync(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         self.file(disk)?.sync().map_err(StorageError::io("flush", &self.path))
     }
@@ -226,35 +227,36 @@ impl Segment {
         self.size.load(Ordering::Acquire)
     }
 
-    /// Bytes of the larger of its indexes.
+    /// Returns the size of the larger of the offset and time indexes.
     pub(crate) fn index_bytes(&self) -> u64 {
         let indexes = lock(&self.indexes);
         (indexes.offset.len() * OFFSET_ENTRY_BYTES).max(indexes.time.len() * TIME_ENTRY_BYTES) as u64
     }
 
-    /// The largest timestamp of its records, −1 if none has one.
+    /// Returns the maximum record timestamp, or −1 if no record has a timestamp.
     pub(crate) fn max_timestamp(&self) -> i64 {
         self.max_timestamp.load(Ordering::Acquire)
     }
 
-    /// When it was last written, by the broker's clock.
+    /// Returns the time of the last write, by the broker's clock.
     pub(crate) fn last_append_ms(&self) -> i64 {
         self.last_append_ms.load(Ordering::Acquire)
     }
 
-    /// The time of its newest record; without one, when it was last written.
+    /// Returns the maximum record timestamp, or the time of the last write if there is none.
     pub(crate) fn newest_ms(&self) -> i64 {
         let timestamp = self.max_timestamp();
         if timestamp >= 0 { timestamp } else { self.last_append_ms() }
     }
 
-    /// Notes when it was last written.
+    /// Sets the time of the last write.
     pub(crate) fn touch(&self, ms: i64) {
         self.last_append_ms.store(ms, Ordering::Release);
     }
 
-    /// How long it has been filling when a batch with this largest timestamp comes: by the records' own clock if its
-    /// first batch has a timestamp, so that loading old data does not close a segment per batch, else by ours.
+    /// Returns the segment's age when a batch with `batch_timestamp` arrives. If the first batch has a timestamp, the
+    /// age is in record time, so that loading old data does not roll a segment per batch. Otherwise the broker's clock
+    /// is used.
     pub(crate) fn age_ms(&self, disk: &dyn Disk, batch_timestamp: i64, now_ms: i64) -> Result<u64, StorageError> {
         let first = self.first_timestamp(disk)?;
         let age =
@@ -262,7 +264,7 @@ impl Segment {
         Ok(u64::try_from(age).unwrap_or(0))
     }
 
-    /// The largest timestamp of the first batch, −1 without one.
+    /// Returns the first batch's maximum timestamp, or −1 if there is none.
     pub(crate) fn first_timestamp(&self, disk: &dyn Disk) -> Result<i64, StorageError> {
         let known = self.first_timestamp.load(Ordering::Acquire);
         if known != NOT_READ || self.size() < protocol::records::HEADER_LEN as u64 {
@@ -276,14 +278,14 @@ impl Segment {
         Ok(timestamp)
     }
 
-    /// Whether an offset can be written relative to the base in an index.
+    /// Whether `offset` fits into an index entry as an offset relative to the base offset.
     pub(crate) fn can_hold(&self, offset: i64) -> bool {
         offset.checked_sub(self.base_offset).is_some_and(|relative| i32::try_from(relative).is_ok())
     }
 
-    /// The file, opened if it is not.
+    /// Returns the data file, opening it if necessary.
     pub(crate) fn file(&self, disk: &dyn Disk) -> Result<Arc<dyn DiskFile>, StorageError> {
-        // Opened under the lock: after `pin` its name may be another file's.
+        // Open under the lock, because after `pin` the name may refer to another file.
         let kept = lock(&self.file);
         if let Some(file) = &*kept {
             return Ok(Arc::clone(file));
@@ -296,7 +298,7 @@ impl Segment {
         lock(&self.file).is_some()
     }
 
-    /// Keeps the file open, because it will be written to.
+    /// Keeps the data file open for writing.
     pub(crate) fn keep_open(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let mut kept = lock(&self.file);
         if kept.is_none() {
@@ -305,7 +307,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Writes a batch behind the last. On an error nothing is published, and what was written is cut off again.
+    /// Appends and publishes a batch. On error, nothing is published and the partial write is truncated.
     pub(crate) fn append(
         &self,
         disk: &dyn Disk,
@@ -319,18 +321,19 @@ impl Segment {
         Ok(())
     }
 
-    /// Writes batches behind the last that are to be noted one by one. An error leaves nothing of them.
+    /// Writes batches at the end without publishing them; the caller then calls `note` for each. On error, the partial
+    /// write is truncated.
     pub(crate) fn write(&self, disk: &dyn Disk, bytes: &[u8], reserve_whole: Option<u64>) -> Result<(), StorageError> {
         let file = self.file(disk)?;
         let position = self.size();
         if self.torn.load(Ordering::Acquire) {
-            // A shorter batch written over a torn one would leave the rest of it standing behind.
+            // Writing a shorter batch over a torn batch would leave the torn batch's tail in the file.
             self.cut_torn(&*file, position)?;
         }
         self.reserve(&*file, position + bytes.len() as u64, reserve_whole)?;
         if let Err(error) = file.write_at(bytes, position) {
             self.torn.store(true, Ordering::Release);
-            // If this fails too, the next append tries again, and the next start cuts what is left.
+            // If this fails too, the next append retries it, and recovery truncates whatever remains.
             if let Err(error) = self.cut_torn(&*file, position) {
                 warn!(%error, "failed to truncate a partially written batch");
             }
@@ -347,7 +350,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Takes a batch that stands at the end of what was noted so far: index entries, timestamps, size.
+    /// Publishes the next written batch: updates the indexes, timestamps and size.
     pub(crate) fn note(&self, disk: &dyn Disk, extent: Extent, interval_bytes: u64) {
         let position = self.size();
         if position == 0 {
@@ -369,13 +372,13 @@ impl Segment {
         self.size.store(position + extent.size as u64, Ordering::Release);
     }
 
-    /// Takes an aborted transaction whose marker stands in this segment, behind those of all others.
+    /// Appends an aborted transaction to the transaction index. Its marker must be the latest in this segment.
     pub(crate) fn note_aborted(&self, disk: &dyn Disk, txn: &AbortedTxn) {
         lock(&self.indexes).aborted.push(disk, txn);
     }
 
-    /// Shows the aborted transactions whose markers stand in this segment at `offset` or behind, in the order of their
-    /// markers, until told to stop.
+    /// Calls `visit`, in marker order, with the aborted transactions whose markers are in this segment at or after
+    /// `offset`, until `visit` breaks.
     pub(crate) fn each_aborted(
         &self,
         disk: &dyn Disk,
@@ -385,12 +388,13 @@ impl Segment {
         lock(&self.indexes).aborted.each_from(disk, offset, visit)
     }
 
-    /// Whether it is known without waiting that no marker at `offset` or behind aborts a transaction.
+    /// Whether the segment has no abort marker at or after `offset`. Returns false if checking would block.
     pub(crate) fn has_none_aborted(&self, offset: i64) -> bool {
         self.indexes.try_lock().is_ok_and(|indexes| indexes.aborted.last_offset().is_none_or(|last| last < offset))
     }
 
-    /// The time index grows only with the largest timestamp so far, so it is monotone whatever records carry.
+    /// Adds an entry only if the maximum timestamp has grown, so the time index is monotonic regardless of record
+    /// timestamps.
     fn push_time(&self, indexes: &mut Indexes, disk: &dyn Disk) {
         let timestamp = self.max_timestamp();
         let last = indexes.time.last().map(parse_time_entry);
@@ -422,25 +426,25 @@ impl Segment {
         Ok(())
     }
 
-    /// How much its next flush is going to take, at least.
+    /// Estimates the size of the next flush: the unflushed bytes, or the size of the last flush if that is larger.
     fn flush_bytes(&self) -> u64 {
         let unflushed = self.size().saturating_sub(self.flushed_size.load(Ordering::Relaxed));
         unflushed.max(self.last_flush_bytes.load(Ordering::Relaxed))
     }
 
-    /// Has the disk take a piece of what was published from `position` on; answers where the next begins.
+    /// Writes back one chunk of published data from `position`. Returns the start of the next chunk.
     pub(crate) fn write_out(&self, disk: &dyn Disk, position: u64) -> Result<u64, StorageError> {
         let end = self.size().min(position + PIECE_BYTES);
         self.file(disk)?.write_out(position..end).map_err(StorageError::io("flush", &self.path))?;
         Ok(end)
     }
 
-    /// Makes everything durable that was published before.
+    /// Makes all data that was published before the call durable.
     pub(crate) fn flush(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         if !self.dirty.load(Ordering::Acquire) {
             return Ok(());
         }
-        // A file that could not be opened is still to be flushed.
+        // Open the file before clearing `dirty`, so that a failed open leaves the segment dirty.
         let file = self.file(disk)?;
         let size = self.size();
         let before = self.flushed_size.swap(size, Ordering::Relaxed);
@@ -449,8 +453,8 @@ impl Segment {
         file.sync().map_err(StorageError::io("flush", &self.path))
     }
 
-    /// No more appends: the indexes are completed and durable, reserved room is given back. The file stays open until
-    /// flushed.
+    /// Ends appends: completes and fsyncs the indexes, and releases preallocated space. The data file stays open until
+    /// it is flushed.
     pub(crate) fn seal(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         {
             let indexes = &mut *lock(&self.indexes);
@@ -466,7 +470,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Closes the file; it is opened again for each read.
+    /// Closes the data file unless it is pinned. Later reads reopen it each time.
     pub(crate) fn close(&self) {
         let mut kept = lock(&self.file);
         if !self.pinned.load(Ordering::Acquire) {
@@ -474,15 +478,14 @@ impl Segment {
         }
     }
 
-    /// Ends the file at the published size, and makes it durable: whatever follows is no batch, or room that was
-    /// reserved.
+    /// Durably truncates the file at the published size, dropping invalid bytes and preallocated space.
     pub(crate) fn cut(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let file = self.file(disk)?;
         self.cut_torn(&*file, self.size())?;
         file.sync().map_err(StorageError::io("flush", &self.path))
     }
 
-    /// A position at or before the batch that holds `offset`, if the index is right.
+    /// Returns a position at or before the batch that contains `offset`, assuming that the index is correct.
     pub(crate) fn position_before(&self, disk: &dyn Disk, offset: i64) -> Result<u64, StorageError> {
         let Ok(relative) = u32::try_from(offset - self.base_offset) else { return Ok(0) };
         let entry = lock(&self.indexes).offset.last_where(disk, |entry| parse_offset_entry(entry).0 <= relative)?;
@@ -490,19 +493,19 @@ impl Segment {
         Ok(if position < self.size() { position } else { 0 })
     }
 
-    /// The last offset known to come before every record of `timestamp` or later.
+    /// Returns the last indexed offset that precedes every record with `timestamp` or later.
     pub(crate) fn offset_before_time(&self, disk: &dyn Disk, timestamp: i64) -> Result<i64, StorageError> {
         let entry = lock(&self.indexes).time.last_where(disk, |entry| parse_time_entry(entry).0 < timestamp)?;
         Ok(entry.map_or(self.base_offset, |entry| self.base_offset + i64::from(parse_time_entry(&entry).1)))
     }
 
-    /// The largest timestamp and the last offset of its batch.
+    /// Returns the maximum timestamp and the last offset of its batch.
     pub(crate) fn max_timestamp_and_offset(&self) -> (i64, i64) {
         (self.max_timestamp(), self.offset_of_max_timestamp.load(Ordering::Acquire))
     }
 }
 
-/// What these guard holds no invariant that a panic could break half way.
+/// Ignores poisoning: the guarded data has no invariant that a panic could break.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,9 +1,10 @@
-//! Files that are shown to somebody who will send parts of them, found by their address.
+//! Memory-mapped files for zero-copy sends, looked up by address.
 //!
-//! What travels through the broker is bytes, wherever they are. Who writes them to a socket asks here whether they are a
-//! part of a file, and lets the kernel send that from the page cache. Everybody else sees bytes like any others.
+//! Records pass through the broker as ordinary bytes. The socket writer asks this module whether the bytes are part of
+//! a mapped file, and if so lets the kernel send them from the page cache. Other code can read the bytes as usual.
 //!
-//! A file is mapped once for many reads; that costs addresses, and memory only for what somebody looks at.
+//! A file is mapped once for many reads. The mapping costs address space, and memory only for the pages that are
+//! accessed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
@@ -23,22 +24,23 @@ use crate::disk::DiskFile;
 use crate::map::FileMap;
 use crate::page_in::page_in;
 
-/// So many files stay shown, and open with their indexes, when nobody sends a part of them just now: between these, and no more than
-/// take a quarter of the descriptors that the process may have.
+/// Bounds on the number of idle files that stay mapped and open, along with their indexes. Within the bounds, they use
+/// at most a quarter of the process's file descriptor limit.
 const KEPT_MIN: usize = 32;
 const KEPT_MAX: usize = 256;
-/// Files are shown in steps of this, so that one that grows need not be shown again for each read. Bytes.
+/// Mappings are sized in multiples of this, so that a growing file need not be remapped for each read.
 const STEP_BYTES: u64 = 64 << 20;
-/// A reader of what is not in memory will want as much behind it soon, bytes.
+/// How far to read ahead after a read that missed the page cache.
 const AHEAD_BYTES: u64 = 4 << 20;
-/// Where the kernel reads so far ahead by itself, it is left to that. Many disks are set to a quarter of it.
+/// No read-ahead is requested if the kernel has already read this far ahead. Many disks are configured for a quarter
+/// of this.
 const AHEAD_ENOUGH_BYTES: u64 = 512 << 10;
 
-/// What is shown, by the address of its first byte. Addresses belong to the process, and so does this.
+/// The mapped files by start address. Global, because the address space is process-wide.
 static SHOWN: Mutex<BTreeMap<usize, Place>> = Mutex::new(BTreeMap::new());
-/// Those that were read last.
+/// The most recently mapped files, kept alive while idle.
 static KEPT: Mutex<VecDeque<Arc<Shown>>> = Mutex::new(VecDeque::new());
-/// Whether a disk ever failed to bring what the page cache seemed to have.
+/// Whether a send ever failed with an I/O error for pages that seemed to be cached.
 static IS_DOUBTED: AtomicBool = AtomicBool::new(false);
 
 struct Place {
@@ -46,18 +48,18 @@ struct Place {
     file: Arc<File>,
 }
 
-/// Where bytes stand in a file.
+/// The location of some bytes in a file.
 #[derive(Clone, Debug)]
 pub struct FilePart {
-    /// The file. It stays readable here when its name is gone.
+    /// The file, which remains readable after it is unlinked.
     pub file: Arc<File>,
-    /// Of the first of the bytes.
+    /// The position of the first byte.
     pub position: u64,
 }
 
 impl FilePart {
-    /// Says why it could not be sent. If its disk did not bring it, every page is asked for from then on before any is sent: so
-    /// the next read finds what is wrong, and the log hears of it.
+    /// Reports a failed send. After an I/O error, every page is checked before any later send, so that the next read
+    /// hits the error and reports it to the log.
     pub fn not_sent(&self, error: &io::Error) {
         if error.raw_os_error() == Some(libc::EIO) {
             IS_DOUBTED.store(true, Ordering::Release);
@@ -65,7 +67,7 @@ impl FilePart {
     }
 }
 
-/// The file that `bytes` are a part of, if they are a window that was made to be sent, or a part of one.
+/// Returns the file location of `bytes`, if they lie within a mapping for zero-copy sends.
 pub fn file_behind(bytes: &[u8]) -> Option<FilePart> {
     let address = bytes.as_ptr() as usize;
     let shown = lock(&SHOWN);
@@ -75,24 +77,24 @@ pub fn file_behind(bytes: &[u8]) -> Option<FilePart> {
     (is_inside && !bytes.is_empty()).then(|| FilePart { file: Arc::clone(&place.file), position: position as u64 })
 }
 
-/// A file that is shown.
+/// A file that is mapped for zero-copy sends.
 #[derive(Debug)]
 pub(crate) struct Shown {
     map: FileMap,
     disk_file: Arc<dyn DiskFile>,
     file: Arc<File>,
-    /// Its offset index, once that has a file: opening one may wait for the disk.
+    /// The segment's offset index, once its file exists. Cached because opening a file can block.
     index: OnceLock<Arc<File>>,
 }
 
 impl Shown {
-    /// Shows a file of `size` bytes and what will be written behind them. `None` for what cannot be sent, and when there
-    /// are no addresses left.
+    /// Maps a file of `size` bytes, with headroom for appends. Returns `None` if the file does not support zero-copy
+    /// sends or the address space is exhausted.
     fn new(disk_file: Arc<dyn DiskFile>, size: u64) -> Option<Arc<Shown>> {
         let file = disk_file.to_send()?;
         let length = usize::try_from(size.max(1).next_multiple_of(STEP_BYTES)).ok()?;
         let map = FileMap::new(&file, length).ok()?;
-        // The kernel then reads twice as far ahead.
+        // This doubles the kernel's read-ahead.
         let _ = fadvise(&file, 0, None, Advice::Sequential);
         lock(&SHOWN).insert(map.address(), Place { length, file: Arc::clone(&file) });
         Some(Arc::new(Shown { map, disk_file, file, index: OnceLock::new() }))
@@ -102,9 +104,9 @@ impl Shown {
         &*self.disk_file
     }
 
-    /// A part of the file that was written and is not cut off any more, all of it in the page cache: if it is not there,
-    /// it is read, and what follows up to `size` is soon. `None` when it was forgotten at once, and for what is longer
-    /// than addresses.
+    /// Returns a published file range, ensuring that it is in the page cache. On a miss, reads the range and starts
+    /// read-ahead up to `size`. Returns `None` if the pages were evicted at once or the range exceeds the mapping. The
+    /// range must not be truncated afterwards.
     pub(crate) fn window(self: &Arc<Self>, range: Range<u64>, size: u64) -> io::Result<Option<Bytes>> {
         let (Ok(start), Ok(end)) = (usize::try_from(range.start), usize::try_from(range.end)) else { return Ok(None) };
         if end > self.map.length() || self.disk_file.len()? < range.end {
@@ -113,7 +115,7 @@ impl Shown {
         let range = start..end;
         if !self.is_resident(&range) {
             if !page_in(&self.file, start as u64..end as u64)? {
-                // A map of its own, so that these pages do not stay in this process's tables.
+                // Use a temporary mapping, so that the pages do not stay in this process's page tables.
                 drop(self.disk_file.map(start as u64, range.len())?);
             }
             self.read_ahead(end as u64..size.min(end as u64 + AHEAD_BYTES));
@@ -124,50 +126,48 @@ impl Shown {
         Ok(Some(Bytes::from_owner(Window { shown: Arc::clone(self), range })))
     }
 
-    /// Whether the page cache has all of a part of the file.
+    /// Whether a file range is entirely in the page cache.
     pub(crate) fn is_resident(&self, range: &Range<usize>) -> bool {
-        // Asking for each page costs as much as a tenth of sending them. Counted are also those on their way from the disk;
-        // they come in order, so the last one tells whether they are all there.
+        // Checking every page costs up to a tenth as much as sending it. The cheap page count includes reads in
+        // progress, but those complete in order, so checking the last page is enough.
         let last = range.end.saturating_sub(1)..range.end;
         let in_file = range.start as u64..range.end as u64;
         let is_counted = !IS_DOUBTED.load(Ordering::Acquire) && is_cached(self.file.as_fd(), &in_file);
         self.map.is_resident(if is_counted { &last } else { range })
     }
 
-    /// Fills a buffer with what the page cache has.
+    /// Fills a buffer from the page cache without blocking.
     ///
     /// # Errors
-    /// When the disk would have to be waited for; where the file system cannot tell, always.
+    /// If the read would wait for the disk. Always fails on file systems without non-blocking reads.
     pub(crate) fn read_at_hand(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
         read_at_hand(&self.file, buffer, position)
     }
 
-    /// Has the index at hand from now on, if it is not and `open` gives it.
+    /// Caches the index file from `open`, unless it is cached already.
     pub(crate) fn keep_index(&self, open: impl FnOnce() -> Option<Arc<File>>) {
         if self.index.get().is_none()
             && let Some(index) = open()
         {
-            // Another reader has opened the same meanwhile.
+            // Another reader may have opened the same file meanwhile.
             let _ = self.index.set(index);
         }
     }
 
-    /// As [`Shown::read_at_hand`], of the index.
-    ///
-    /// # Errors
-    /// Also when it is not kept.
+    /// Like [`Shown::read_at_hand`], for the index. Also fails if the index file is not cached.
     pub(crate) fn read_index_at_hand(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
         read_at_hand(self.index.get().ok_or(io::ErrorKind::WouldBlock)?, buffer, position)
     }
 
-    /// A part that was found to be in the page cache, and that the file still has.
+    /// Returns a range that the caller found to be in the page cache, if the file still contains it.
     pub(crate) fn window_at_hand(self: &Arc<Self>, range: Range<u64>) -> Option<Bytes> {
         let (start, end) = (usize::try_from(range.start).ok()?, usize::try_from(range.end).ok()?);
         let is_there = end <= self.map.length() && self.disk_file.len().ok()? >= range.end;
         is_there.then(|| Bytes::from_owner(Window { shown: Arc::clone(self), range: start..end }))
     }
 
-    /// The disk reads while what came before is sent. A hint: nobody minds if it is not taken.
+    /// Starts read-ahead, so that the disk reads while earlier data is sent. This is only a hint, so errors are
+    /// ignored.
     fn read_ahead(&self, range: Range<u64>) {
         let next = range.start..range.end.min(range.start + AHEAD_ENOUGH_BYTES);
         if let Some(length) = std::num::NonZeroU64::new(range.end.saturating_sub(range.start))
@@ -188,7 +188,7 @@ fn read_at_hand(file: &File, buffer: &mut [u8], position: u64) -> io::Result<()>
 
 impl Drop for Shown {
     fn drop(&mut self) {
-        // Before the map goes, and another may come in its place.
+        // Unregister before unmapping, because another mapping may reuse the address.
         lock(&SHOWN).remove(&self.map.address());
     }
 }
@@ -204,12 +204,12 @@ impl AsRef<[u8]> for Window {
     }
 }
 
-/// Where a segment finds its file as it is shown, as long as it is.
+/// A segment's weak reference to its mapping.
 #[derive(Debug, Default)]
 pub(crate) struct Showing(Mutex<Weak<Shown>>);
 
 impl Showing {
-    /// The file, `size` bytes of it at least, shown anew if need be with what `open` gives.
+    /// Returns a mapping of at least `size` bytes, creating it from `open` if necessary.
     pub(crate) fn get<E>(
         &self,
         size: u64,
@@ -229,12 +229,12 @@ impl Showing {
         Ok(Some(shown))
     }
 
-    /// The file, if so much of it is shown, and nobody is just looking.
+    /// Returns the existing mapping, if it has at least `size` bytes and the lock is free.
     pub(crate) fn already(&self, size: u64) -> Option<Arc<Shown>> {
         self.0.try_lock().ok()?.upgrade().filter(|shown| shown.map.length() as u64 >= size)
     }
 
-    /// Lets the file go, which holds room on the disk when its name is gone; those who send parts of it finish.
+    /// Releases the mapping, so that an unlinked file stops occupying disk space. Sends in progress can finish.
     pub(crate) fn end(&self) {
         let Some(shown) = std::mem::take(&mut *lock(&self.0)).upgrade() else { return };
         let mut kept = lock(&KEPT);
@@ -256,7 +256,7 @@ impl Drop for Showing {
     }
 }
 
-/// Every change is one step.
+/// Ignores poisoning, because every change is a single step.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -13,7 +13,7 @@ use protocol::records::{Batch, BatchError, Codec, CodecError, RecordSet};
 
 use crate::map::map_range;
 
-/// The total size of all spill files.
+/// The limit on the total size of all spill files.
 pub const SPILL_MAX_BYTES: u64 = 2 << 30;
 /// Space is reserved in steps of this size, which also keeps the number of mappings below the kernel's limit.
 const STEP_BYTES: u64 = 128 << 10;
@@ -46,18 +46,12 @@ pub struct SpillFile {
 
 impl SpillFile {
     /// Creates an empty file on the volume of `dir`.
-    ///
-    /// # Errors
-    /// The operating system's.
     pub fn create(dir: &Path) -> io::Result<SpillFile> {
         let file = BufWriter::with_capacity(BUFFER_BYTES, tempfile::tempfile_in(dir)?);
         Ok(SpillFile { file, written_bytes: 0, reservation: Reservation(0) })
     }
 
     /// Returns the contents. The file exists until the last reference to them is dropped.
-    ///
-    /// # Errors
-    /// The operating system's.
     pub fn finish(mut self) -> io::Result<Bytes> {
         self.file.flush()?;
         let bytes = map_range(self.file.get_ref(), 0, self.written_bytes)?;
@@ -106,21 +100,19 @@ impl AsRef<[u8]> for Spilled {
     }
 }
 
-/// Why the records of a batch are not available.
+/// Why the records of a batch could not be decompressed.
 #[derive(Debug, thiserror::Error)]
 pub enum DecompressError {
     /// The batch is invalid, so a retry fails too.
     #[error(transparent)]
     Batch(#[from] BatchError),
-    /// The batch may be valid.
+    /// The spill file could not be written. The batch itself may be valid.
     #[error("cannot write a spill file: {0}")]
     Spill(#[from] io::Error),
 }
 
-/// The records of a batch: in memory if they decompress to at most `memory_bytes`, otherwise in a spill file in `dir`.
-///
-/// # Errors
-/// [`DecompressError`].
+/// Returns the records of a batch: in memory if they decompress to at most `memory_bytes`, otherwise in a spill file
+/// in `dir`.
 pub fn decompress<'a>(batch: &Batch<'a>, memory_bytes: usize, dir: &Path) -> Result<RecordSet<'a>, DecompressError> {
     let memory_bytes = if batch.codec() == Codec::None { usize::MAX } else { memory_bytes };
     match batch.records(memory_bytes.min(UNCOMPRESSED_MAX_BYTES)) {

@@ -1,10 +1,10 @@
-//! Recent batches in memory: most readers are at the tail.
+//! An in-memory cache of recent batches, because most readers are at the log end.
 //!
-//! One budget for all logs. Batches leave in the order in which they came, whatever log they belong to, so a busy log
-//! does not push out a quiet one's batches any faster than time does.
+//! All logs share one budget. Batches are evicted in arrival order regardless of their log, so a quiet log's batches
+//! stay cached as long as a busy log's.
 //!
-//! Of a log that nobody reads nothing is kept. Its next request then arrives in the memory that the last one has left, which
-//! the processor still has at hand.
+//! A log without readers is not cached. Its next produce request can then reuse the previous request's memory, which
+//! is still in the CPU cache.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,8 +13,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use bytes::Bytes;
 use protocol::wire::Records;
 
-/// When so much was appended to a log since anybody asked for a part of it, nobody is at its end: more than a consumer takes
-/// of a partition at a time, bytes.
+/// After this many bytes are appended without a read, a log is assumed to have no reader at its end. This is more than
+/// a consumer fetches from a partition at a time.
 const UNASKED_MAX_BYTES: usize = 1 << 20;
 
 /// A batch, and the offsets it covers.
@@ -39,7 +39,8 @@ pub(crate) struct TailCache {
     order: Mutex<Order>,
 }
 
-/// Whose batches came in which order, with their base offsets and sizes. A tail may have forgotten some by itself.
+/// The eviction queue: each batch's tail, base offset and size, in arrival order. A tail may already have dropped some
+/// of these batches.
 #[derive(Debug, Default)]
 struct Order {
     batches: VecDeque<(Weak<Tail>, i64, usize)>,
@@ -52,7 +53,8 @@ impl TailCache {
         TailCache { limit_bytes, order: Mutex::default() }
     }
 
-    /// Adds a batch to a log's tail, which it must continue, and makes room for it.
+    /// Appends a batch to a log's tail and evicts batches beyond the budget. A batch that does not continue the tail
+    /// replaces it.
     pub(crate) fn push(&self, tail: &Arc<Tail>, base_offset: i64, next_offset: i64, bytes: Bytes) {
         let size = bytes.len();
         if size > self.limit_bytes || !tail.is_wanted() {
@@ -83,23 +85,24 @@ impl TailCache {
 }
 
 impl Tail {
-    /// Somebody reads the log, wherever.
+    /// Records that the log was read, at any offset.
     pub(crate) fn note_reader(&self) {
         self.unasked_bytes.store(0, Ordering::Relaxed);
     }
 
-    /// Whether somebody may soon ask for what is appended now.
+    /// Whether the log was read recently enough that new batches are worth caching.
     pub(crate) fn is_wanted(&self) -> bool {
         self.unasked_bytes.load(Ordering::Relaxed) <= UNASKED_MAX_BYTES
     }
 
-    /// Whether a read at `offset` finds everything it may want here.
+    /// Whether the tail can serve a read at `offset`.
     pub(crate) fn covers(&self, offset: i64) -> bool {
         lock(&self.batches).front().is_some_and(|first| first.base_offset <= offset)
     }
 
-    /// Whole batches from the one that holds `offset`, below `upper_bound`; at most `max_bytes`, but at least one if
-    /// `at_least_one`; and the offset behind them. `None` when the tail does not reach back that far.
+    /// Reads whole batches below `upper_bound`, starting with the batch that contains `offset`, and returns them with
+    /// the next offset. Returns at most `max_bytes`, except that `at_least_one` always allows the first batch. Returns
+    /// `None` if the tail starts after `offset`.
     pub(crate) fn read(
         &self,
         offset: i64,
@@ -125,7 +128,7 @@ impl Tail {
         Some((records, next_offset))
     }
 
-    /// Forgets batches that end before `offset`: the log has less of them by now.
+    /// Evicts the batches that end before `offset`, because compaction has rewritten them.
     pub(crate) fn trim_below(&self, offset: i64) {
         let mut batches = lock(&self.batches);
         while batches.front().is_some_and(|first| first.next_offset <= offset) {
@@ -133,13 +136,13 @@ impl Tail {
         }
     }
 
-    /// Forgets everything: what follows does not continue it, or the log is gone.
+    /// Evicts all batches, when the next batch will not continue the tail or the log is deleted.
     pub(crate) fn clear(&self) {
         lock(&self.batches).clear();
     }
 }
 
-/// The lists hold no invariant that a panic could break half way.
+/// Ignores poisoning: the queues have no invariant that a panic could break.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,7 +1,7 @@
-//! Transactions as one log sees them (KIP-98): which are open, which were aborted, and how far readers of committed
-//! records may go.
+//! A partition's view of transactions (KIP-98): open transactions, aborted transactions and the last stable offset.
 //!
-//! All of it is a function of the log. Who decides is the transaction coordinator; here its markers are written and obeyed.
+//! All of this state is a function of the log. The transaction coordinator decides the outcomes, and this module
+//! writes and applies its markers.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
@@ -13,41 +13,42 @@ use crate::log::{Appended, PartitionLog, lock};
 use crate::producers::{Applicant, ProducerState, Verification, check_marker};
 use crate::txn_index::AbortedTxn;
 
-/// Decided transactions that wait for the high watermark; beyond it, neighbours count as one.
+/// The maximum number of completed transactions that wait for the high watermark. Beyond it, adjacent entries are
+/// merged.
 const DECIDED_MAX: usize = 1_000;
 
-/// The end of a producer's transaction, as its coordinator decided it.
+/// A coordinator's decision to commit or abort a producer's transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TxnMarker {
-    /// Whose transaction.
+    /// The producer ID.
     pub producer_id: i64,
-    /// The producer's epoch; with transactions of version 2 one more than its batches have.
+    /// The producer epoch. With transaction version 2, it is one higher than in the transaction's batches.
     pub producer_epoch: i16,
-    /// The epoch of the coordinator's partition leader.
+    /// The leader epoch of the coordinator's partition.
     pub coordinator_epoch: i32,
-    /// Commit, or else abort.
+    /// True for commit, false for abort.
     pub committed: bool,
-    /// Of the transaction: 2 if every end has a new producer epoch (KIP-890, KIP-1228), else 0 or 1.
+    /// The transaction version: 2 if every marker bumps the producer epoch (KIP-890, KIP-1228), otherwise 0 or 1.
     pub transaction_version: i8,
 }
 
-/// An aborted transaction, as a consumer is told: from the first offset to its marker the producer's records are void.
+/// An aborted transaction as reported to consumers, which skip the producer's records from `first_offset` to the abort
+/// marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AbortedTransaction {
-    /// Whose.
+    /// The producer ID.
     pub producer_id: i64,
-    /// Of its first record in the partition.
+    /// The offset of the transaction's first record in the partition.
     pub first_offset: i64,
 }
 
 impl PartitionLog {
-    /// Writes a marker, and ends the producer's transaction if one is open here. Durable after the next
-    /// [`PartitionLog::flush`].
+    /// Appends a marker, which ends the producer's open transaction if there is one. The marker is durable after the
+    /// next [`PartitionLog::flush`].
     ///
     /// # Errors
-    /// [`AppendError::InvalidProducerEpoch`] when the producer, and
-    /// [`AppendError::TransactionCoordinatorFenced`] when the coordinator has gone on since; the disk's. Nothing was
-    /// written then.
+    /// [`AppendError::InvalidProducerEpoch`] for a stale producer epoch, [`AppendError::TransactionCoordinatorFenced`]
+    /// for a stale coordinator epoch, or an I/O error. Nothing is written on error.
     pub fn append_marker(&self, marker: TxnMarker, leader_epoch: i32, now_ms: i64) -> Result<Appended, AppendError> {
         let TxnMarker { producer_id, producer_epoch, coordinator_epoch, committed, .. } = marker;
         let mut writer = self.writer_of(leader_epoch)?;
@@ -58,33 +59,33 @@ impl PartitionLog {
         self.write(&mut writer, batch, leader_epoch, now_ms)
     }
 
-    /// What a producer's transactional batch needs before it may be appended: its transaction is open here, or the
-    /// coordinator is to be asked.
+    /// Determines whether a transactional batch must be verified with the coordinator, or its transaction is already
+    /// open on this partition.
     ///
     /// # Errors
-    /// [`AppendError::InvalidProducerEpoch`] when a later epoch was seen; [`AppendError::NotLeader`] when the log follows
-    /// another; [`AppendError::Closed`].
+    /// [`AppendError::InvalidProducerEpoch`] if a later epoch was seen, [`AppendError::NotLeader`] on a follower, or
+    /// [`AppendError::Closed`].
     pub fn begin_verification(&self, applicant: Applicant, now_ms: i64) -> Result<Verification, AppendError> {
         let mut writer = self.writer()?;
         writer.office.check_leads()?;
         writer.producers.verify(applicant, now_ms)
     }
 
-    /// Up to where readers of committed records may go when all may go up to `high_watermark`: before the first record
-    /// of a transaction that is open, or whose marker is not below the high watermark. ListOffsets answers it as the
-    /// latest offset to those who ask for committed records.
+    /// Returns the last stable offset for `high_watermark`: the first offset of the earliest transaction that is open
+    /// or whose marker is not below the high watermark. It bounds `read_committed` fetches, and is the latest offset
+    /// for `read_committed` ListOffsets requests.
     pub fn last_stable_offset(&self, high_watermark: i64) -> i64 {
         let first_unstable = lock(&self.unstable).first(high_watermark);
         first_unstable.map_or(high_watermark, |offset| offset.max(self.log_start_offset()).min(high_watermark))
     }
 
-    /// Where the first transaction begins that is not decided.
+    /// Returns the first offset of the oldest open transaction.
     pub fn first_undecided_offset(&self) -> Option<i64> {
         lock(&self.unstable).undecided
     }
 
-    /// Makes the markers durable that were written so far. What compaction drops because a transaction was decided must
-    /// not be missed when the power fails, the marker is lost, and the next one says otherwise.
+    /// Makes all markers written so far durable. Otherwise compaction could drop records based on a marker that a
+    /// power failure then loses, and a later marker could decide differently.
     pub(crate) fn flush_markers(&self) -> Result<(), StorageError> {
         let last_marker = lock(&self.unstable).last_marker;
         if last_marker.is_some_and(|offset| offset >= self.flushed_offset()) {
@@ -93,18 +94,18 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// The aborted transactions that have records between `from` and `upper_bound`, which is not above the last stable
-    /// offset; best the end of what a fetch returns, because all that overlap are listed.
+    /// Returns the aborted transactions that overlap `from..upper_bound`. `upper_bound` must not exceed the last
+    /// stable offset, and should be the end of the fetched data to keep the list short.
     ///
     /// # Errors
-    /// [`ReadError::OutOfRange`] when the log begins behind `from` meanwhile; the disk's.
+    /// [`ReadError::OutOfRange`] if the log start offset has moved past `from`, or an I/O error.
     pub fn aborted_transactions(&self, from: i64, upper_bound: i64) -> Result<Vec<AbortedTransaction>, ReadError> {
         let found = self.aborted_between(from, upper_bound);
         if self.is_closed() {
             return Err(ReadError::Closed);
         }
         let (start, end) = (self.log_start_offset(), self.log_end_offset());
-        // Perhaps after what is asked about was read: the entries have gone with the segments.
+        // The caller may already have read the records, but their index entries were deleted with the segments.
         if from < start {
             return Err(ReadError::OutOfRange { offset: from, start, end });
         }
@@ -122,7 +123,7 @@ impl PartitionLog {
                 if txn.first_offset < upper_bound {
                     found.push(txn);
                 }
-                // Whatever was aborted behind it begins behind it.
+                // All later aborted transactions start at or after this last stable offset.
                 if txn.last_stable_offset >= upper_bound { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             })?;
             if ended.is_break() {
@@ -132,7 +133,7 @@ impl PartitionLog {
         Ok(found)
     }
 
-    /// What the log knows of its producers, by id; for DescribeProducers.
+    /// Returns the producer states ordered by ID, for DescribeProducers.
     pub fn producers(&self) -> Vec<ProducerState> {
         lock(&self.writer).producers.states()
     }
@@ -155,30 +156,31 @@ impl PartitionLog {
     }
 }
 
-/// The transactions that hold readers of committed records back.
+/// The transactions that hold back the last stable offset.
 #[derive(Debug)]
 pub(crate) struct Unstable {
-    /// Where the first open one begins.
+    /// The first offset of the oldest open transaction.
     undecided: Option<i64>,
-    /// First and last offset of decided ones whose markers need not be below the high watermark: both ascend.
+    /// The first and last offsets, both ascending, of completed transactions whose markers may not be below the high
+    /// watermark yet.
     decided: VecDeque<(i64, i64)>,
-    /// Where the last marker stands that ended one.
+    /// The offset of the last marker that completed a transaction.
     last_marker: Option<i64>,
 }
 
 impl Unstable {
-    /// Of a log that was just opened.
     pub(crate) fn new(undecided: Option<i64>) -> Unstable {
         Unstable { undecided, decided: VecDeque::new(), last_marker: None }
     }
 
-    /// Goes with the log: where the first open transaction begins now, and which one a marker has ended.
+    /// Updates the state after an append, given the oldest open transaction and the transaction that the batch
+    /// completed.
     pub(crate) fn follow(&mut self, undecided: Option<i64>, completed: Option<AbortedTxn>) {
         self.undecided = undecided;
         let Some(txn) = completed else { return };
         self.last_marker = Some(txn.last_offset);
         let mut first_offset = txn.first_offset;
-        // One that begins later and ends earlier holds nobody back any more.
+        // Transactions nested within this one no longer affect the last stable offset.
         while self.decided.back().is_some_and(|(first, _)| *first >= first_offset) {
             self.decided.pop_back();
         }
@@ -190,14 +192,14 @@ impl Unstable {
         self.decided.push_back((first_offset, txn.last_offset));
     }
 
-    /// The log ends at `end` now: transactions whose markers stood behind it are open again, or gone.
+    /// Applies a truncation to `end`. Transactions whose markers were truncated are open again or gone.
     pub(crate) fn cut(&mut self, undecided: Option<i64>, end: i64) {
         self.undecided = undecided;
         self.decided.retain(|(_, last_offset)| *last_offset < end);
         self.last_marker = self.last_marker.filter(|offset| *offset < end);
     }
 
-    /// The first offset that is not stable under a high watermark.
+    /// Returns the first unstable offset for `high_watermark`.
     fn first(&mut self, high_watermark: i64) -> Option<i64> {
         while self.decided.front().is_some_and(|(_, last_offset)| *last_offset < high_watermark) {
             self.decided.pop_front();

@@ -1,11 +1,11 @@
-//! What leaves a log at its end: a follower drops what its leader does not have.
+//! Log truncation, by which a follower drops records that its leader does not have.
 //!
-//! The power may fail at any moment of it, and the next start finds the old log, the new one, or one that ends between.
-//! So nothing may say of the log that more of it is there: recovery points, restart points and the snapshots they stand
-//! in go first, durably. Then segments go, the newest first, and then the rest of the one that stays. Nothing is appended
-//! before all of that is durable, or old batches could come back behind new ones.
+//! After a power failure at any point, recovery finds the old log, the new log, or a log that ends in between. No
+//! metadata may claim more than what remains, so recovery points, restart points and their snapshots are durably
+//! withdrawn first. Segments are then removed newest first, and finally the last retained segment is truncated.
+//! Nothing is appended until all of that is durable; otherwise old batches could reappear after new batches.
 //!
-//! Compaction ends before, and finds another log when it begins again. Retention, flushes and appends wait.
+//! A running compaction is aborted first. Retention, flushes and appends wait for the truncation.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -22,11 +22,12 @@ use crate::segment::{Kept, Segment};
 use crate::transactions::Unstable;
 
 impl PartitionLog {
-    /// Drops every batch that reaches `offset`. If there is any, the log ends behind the last one that is left, and is
-    /// flushed; it is empty when none is left behind its start. Blocks on the disk.
+    /// Removes every batch with an offset at or above `offset`. If any is removed, the log then ends after the last
+    /// remaining batch and is flushed; it is reset to empty if no batch remains above the log start offset. Blocks on
+    /// disk I/O.
     ///
     /// # Errors
-    /// [`StorageError::Leads`] when the log is led here; the disk's, after which it may take no writes until a restart.
+    /// [`StorageError::Leads`] on the leader. After an I/O error, the log may reject writes until a restart.
     pub fn truncate_to(&self, offset: i64) -> Result<(), StorageError> {
         let _compacting = self.cleaner.halt();
         let mut writer = lock(&self.writer);
@@ -52,10 +53,10 @@ impl PartitionLog {
         self.cut(&mut writer, stay, go, &kept).inspect_err(|_| self.poison())
     }
 
-    /// Drops everything, and begins at `offset`. Blocks on the disk.
+    /// Removes all records and restarts the log at `offset`. Blocks on disk I/O.
     ///
     /// # Errors
-    /// As [`PartitionLog::truncate_to`].
+    /// As for [`PartitionLog::truncate_to`].
     pub fn begin_at(&self, offset: i64) -> Result<(), StorageError> {
         let _compacting = self.cleaner.halt();
         let mut writer = lock(&self.writer);
@@ -65,7 +66,7 @@ impl PartitionLog {
         self.begin_with(&mut writer, offset)
     }
 
-    /// The log is empty, and its first segment says durably where it begins.
+    /// Empties the log and creates a segment whose name durably records the start offset.
     fn begin_with(&self, writer: &mut Writer, offset: i64) -> Result<(), StorageError> {
         self.drop_all(writer, offset)?;
         self.roll_at(writer, offset, wall_ms())?;
@@ -73,10 +74,10 @@ impl PartitionLog {
         self.settle_names()
     }
 
-    /// Nothing on the disk says any more that the log goes beyond `end`.
+    /// Withdraws all on-disk metadata that says the log extends beyond `end`.
     fn withdraw_claims(&self, end: i64) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
-        // Whoever writes checkpoints asks this.
+        // Lower the in-memory offsets first, because concurrent checkpoints read them.
         self.flushed_offset.fetch_min(end, Ordering::AcqRel);
         self.cleaner.cleaned_offset.fetch_min(end, Ordering::AcqRel);
         if self.high_watermark.load(Ordering::Acquire) != ALL_COMMITTED {
@@ -85,7 +86,7 @@ impl PartitionLog {
         self.shared.checkpoints.cut(disk, &self.partition, end)?;
         manifest::remove(disk, &self.dir)?;
         lock(&self.restarts).drop_waiting();
-        // Durable with the next change of the directory, and no batch goes before.
+        // The removal becomes durable with the next directory fsync, which precedes the removal of any batch.
         recovery::remove_snapshots_beyond(disk, &self.dir, end)
     }
 
@@ -116,7 +117,7 @@ impl PartitionLog {
         self.flushed_offset.store(end, Ordering::Release);
         self.flushed_bytes.store(self.appended_bytes(), Ordering::Release);
         self.update_manifest();
-        // It counts the entries of the indexes, which are to be in the files.
+        // The restart point counts index entries, so they must be written first.
         let is_noted = active.write_indexes(disk).and_then(|()| self.write_last_snapshot(&writer.producers));
         if let Err(error) = is_noted {
             warn!(
@@ -127,11 +128,11 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Drops everything; the log has no segment then, and the next append makes one. Where it begins is durable.
+    /// Removes all segments and durably sets the log start offset. The next append creates a segment.
     pub(crate) fn drop_all(&self, writer: &mut Writer, start: i64) -> Result<(), StorageError> {
         let _flushing = lock(&self.flushing);
         let (disk, segments) = (&*self.shared.disk, self.segments());
-        // Of what is half gone nothing is promised.
+        // Claim nothing as flushed or compacted while the log is partly removed.
         self.flushed_offset.store(0, Ordering::Release);
         self.cleaner.cleaned_offset.store(0, Ordering::Release);
         if self.high_watermark.load(Ordering::Acquire) != ALL_COMMITTED {
@@ -162,7 +163,7 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// At any moment those that are left are a log.
+    /// Removes segments newest first, so that the remaining segments form a contiguous log at all times.
     fn remove_newest_first(&self, segments: &[Arc<Segment>]) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         segments.iter().rev().try_for_each(|segment| segment.put_aside(disk))?;

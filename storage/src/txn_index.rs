@@ -1,7 +1,7 @@
-//! The index of aborted transactions beside a segment (`.txnindex`), in Kafka's format.
+//! A segment's index of aborted transactions (`.txnindex`), in Kafka's format.
 //!
-//! An entry stands in the segment that has the marker. It is a function of the log, as those of the other indexes are, and
-//! is written, completed and built again with them; but a log without aborted transactions has no such file.
+//! An entry belongs to the segment that contains the marker. Like the other indexes, this index is derived from the
+//! log, and is written, completed and rebuilt with them. A segment without aborted transactions has no such file.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -19,11 +19,12 @@ const VERSION: [u8; 2] = [0, 0];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AbortedTxn {
     pub(crate) producer_id: i64,
-    /// Of its first record.
+    /// The offset of the first record.
     pub(crate) first_offset: i64,
-    /// Of its marker.
+    /// The offset of the marker.
     pub(crate) last_offset: i64,
-    /// The last stable offset behind the marker: whatever was aborted before it stands in the index by then.
+    /// The last stable offset after the marker. Every aborted transaction that starts below it is already in the
+    /// index.
     pub(crate) last_stable_offset: i64,
 }
 
@@ -49,7 +50,7 @@ impl AbortedTxn {
     }
 }
 
-/// Where an entry's marker stands.
+/// Returns the offset of an entry's marker.
 fn last_offset(entry: &[u8; TXN_ENTRY_BYTES]) -> i64 {
     AbortedTxn::parse(entry).last_offset
 }
@@ -67,17 +68,17 @@ pub(crate) struct TxnIndex {
 }
 
 impl TxnIndex {
-    /// A new one, without a file.
+    /// Creates an empty index without a file.
     pub(crate) fn create(path: PathBuf) -> TxnIndex {
         TxnIndex { file: IndexFile::create(path), is_named: false }
     }
 
-    /// Where its last marker stands.
+    /// Returns the offset of the last marker.
     pub(crate) fn last_offset(&self) -> Option<i64> {
         self.file.last().map(last_offset)
     }
 
-    /// The index as it stands on disk, or `None` if that cannot be right for a segment whose markers are in `offsets`.
+    /// Opens the index. Returns `None` if it is invalid for a segment whose markers lie within `offsets`.
     pub(crate) fn open(
         disk: &dyn Disk,
         path: PathBuf,
@@ -100,7 +101,7 @@ impl TxnIndex {
         Ok(found.is_continue().then_some(TxnIndex { file, is_named: true }))
     }
 
-    /// The index up to a mark, if the file has its entries.
+    /// Opens the index up to `mark`, if the file has those entries.
     pub(crate) fn open_to(
         disk: &dyn Disk,
         path: PathBuf,
@@ -110,21 +111,22 @@ impl TxnIndex {
             is_plausible(next) && last_offset(before) < last_offset(next)
         };
         let file = IndexFile::open_to(disk, path, mark, follows)?;
-        // The last run may have been killed before it made the name durable.
+        // The previous process may have been killed before it fsynced the directory.
         Ok(file.map(|file| TxnIndex { file, is_named: false }))
     }
 
-    /// How far it goes.
+    /// Returns the index's current end as a mark.
     pub(crate) fn mark(&self) -> IndexMark<TXN_ENTRY_BYTES> {
         self.file.mark()
     }
 
-    /// Adds a transaction whose marker stands behind those of all others.
+    /// Appends a transaction. Its marker must come after all indexed markers.
     pub(crate) fn push(&mut self, disk: &dyn Disk, txn: &AbortedTxn) {
         self.file.push(disk, txn.entry());
     }
 
-    /// Shows the transactions whose markers stand at `offset` or behind, in the order of their markers, until told to stop.
+    /// Calls `visit`, in marker order, with the transactions whose markers are at or after `offset`, until `visit`
+    /// breaks.
     pub(crate) fn each_from(
         &self,
         disk: &dyn Disk,
@@ -134,12 +136,12 @@ impl TxnIndex {
         self.file.each_from(disk, |entry| last_offset(entry) < offset, |entry| visit(AbortedTxn::parse(entry)))
     }
 
-    /// Writes what is gathered.
+    /// Writes the buffered entries.
     pub(crate) fn write(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         self.file.write_pending(disk)
     }
 
-    /// Makes all of it durable, and its name.
+    /// Makes the entries and the file's name durable.
     pub(crate) fn complete(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         if self.file.len() == 0 {
             return Ok(());
@@ -152,30 +154,31 @@ impl TxnIndex {
         Ok(())
     }
 
-    /// Begins to build a new one in its place; what stands there is compared with what comes.
+    /// Starts an in-place rebuild, which compares existing entries with the new entries.
     pub(crate) fn begin_again(&mut self) {
         self.file.begin_again();
     }
 
-    /// Ends the file where the index ends.
+    /// Truncates stale entries from the file after a rebuild.
     pub(crate) fn settle(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         if self.file.len() > 0 || exists(disk, self.file.path())? { self.file.settle(disk) } else { Ok(()) }
     }
 
-    /// Empties it; a file that is there goes.
+    /// Empties the index and removes its file.
     pub(crate) fn reset(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         self.discard(disk)?;
         *self = TxnIndex::create(self.file.path().to_owned());
         Ok(())
     }
 
-    /// Begins to build it anew in another file.
+    /// Starts a rebuild in a temporary file.
     pub(crate) fn begin_aside(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         *self = TxnIndex::create(IndexFile::<TXN_ENTRY_BYTES>::aside(self.file.path()));
         self.reset(disk)
     }
 
-    /// Puts what was built aside in its place, durably: the other indexes are trusted without a look at this one.
+    /// Durably renames the rebuilt index into place. This must precede the other indexes, because their presence makes
+    /// recovery trust this index.
     pub(crate) fn move_in_place(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         let place = self.file.path().with_extension("");
         if self.file.len() > 0 {
@@ -192,7 +195,7 @@ impl TxnIndex {
         disk.sync_dir(dir).map_err(StorageError::io("flush", dir))
     }
 
-    /// How many transactions have their markers before `offset`, and the last of them.
+    /// Returns the number of transactions with a marker before `offset`, and the last of them.
     pub(crate) fn count_below(
         &self,
         disk: &dyn Disk,
@@ -201,27 +204,27 @@ impl TxnIndex {
         self.file.count_where(disk, |entry| last_offset(entry) < offset)
     }
 
-    /// Forgets all but the first so many; see [`IndexFile::keep_first`].
+    /// Keeps only the first `count` entries. See [`IndexFile::keep_first`].
     pub(crate) fn keep_first(&mut self, count: usize, last: Option<[u8; TXN_ENTRY_BYTES]>) {
         self.file.keep_first(count, last);
     }
 
-    /// Ends the file where the index ends.
+    /// Durably truncates the file to the index's length.
     pub(crate) fn end_file(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         self.file.end_file(disk)
     }
 
-    /// Keeps the file open: lookups go on in it when another has its name.
+    /// Keeps the file open, so that lookups still work after another file takes its name.
     pub(crate) fn pin(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         if self.file.is_on_disk() { self.file.pin(disk) } else { Ok(()) }
     }
 
-    /// Opens the file for each lookup again.
+    /// Reverts to opening the file for each lookup.
     pub(crate) fn unpin(&mut self) {
         self.file.unpin();
     }
 
-    /// Gives the file another name.
+    /// Renames the file, or only changes the path if the file does not exist.
     pub(crate) fn rename(&mut self, disk: &dyn Disk, to: PathBuf) -> Result<(), StorageError> {
         if self.file.is_on_disk() {
             return self.file.rename(disk, to);
@@ -230,7 +233,7 @@ impl TxnIndex {
         Ok(())
     }
 
-    /// The name of a file that is not there yet.
+    /// Sets the path of an index whose file does not exist yet.
     pub(crate) fn set_path(&mut self, path: PathBuf) {
         self.file.set_path(path);
     }
@@ -240,7 +243,7 @@ impl TxnIndex {
         crate::log::remove_file(disk, self.file.path())
     }
 
-    /// Its file, if there is one.
+    /// Returns the path. The file may not exist.
     pub(crate) fn path(&self) -> &Path {
         self.file.path()
     }

@@ -1,4 +1,4 @@
-//! Reading what the disk has, without using or filling the page cache.
+//! Direct I/O reads, which neither use nor fill the page cache.
 
 use std::fs::File;
 use std::io;
@@ -10,7 +10,8 @@ use rustix::fs::{OFlags, fcntl_setfl};
 /// Direct reads need their position, length and memory aligned to the device's blocks, which are no larger than this.
 const ALIGNMENT: usize = 4096;
 
-/// Fills `buffer` as far as the file goes, and returns how far. `None` if the file system has no direct I/O.
+/// Fills `buffer` up to the end of the file and returns the number of bytes read, or `None` if the file system has no
+/// direct I/O.
 pub(crate) fn read_direct(path: &Path, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
     let file = File::open(path)?;
     // Only a file's owner may set NOATIME.
@@ -23,7 +24,7 @@ pub(crate) fn read_direct(path: &Path, buffer: &mut [u8], position: u64) -> io::
     let padding = memory.as_ptr().addr().wrapping_neg() % ALIGNMENT;
     let aligned = &mut memory[padding..padding + length];
     let mut filled = 0;
-    // An unaligned count is the end of the file.
+    // An unaligned count means the end of the file.
     while filled < length && filled.is_multiple_of(ALIGNMENT) {
         match file.read_at(&mut aligned[filled..], position - lead as u64 + filled as u64) {
             Ok(0) => break,

@@ -1,5 +1,5 @@
-//! What a client may append: the checks that Kafka makes before a batch gets its offsets. What counts is what the records
-//! say, not what the header claims of them.
+//! Validation of produced batches before offsets are assigned, following Kafka's checks. The records are
+//! authoritative, not the batch header's claims about them.
 
 use std::fmt;
 
@@ -11,39 +11,40 @@ use protocol::records::{
 use crate::config::LogConfig;
 use crate::error::{AppendError, RecordError};
 
-/// Who appends.
+/// The source of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppendOrigin {
-    /// A producer: everything is checked.
+    /// A producer. The batch is fully validated.
     Client,
-    /// The same, on a thread that others wait for: what takes long to look at, or has to be written anew, is given back
-    /// as [`AppendError::TakesLong`].
+    /// A producer, on a thread that must not block. A batch that is expensive to validate or must be rewritten is
+    /// returned as [`AppendError::TakesLong`].
     ClientInPassing,
-    /// A coordinator of this broker, whose batches are right by construction and may be control batches.
+    /// One of this broker's coordinators. Its batches are valid by construction and may be control batches.
     Coordinator,
 }
 
 impl AppendOrigin {
-    /// Whether a producer sent it.
+    /// Whether the batch comes from a producer.
     pub(crate) fn is_client(self) -> bool {
         self != AppendOrigin::Coordinator
     }
 }
 
-/// What one batch may unpack to, bytes. It is never in memory whole; this bounds the time that a few bytes can take.
+/// The maximum uncompressed size of a batch. Validation streams, so this bounds the CPU time that a small batch can
+/// cost, not memory.
 const UNCOMPRESSED_MAX_BYTES: usize = 128 << 20;
 
-/// What of it is looked at in passing, bytes: about a millisecond. Decoders hold less than what they wait for each other
-/// with, so this waits for nobody.
+/// The maximum uncompressed size that is validated on a non-blocking thread, about a millisecond of work. This is
+/// below the size at which decoders wait for each other, so validation never blocks.
 const IN_PASSING_MAX_BYTES: usize = 1 << 20;
 
-/// What a record says that has no timestamp.
+/// The timestamp of a record without a timestamp.
 const NO_TIMESTAMP: i64 = -1;
 
-/// How many records of a batch a producer is told of. The others it finds itself once these are right.
+/// The maximum number of record errors reported for a batch. The producer learns of the rest after fixing these.
 const RECORD_ERRORS_MAX: usize = 1_000;
 
-/// Checks a batch and makes it what the topic stores; offsets are not given yet.
+/// Validates a batch and converts it to the topic's stored form. Does not assign offsets.
 pub(crate) fn prepare(
     bytes: Bytes,
     config: &LogConfig,
@@ -89,9 +90,9 @@ pub(crate) fn prepare(
     Ok(owned)
 }
 
-/// The bytes to write into: those that came if nobody else holds a part of them, else a copy. The tail cache keeps
-/// what this answers, and with it the buffer that it lies in. What stands before it there is the caller's to bound, what
-/// comes behind it is bounded here.
+/// Returns a mutable buffer: the original if it is uniquely owned, otherwise a copy. The tail cache retains the result
+/// and its whole allocation. This function bounds the unused capacity after the data; the caller must bound what
+/// precedes it.
 fn own(bytes: Bytes) -> BytesMut {
     match bytes.try_into_mut() {
         Ok(owned) if owned.capacity() <= 2 * owned.len() => owned,
@@ -124,7 +125,7 @@ fn check_header(batch: &Batch<'_>) -> Result<(), AppendError> {
     Ok(())
 }
 
-/// Looks at every record. All that are wrong are named, as some producers send the others again.
+/// Validates every record. All invalid records are reported, because some producers resend the valid records.
 fn check_records(batch: &Batch<'_>, config: &LogConfig, now_ms: i64, max_bytes: usize) -> Result<Walked, AppendError> {
     let rules = Rules::of(batch, config, now_ms);
     let mut faults = Faults::default();
@@ -143,12 +144,12 @@ fn check_records(batch: &Batch<'_>, config: &LogConfig, now_ms: i64, max_bytes: 
     Ok(walked)
 }
 
-/// What the topic asks of each record.
+/// The topic's requirements for each record.
 struct Rules {
     needs_key: bool,
-    /// Whether the topic keeps the times of its producers.
+    /// Whether the topic uses CreateTime.
     has_create_time: bool,
-    /// Whether the header says that the broker has set the time, and nothing can be made of that.
+    /// Whether the header claims LogAppendTime and that claim cannot be ignored.
     is_stamped: bool,
     now_ms: i64,
     before_max_ms: i64,
@@ -163,7 +164,7 @@ impl Rules {
         Rules {
             needs_key: config.compact,
             has_create_time,
-            // Like Kafka, a topic with the times of its producers passes over the claim.
+            // Like Kafka, ignore the claim on a CreateTime topic.
             is_stamped: claims_append_time && (!has_create_time || batch.max_timestamp() == NO_TIMESTAMP),
             now_ms,
             before_max_ms: limit(config.timestamp_before_max_ms),
@@ -188,7 +189,7 @@ impl Rules {
     }
 }
 
-/// What is wrong with a record.
+/// Why a record is invalid.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fault {
     NoKey,
@@ -226,7 +227,7 @@ impl Faults {
         }
     }
 
-    /// One wrong record refuses the batch, and one wrong time says of all that it is about time.
+    /// Rejects the batch if any record is invalid. A single timestamp fault makes the error `InvalidTimestamp`.
     fn refuse(self) -> Result<(), AppendError> {
         let Some((index, first)) = self.named.first() else { return Ok(()) };
         let reason = format!("{} records in the batch were rejected; record {index}: {first}", self.count);
@@ -239,8 +240,8 @@ impl Faults {
     }
 }
 
-/// The codec and level in which the records have to be written anew, if they have to be: because the topic wants another, or
-/// because some consumer could not read them as they are.
+/// Returns the codec and level for a rewrite, if the batch needs one: the topic requires another codec, or some
+/// consumers could not read the batch as it is.
 fn new_codec(batch: &Batch<'_>, walked: &Walked, config: &LogConfig) -> Option<(Codec, Option<i32>)> {
     let wanted = config.compression.unwrap_or((batch.codec(), None));
     let is_right = wanted.0 == batch.codec() && walked.is_in_order && walked.is_common;

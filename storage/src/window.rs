@@ -1,4 +1,4 @@
-//! How much of the files readers may have mapped at a time.
+//! Limits how much file data readers may have mapped at a time.
 
 use std::io;
 use std::sync::Arc;
@@ -9,15 +9,15 @@ use bytes::Bytes;
 use crate::disk::DiskFile;
 use crate::files::read_exact;
 
-/// A window smaller than this is copied: a map costs more than the copy.
+/// Smaller windows are copied, because a mapping costs more than the copy.
 const MAP_MIN_BYTES: usize = 16 * 1024;
-/// What is copied at a time when nothing more may be mapped, unless one batch is larger.
+/// The maximum copy size when the mapping budget is exhausted, unless a single batch is larger.
 pub(crate) const COPY_MAX_BYTES: usize = 256 * 1024;
 
-/// Less than this goes to a socket from memory: a map and a system call of its own cost more than the copy.
+/// Smaller reads are sent from memory, because a mapping and an extra system call cost more than the copy.
 pub(crate) const SEND_MIN_BYTES: u64 = 32 * 1024;
 
-/// The budget of mapped bytes. When it is used up, reads copy a little into memory instead.
+/// The budget of mapped bytes. When it is exhausted, reads fall back to small copies.
 #[derive(Debug)]
 pub(crate) struct WindowBudget {
     mapped_bytes: Arc<AtomicUsize>,
@@ -30,8 +30,8 @@ impl WindowBudget {
         WindowBudget { mapped_bytes: Arc::default(), limit_bytes }
     }
 
-    /// A part of a file for reading, at least `needed` and at most `length` bytes of it; the file has that many. And
-    /// whether it is the file's own memory, which must not change while somebody looks.
+    /// Returns between `needed` and `length` bytes of a file, which must contain that range. The flag is true if the
+    /// bytes are mapped, in which case the file range must not change while they are in use.
     pub(crate) fn window(
         &self,
         file: &dyn DiskFile,

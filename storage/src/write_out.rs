@@ -1,19 +1,19 @@
-//! Writing parts of files out of the page cache, for which rustix has no call.
+//! Page cache writeback with `sync_file_range`, which rustix does not wrap.
 
 use std::io;
 use std::ops::Range;
 use std::os::fd::{AsRawFd, BorrowedFd};
 
-/// Waits until the disk has what was written to a part of a file. Does nothing where files cannot do that.
+/// Writes back a file range and waits for completion. Does nothing where this is unsupported.
 ///
 /// # Errors
-/// The disk's: what it has not taken is lost, and nobody else is told.
+/// After an I/O error the unwritten data is lost, and no later call reports the error again.
 pub(crate) fn write_out(file: BorrowedFd<'_>, part: Range<u64>) -> io::Result<()> {
     let (Ok(from), Ok(length)) = (part.start.try_into(), part.end.saturating_sub(part.start).try_into()) else {
         return Ok(());
     };
     let steps = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
-    // SAFETY: the descriptor is open, and the call takes numbers only.
+    // SAFETY: the descriptor is open, and the call takes no pointers.
     #[allow(unsafe_code)]
     let answer = unsafe { libc::sync_file_range(file.as_raw_fd(), from, length, steps) };
     if answer == 0 {

@@ -1,5 +1,5 @@
-//! What compaction costs: the memory it is given and little more, however large the log, and no byte of I/O that its
-//! pace does not hear of.
+//! Resource bounds of compaction: it uses little more than its configured memory regardless of log size, and reports
+//! all its I/O to the throttle.
 
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 
@@ -19,26 +19,26 @@ use storage::{LogConfig, Pace, PartitionLog};
 
 const KEYS: usize = 12_000;
 const RECORDS_PER_BATCH: usize = 100;
-/// What a pass needs besides the map: a block of a segment, and what it writes.
+/// The memory that a pass needs besides the map: a read block and a write buffer.
 const BUFFERS_BYTES: isize = 3 << 20;
 
 struct Counting;
 
 thread_local! {
-    /// Bytes that this thread allocated and gave back, and the most there were.
+    /// This thread's live allocated bytes, and their peak.
     static LIVE: Cell<isize> = const { Cell::new(0) };
     static PEAK: Cell<isize> = const { Cell::new(0) };
 }
 
 fn count(bytes: isize) {
-    // A thread that ends counts no more.
+    // The thread-locals are unavailable while a thread exits.
     let _ = LIVE.try_with(|live| {
         live.set(live.get() + bytes);
         PEAK.with(|peak| peak.set(peak.get().max(live.get())));
     });
 }
 
-// SAFETY: every call goes to the system's allocator as it came.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 #[allow(unsafe_code, reason = "an allocator is unsafe by nature")]
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
@@ -57,7 +57,7 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// The most that was allocated at a time during `work`, beyond what was there.
+/// Returns the peak additional memory allocated during `work`.
 fn peak_of<T>(work: impl FnOnce() -> T) -> (T, isize) {
     let before = LIVE.get();
     PEAK.set(before);
@@ -76,7 +76,7 @@ fn config() -> LogConfig {
     }
 }
 
-/// Writes every key once, with a value that tells the round.
+/// Writes every key once, with a value that identifies the round.
 fn write_round(log: &PartitionLog, round: u8) {
     let keys: Vec<String> = (0..KEYS).map(|key| format!("key {key}")).collect();
     for some in keys.chunks(RECORDS_PER_BATCH) {
@@ -124,7 +124,7 @@ fn more_keys_than_fit_into_the_map_take_several_passes_and_no_more_memory() {
     assert!(found.keys().eq(&(KEYS as i64..=2 * KEYS as i64).collect::<Vec<_>>()), "and nobody has moved");
 }
 
-/// Adds up what is spent.
+/// Sums the bytes reported to the throttle.
 #[derive(Default)]
 struct Bill {
     total: Cell<u64>,
@@ -150,7 +150,7 @@ fn every_byte_of_io_is_paid_for_in_small_parts() {
     let (moved, paid) = (disk.moved() - before, bill.total.get());
     // Read once for the map and once to rewrite.
     assert!(paid >= 2 * done.before_bytes + done.after_bytes, "{paid} for {done:?}");
-    // Indexes, checkpoints, and the ends of blocks that are read again.
+    // The tolerance covers indexes, checkpoints and block ends that are read twice.
     assert!(moved.abs_diff(paid) <= paid / 20, "{moved} bytes were moved, {paid} paid for");
     let batch_bytes = log.size_bytes() / (KEYS / RECORDS_PER_BATCH) as u64;
     assert!(bill.largest.get() <= 3 * batch_bytes, "{} at once, of batches of {batch_bytes}", bill.largest.get());

@@ -1,4 +1,4 @@
-//! Reads one partition's segments and chooses those that it keeps.
+//! Reads one partition's segments and chooses which of them to keep.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -17,12 +17,12 @@ const SWAP_SUFFIX: &str = ".log.swap";
 /// Files that hold records and that recovery would delete.
 const LEFTOVER_SUFFIXES: [&str; 3] = [".log.deleted", ".log.cleaned", ".log.tmp"];
 
-/// A partition's directory, and what becomes of it.
+/// The contents of a partition directory, and the salvage plan for it.
 pub(super) struct Survey {
     pub(super) plan: PartitionPlan,
     /// All files in the directory.
     pub(super) names: Vec<String>,
-    /// The segments that stay, in order.
+    /// The segments to keep, in order.
     pub(super) kept: Vec<SegmentFile>,
 }
 
@@ -31,11 +31,11 @@ pub(super) struct SegmentFile {
     pub(super) name: String,
     pub(super) base_offset: i64,
     pub(super) bytes: u64,
-    /// The length of the intact batches at its start.
+    /// The length of the intact batches at the start of the file.
     pub(super) intact_bytes: u64,
-    /// The offset after them.
+    /// The offset after the last of those batches.
     end_offset: i64,
-    /// What is wrong with the bytes that follow them.
+    /// Why the bytes after the intact batches are invalid.
     flaw: Option<String>,
     /// Whether compaction has removed records from it.
     is_compacted: bool,
@@ -119,8 +119,8 @@ impl SegmentFile {
     }
 }
 
-/// Sorts the segments. Sets aside those without an intact first batch, and those that overlap the result of a compaction,
-/// which has their surviving records.
+/// Sorts the segments. Sets aside segments without an intact first batch, and segments that overlap a compacted
+/// segment, which has their surviving records.
 fn without_superseded(mut segments: Vec<SegmentFile>, set_aside: &mut Vec<SetAside>) -> Vec<SegmentFile> {
     segments.sort_by_key(|segment| (segment.base_offset, !segment.name.ends_with(SWAP_SUFFIX)));
     let mut distinct: Vec<SegmentFile> = Vec::new();
@@ -144,11 +144,11 @@ fn without_superseded(mut segments: Vec<SegmentFile>, set_aside: &mut Vec<SetAsi
 struct Rules {
     /// Records below this offset were deleted.
     log_start: i64,
-    /// Compaction leaves gaps between segments, which cannot be told from missing records.
+    /// Compaction leaves gaps between segments, which are indistinguishable from missing records.
     is_compacted: bool,
 }
 
-/// The consecutive segments that span the most offsets; of equal runs, the newest.
+/// Returns the run of consecutive segments that spans the most offsets. The newest run wins a tie.
 fn longest_run(segments: Vec<SegmentFile>, rules: Rules, set_aside: &mut Vec<SetAside>) -> Vec<SegmentFile> {
     let mut runs: Vec<Vec<SegmentFile>> = Vec::new();
     for segment in segments {

@@ -20,27 +20,27 @@ use crate::segment::Segment;
 use source::{Medium, Source};
 use verify::{Bounds, Verifier};
 
-/// A part of a segment that does not hold the batches that were written there.
+/// A corrupt part of a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
     /// The segment's file.
     pub path: PathBuf,
-    /// The positions in it that are not served.
+    /// The byte range that is not served.
     pub bytes: Range<u64>,
     /// The offsets that cannot be read.
     pub offsets: Range<i64>,
-    /// What is wrong at the first of these positions.
+    /// The problem found at the start of the range.
     pub reason: String,
 }
 
 impl Damage {
-    /// What a read of one of its offsets fails with.
+    /// Returns the error for a read of a damaged offset.
     pub fn to_error(&self) -> StorageError {
         StorageError::Corrupt { path: self.path.clone(), position: self.bytes.start, reason: self.reason.clone() }
     }
 }
 
-/// A segment and what must be true of it, all from one moment.
+/// A consistent snapshot of a segment and its expected bounds and epochs.
 struct Target {
     segment: Arc<Segment>,
     truncations: u64,
@@ -58,11 +58,11 @@ impl Pace for Unpaced {
 }
 
 impl PartitionLog {
-    /// Verifies every segment as it is on the disk, bypassing the page cache where the file system allows it, and passes each
-    /// damage that was not known yet to `found`. Returns early when `pace` says so or the log is closed. Blocks on the disk.
+    /// Verifies every segment on disk, bypassing the page cache where the file system allows it, and calls `found`
+    /// with newly found damage. Returns early if `pace` cancels or the log is closed. Blocks on disk I/O.
     ///
     /// # Errors
-    /// Failures that say nothing about the data, such as a lack of file descriptors.
+    /// Only failures that do not indicate damage, such as a lack of file descriptors.
     pub fn scrub(&self, pace: &dyn Pace, found: &mut dyn FnMut(Damage)) -> Result<(), StorageError> {
         let bases: Vec<i64> = self.segments().iter().map(|segment| segment.base_offset()).collect();
         for base in bases {
@@ -80,17 +80,17 @@ impl PartitionLog {
             if verifier.is_cancelled() {
                 break;
             }
-            // What reads correctly now was a passing read error, or has been restored.
+            // A range that now reads correctly had a transient read error, or has been restored.
             target.segment.forget_damage(&stale);
         }
         Ok(())
     }
 
-    /// Verifies the batch that holds `offset` and its neighbours as readers get them, through the page cache. Passes damage that
-    /// was not known yet to `found`. Blocks on the disk.
+    /// Verifies the batch that contains `offset` and its neighbors through the page cache, as readers see them. Calls
+    /// `found` with newly found damage. Blocks on disk I/O.
     ///
     /// # Errors
-    /// As [`PartitionLog::scrub`].
+    /// As for [`PartitionLog::scrub`].
     pub fn verify_around(&self, offset: i64, found: &mut dyn FnMut(Damage)) -> Result<(), StorageError> {
         let Some(target) = self.target(offset) else { return Ok(()) };
         let (disk, is_cancelled) = (&*self.shared.disk, || self.is_closed());
@@ -105,7 +105,7 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// The known damage that affects readable offsets, in the order of the log.
+    /// Returns the known damage at or above the log start offset, in log order.
     pub fn damage(&self) -> Vec<Damage> {
         let (segments, start) = (self.segments(), self.log_start_offset());
         segments.iter().flat_map(|segment| segment.damage()).filter(|damage| damage.offsets.end > start).collect()
@@ -113,20 +113,20 @@ impl PartitionLog {
 
     /// The segment that holds `offset`.
     fn target(&self, offset: i64) -> Option<Target> {
-        // Sizes, the log end and the epochs agree only between two writes.
+        // Sizes, the log end offset and the epochs are consistent only between writes.
         let _writer = lock(&self.writer);
         let segments = self.segments();
         let place = segments.partition_point(|segment| segment.base_offset() <= offset).checked_sub(1)?;
         let segment = Arc::clone(&segments[place]);
         let end = segments.get(place + 1).map_or(self.log_end_offset(), |next| next.base_offset());
         let was_compacted = self.config().compact || self.cleaner.cleaned_offset.load(Ordering::Acquire) > 0;
-        // A follower starts a segment behind a gap only if the gap is too wide for an index.
+        // A follower starts a new segment after a gap only if the gap is too wide for an index.
         let may_end_early = was_compacted || !segment.can_hold(end);
         let bounds = Bounds { bytes: segment.size(), offsets: segment.base_offset()..end, may_end_early };
         Some(Target { truncations: segment.truncations(), segment, bounds, epochs: lock(&self.epochs).clone() })
     }
 
-    /// Records the damage, unless the segment has changed since it was targeted; returns false then.
+    /// Records the damage. Returns false instead if the segment has changed since `target` was taken.
     fn confirm(&self, target: &Target, damage: Damage, found: &mut dyn FnMut(Damage)) -> bool {
         // Waits for a deletion, swap or truncation that is under way.
         let writer = lock(&self.writer);

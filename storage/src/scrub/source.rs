@@ -21,7 +21,7 @@ pub(super) enum Medium {
     Cache,
 }
 
-/// Why a verification ends early.
+/// Why a verification ended early.
 pub(super) enum Interrupt {
     Cancelled,
     Failed(StorageError),
@@ -50,7 +50,7 @@ impl<'a> Source<'a> {
         Source { disk, path, medium, pace, is_cancelled, block: Vec::new(), block_position: 0, unreadable: None }
     }
 
-    /// The start of `range`: at least `min_bytes`, which must fit in the range and in a block.
+    /// Returns at least `min_bytes` from the start of `range`. `min_bytes` must fit in the range and in a block.
     pub(super) fn bytes(&mut self, range: Range<u64>, min_bytes: usize) -> Result<&[u8], Interrupt> {
         let block_end = self.block_position + self.block.len() as u64;
         if range.start < self.block_position || range.start + min_bytes as u64 > block_end {
@@ -63,7 +63,7 @@ impl<'a> Source<'a> {
     fn load(&mut self, range: Range<u64>) -> Result<(), Interrupt> {
         self.block_position = range.start;
         self.block.resize((range.end - range.start) as usize, 0);
-        // One more attempt tells a bad sector from a passing error.
+        // Retry once to distinguish a bad sector from a transient error.
         let (count, problem) = match self.read().or_else(|_| self.read()) {
             Ok(count) => (count, "the file is truncated".to_owned()),
             Err(error) if is_data_loss(&error) => (0, format!("it cannot be read: {error}")),
@@ -76,7 +76,7 @@ impl<'a> Source<'a> {
         if self.pace.spend(count as u64, self.is_cancelled) { Ok(()) } else { Err(Interrupt::Cancelled) }
     }
 
-    /// Opens the file by its name each time: a file that was removed under an open handle is lost too.
+    /// Opens the file by name each time, to detect a file that was removed while a handle was open.
     fn read(&mut self) -> io::Result<usize> {
         match self.medium {
             Medium::Disk => self.disk.read_uncached(self.path, &mut self.block, self.block_position),
@@ -85,7 +85,7 @@ impl<'a> Source<'a> {
     }
 }
 
-/// A missing file, a media error, or a failed checksum of the file system.
+/// Whether the error is a missing file, a media error or a file system checksum failure.
 fn is_data_loss(error: &io::Error) -> bool {
     error.kind() == ErrorKind::NotFound
         || Errno::from_io_error(error).is_some_and(|errno| [Errno::IO, Errno::BADMSG, Errno::NODATA].contains(&errno))

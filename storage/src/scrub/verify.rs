@@ -35,16 +35,16 @@ struct Checked {
     epoch: i32,
 }
 
-/// The latest batch that passed all checks. The one after it can still show it to be wrong.
+/// The latest batch that passed all checks. The next batch can still reveal it as corrupt.
 struct Previous {
     batch: Checked,
-    /// Where the batch before it ended.
+    /// The end offset of the batch before this one.
     expected_offset: i64,
     /// How many batches in a row, up to this one, have a lower epoch than the log's epochs say.
     low_epochs: u32,
 }
 
-/// Walks a segment from one damage to the next.
+/// Scans a segment and yields each damaged range.
 pub(super) struct Verifier<'a> {
     source: Source<'a>,
     bounds: Bounds,
@@ -73,8 +73,8 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    /// Checks only the batches around `offset`. The walk starts at `position`, which is from an index, if an intact batch
-    /// is there: a wrong index is no damage to the records.
+    /// Restricts the scan to the batches around `offset`. It starts at `position`, an index entry, only if an intact
+    /// batch is there, because a wrong index does not mean that the records are damaged.
     pub(super) fn restrict(&mut self, position: u64, offset: i64) -> Result<(), StorageError> {
         self.last_offset = offset;
         match self.check(position) {
@@ -129,7 +129,7 @@ impl<'a> Verifier<'a> {
         Ok(Some(self.damage(self.position..self.position, missing, reason)))
     }
 
-    /// The batch at `position`, or why there is no intact one.
+    /// Returns the batch at `position`, or the reason why it is not intact.
     fn check(&mut self, position: u64) -> Result<Result<Checked, String>, Interrupt> {
         let left = self.bounds.bytes.saturating_sub(position);
         if left < HEADER_LEN as u64 {
@@ -151,7 +151,7 @@ impl<'a> Verifier<'a> {
         Ok(if crc == stored_crc { Ok(Checked { bytes, offsets, epoch }) } else { Err("CRC mismatch".to_owned()) })
     }
 
-    /// Why the fields outside the CRC cannot be right.
+    /// Checks the fields that the CRC does not cover. Returns the reason if they are invalid.
     fn misfit(&self, batch: &Checked) -> Option<String> {
         let Range { start, end } = batch.offsets;
         if start < self.expected_offset || end <= start || end > self.bounds.offsets.end {
@@ -162,7 +162,8 @@ impl<'a> Verifier<'a> {
         Some(format!("a batch has leader epoch {} instead of {recorded}", batch.epoch))
     }
 
-    /// Of two batches that overlap, the first may be the wrong one if it started behind a gap. The damage then starts there.
+    /// If two batches overlap and the first follows a gap, the first may be the corrupt batch. The damage then starts
+    /// there.
     fn suspect_previous(&mut self, batch: &Checked) {
         let Some(previous) = self.previous.take() else { return };
         if batch.offsets.start < self.expected_offset && previous.batch.offsets.start > previous.expected_offset {
@@ -170,8 +171,8 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    /// Moves past a batch. Returns the previous one as damage if it alone has too low an epoch. A longer run of low epochs is
-    /// what a broker writes after its metadata was restored from an older copy.
+    /// Advances past a batch. Returns the previous batch as damage if only that batch has too low an epoch. A longer
+    /// run of low epochs is legitimate: a broker writes it after its metadata was restored from an older copy.
     fn accept(&mut self, batch: Checked) -> Option<Damage> {
         let is_low = self.epochs.of_offset(batch.offsets.start).is_some_and(|recorded| batch.epoch < recorded);
         let before = self.previous.take();
@@ -185,7 +186,7 @@ impl<'a> Verifier<'a> {
         Some(self.damage(batch.bytes, expected_offset..batch.offsets.end, reason))
     }
 
-    /// The damage that starts at the current position. It ends at the next intact batch, where the walk continues.
+    /// Returns the damage from the current position to the next intact batch, where the scan continues.
     fn skip_damage(&mut self, reason: String) -> Result<Damage, Interrupt> {
         let unreadable = self.source.unreadable.clone();
         let (end, end_offset) = match self.find_intact(self.position + 1)? {

@@ -1,10 +1,12 @@
-//! Moving a segment's end back: a follower drops what its leader does not have.
+//! Segment truncation, by which a follower drops records that its leader does not have.
 //!
-//! What is read meanwhile is old bytes or none, never some of both. Whoever looks for batches in the file holds
-//! `cutting`, and the end moves back while nobody does: a read is of before or of after. What was copied by then is the
-//! reader's own. What was mapped, or is on its way to a socket from the page cache, is the file's memory; if any of it
-//! ever went beyond the new end, the file is left as it is to those who have it, and the segment goes on in a copy of
-//! what stays. So bytes that are given out never change, which `map.rs` counts on, and no page of theirs disappears.
+//! A concurrent read sees the segment either before or after the truncation, never a mix. Readers hold `cutting`
+//! shared while they search the file, and truncation takes it exclusively.
+//!
+//! Copied data belongs to the reader, but mapped data and zero-copy sends refer to the file's pages. If any such range
+//! ever extended beyond the new end, the file is left intact for those readers, and the segment continues in a copy of
+//! the retained part. Bytes that were handed out therefore never change and their pages never disappear, as `map.rs`
+//! requires.
 
 use std::sync::atomic::Ordering;
 use std::sync::{PoisonError, RwLockReadGuard};
@@ -17,16 +19,16 @@ use crate::index::{OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, parse_offset_entry, par
 use crate::scan::scan;
 use crate::txn_index::TXN_ENTRY_BYTES;
 
-/// How much is copied at a time.
+/// The size of the copy buffer.
 const COPIED_BYTES: usize = 256 << 10;
 
-/// How many entries of an index stay, and the last of them.
+/// The number of index entries to keep, and the last of them.
 type Entries<const N: usize> = (usize, Option<[u8; N]>);
 
-/// What stays of a segment.
+/// The state of a segment after a planned truncation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Kept {
-    /// The offset behind the last batch.
+    /// The offset after the last retained batch.
     pub(crate) end_offset: i64,
     position: u64,
     last_position: u64,
@@ -39,29 +41,30 @@ pub(crate) struct Kept {
 }
 
 impl Segment {
-    /// Held while batches are looked for in the file.
+    /// Blocks truncation. Hold the guard while searching the file for batches.
     pub(crate) fn uncut(&self) -> RwLockReadGuard<'_, ()> {
         self.cutting.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The same, if nobody is cutting.
+    /// Like `uncut`, but returns `None` instead of waiting for a truncation.
     pub(crate) fn uncut_now(&self) -> Option<RwLockReadGuard<'_, ()>> {
         self.cutting.try_read().ok()
     }
 
-    /// Notes that the file's own memory is given out up to a position.
+    /// Records that mapped file memory up to position `until` has been handed out.
     pub(crate) fn lend(&self, until: u64) {
         self.lent_until.fetch_max(until, Ordering::AcqRel);
     }
 
-    /// What stays if every batch goes that reaches `offset`. Nobody appends meanwhile.
+    /// Plans a truncation that drops every batch with an offset at or above `offset`. The caller must prevent
+    /// concurrent appends.
     pub(crate) fn kept_below(&self, disk: &dyn Disk, offset: i64) -> Result<Kept, StorageError> {
         let (offset_index, time_index, txn_index) = {
             let indexes = lock(&self.indexes);
             let is_before = |relative: u32| self.base_offset + i64::from(relative) < offset;
             (
                 indexes.offset.count_where(disk, |entry| is_before(parse_offset_entry(entry).0))?,
-                // An entry whose batch stays says what it said: nothing before it is later.
+                // The entry of a retained batch remains valid, because no earlier record has a later timestamp.
                 indexes.time.count_where(disk, |entry| is_before(parse_time_entry(entry).1))?,
                 indexes.aborted.count_below(disk, offset)?,
             )
@@ -79,7 +82,7 @@ impl Segment {
             txn_index,
         };
         match self.walk_to(disk, offset, kept) {
-            // The index leads astray. It is only a short cut, and this segment does without it from here on.
+            // The index is wrong. It is only an optimization, so drop its entries and scan from the start.
             Err(StorageError::Corrupt { .. }) if from > 0 => {
                 let kept = Kept { position: 0, offset_index: (0, None), time_index: (0, None), ..kept };
                 self.walk_to(disk, offset, kept)
@@ -88,7 +91,7 @@ impl Segment {
         }
     }
 
-    /// Adds the batches from `kept.position` on that end before `offset`.
+    /// Extends `kept` with the batches from `kept.position` on that end before `offset`.
     fn walk_to(&self, disk: &dyn Disk, offset: i64, mut kept: Kept) -> Result<Kept, StorageError> {
         if let Some((timestamp, relative)) = kept.time_index.1.as_ref().map(parse_time_entry) {
             kept.max_timestamp = timestamp;
@@ -109,10 +112,10 @@ impl Segment {
             Ok(())
         })?;
         kept.position = ended.position;
-        // The batch of an index entry stays, or there would be no entry.
+        // The batch of a retained index entry must be retained, so accepting nothing means that the entry is wrong.
         let is_astray = from > 0 && ended.position == from;
         match ended.invalid {
-            // What is damaged behind all that stays goes too.
+            // Damage after the retained batches is not an error, because it is truncated too.
             Some(reason) if is_astray || (!is_reached && kept.end_offset < offset) => {
                 Err(StorageError::Corrupt { path: self.path.clone(), position: ended.position, reason })
             }
@@ -120,7 +123,7 @@ impl Segment {
         }
     }
 
-    /// Drops the rest in memory. The file follows with [`Segment::end_files`], before anything is appended.
+    /// Truncates the in-memory state. Call [`Segment::end_files`] before the next append.
     pub(crate) fn keep(&self, kept: &Kept) {
         let _nobody_reads = self.cutting.write().unwrap_or_else(PoisonError::into_inner);
         let indexes = &mut *lock(&self.indexes);
@@ -139,7 +142,7 @@ impl Segment {
         self.size.store(kept.position, Ordering::Release);
     }
 
-    /// Ends the files where the segment ends, durably.
+    /// Durably truncates the files to match the in-memory state.
     pub(crate) fn end_files(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         self.keep_open(disk)?;
         if self.lent_until.load(Ordering::Acquire) > self.size() {
@@ -153,7 +156,7 @@ impl Segment {
         indexes.aborted.end_file(disk)
     }
 
-    /// Puts a copy of what is published in the place of the file, which stays with those who look at it.
+    /// Replaces the data file with a copy of its published part. Current readers keep the original.
     fn go_on_in_a_copy(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let aside = with_suffix(&self.path, UNFINISHED_SUFFIX);
         let copy = disk.open(&aside, true).map_err(StorageError::io("create", &aside))?;

@@ -8,7 +8,7 @@ use crate::error::StorageError;
 use crate::scrub::Damage;
 
 impl Segment {
-    /// In the order of the file.
+    /// Returns the known damage in file order.
     pub(crate) fn damage(&self) -> Vec<Damage> {
         lock(&self.damage).clone()
     }
@@ -17,7 +17,7 @@ impl Segment {
         !lock(&self.damage).is_empty()
     }
 
-    /// Replaces earlier findings about the same bytes. Returns whether there were none.
+    /// Records damage, replacing overlapping entries. Returns true if there were none.
     pub(crate) fn record_damage(&self, new: Damage) -> bool {
         let mut all = lock(&self.damage);
         let before = all.len();
@@ -32,21 +32,21 @@ impl Segment {
         lock(&self.damage).retain(|known| !gone.contains(known));
     }
 
-    /// How often the segment was truncated. Positions from before a truncation mean nothing after it.
+    /// Returns how often the segment was truncated. A truncation invalidates earlier positions.
     pub(crate) fn truncations(&self) -> u64 {
         self.truncations.load(Ordering::Acquire)
     }
 
-    /// The segment now ends at `position`.
+    /// Records a truncation at `position`.
     pub(super) fn note_truncation(&self, position: u64) {
         self.truncations.fetch_add(1, Ordering::AcqRel);
         lock(&self.damage).retain(|known| known.bytes.start < position);
     }
 
-    /// The bytes between known damage in which `offset` lies.
+    /// Returns the undamaged byte range that contains `offset`.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] if it lies in the damage.
+    /// [`StorageError::Corrupt`] if `offset` is in a damaged range.
     pub(super) fn intact_around(&self, offset: i64) -> Result<Range<u64>, StorageError> {
         let mut start = 0;
         for damage in lock(&self.damage).iter() {

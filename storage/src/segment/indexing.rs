@@ -1,4 +1,4 @@
-//! The indexes of a segment: taken from disk, built again in their place or beside it, and written.
+//! Loading, rebuilding and writing a segment's indexes.
 
 use std::sync::atomic::Ordering;
 
@@ -10,8 +10,8 @@ use crate::index::{IndexFile, parse_offset_entry, parse_time_entry};
 use crate::txn_index::TxnIndex;
 
 impl Segment {
-    /// Takes the indexes from disk; false when one is missing or damaged. A missing index of aborted transactions says, as
-    /// in Kafka, that there are none. The next segment, if there is one, begins at `next`.
+    /// Loads the indexes from disk. Returns false if one is missing or corrupt. As in Kafka, a missing transaction
+    /// index means that there are no aborted transactions. `next` is the next segment's base offset, if any.
     pub(crate) fn load_indexes(&self, disk: &dyn Disk, next: Option<i64>) -> Result<bool, StorageError> {
         let indexes = &mut *lock(&self.indexes);
         let offset = IndexFile::open(disk, indexes.offset.path().to_owned())?;
@@ -25,7 +25,7 @@ impl Segment {
         }
         if let Some(last) = time.last() {
             let (timestamp, relative) = parse_time_entry(last);
-            // Zeros are what a file has whose content was lost.
+            // A file whose contents were lost reads as zeros.
             if timestamp < 0 || i32::try_from(relative).is_err() || (time.len() > 1 && timestamp == 0) {
                 return Ok(false);
             }
@@ -48,7 +48,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Begins to build the indexes anew in their place: what stands there is compared with what comes.
+    /// Starts an in-place rebuild of the indexes, which compares existing entries with the new entries.
     pub(crate) fn begin_indexes_again(&self) {
         let indexes = &mut *lock(&self.indexes);
         indexes.offset.begin_again();
@@ -56,7 +56,7 @@ impl Segment {
         indexes.aborted.begin_again();
     }
 
-    /// Ends the index files where the indexes end.
+    /// Truncates stale entries from the index files after a rebuild.
     pub(crate) fn settle_indexes(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let indexes = &mut *lock(&self.indexes);
         indexes.offset.settle(disk)?;
@@ -78,7 +78,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Writes what the indexes have gathered; durable it is when the segment is sealed.
+    /// Writes the buffered index entries. They become durable when the segment is sealed.
     pub(crate) fn write_indexes(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let indexes = &mut *lock(&self.indexes);
         indexes.offset.write_pending(disk)?;
@@ -86,7 +86,7 @@ impl Segment {
         indexes.aborted.write(disk)
     }
 
-    /// Begins to build the indexes anew, beside those that are there.
+    /// Starts rebuilding the indexes in temporary files.
     pub(crate) fn begin_indexes_aside(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let indexes = &mut *lock(&self.indexes);
         indexes.offset.begin_aside(disk)?;
@@ -94,7 +94,7 @@ impl Segment {
         indexes.aborted.begin_aside(disk)
     }
 
-    /// Puts the new indexes, complete and durable, in the place of the old; the caller makes that change durable.
+    /// Fsyncs the rebuilt indexes and renames them into place. The caller must fsync the directory.
     pub(crate) fn move_indexes_in_place(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let indexes = &mut *lock(&self.indexes);
         self.push_time(indexes, disk);
@@ -104,8 +104,8 @@ impl Segment {
     }
 }
 
-/// Whether the last of `count` entries of an offset index can be right: it lies within the segment, and behind as many
-/// batches as there are entries before it.
+/// Whether the last of `count` offset index entries is plausible: its position is within the segment and leaves space
+/// for one batch per earlier entry.
 fn is_plausible((relative, position): (u32, u32), count: usize, size: u64) -> bool {
     let position = u64::from(position);
     let least = (count - 1) * protocol::records::HEADER_LEN;

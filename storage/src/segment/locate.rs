@@ -1,7 +1,7 @@
-//! Where the batches that a reader wants stand in a segment's file: for sending them on without looking at them.
+//! Finds the file range of the requested batches for a zero-copy send, without reading the records.
 //!
-//! The index says where to begin and how far to go at least; from there a few headers are read. Whatever is unusual is
-//! left to [`Segment::read`], which looks at every batch.
+//! The index gives a start position and a lower bound for the end, and a few batch headers are read from each. Unusual
+//! cases fall back to [`Segment::read`], which inspects every batch.
 
 use std::collections::VecDeque;
 use std::io;
@@ -18,25 +18,25 @@ use crate::files::read_exact;
 use crate::index::{OFFSET_ENTRY_BYTES, parse_offset_entry};
 use crate::sendable::Shown;
 
-/// Headers closer together than this are read at once.
+/// Headers within this distance are fetched with one read.
 const BLOCK_BYTES: usize = 1024;
-/// So many headers are looked at, at most: an index has an entry for every few kilobytes.
+/// The maximum number of headers to inspect. The index has an entry every few kilobytes, so few are needed.
 const HEADERS_MAX: usize = 256;
 
-/// So many readers at a time find where they left off without the index.
+/// The number of concurrent sequential readers that can resume without an index lookup.
 const ENDS_MAX: usize = 64;
 
-/// Where batches end, by the offset behind them: of the reads that were located last.
+/// The ends of recent reads, as next offset and file position.
 #[derive(Debug, Default)]
 pub(super) struct Ends(VecDeque<(i64, u64)>);
 
 impl Ends {
-    /// Forgets all: others may stand there soon.
+    /// Clears the entries, because truncation invalidates their positions.
     pub(super) fn clear(&mut self) {
         self.0.clear();
     }
 
-    /// Notes that the batch behind `position` is the first at or behind `offset`.
+    /// Records that the first batch at or after `offset` starts at `position`.
     fn note(&mut self, offset: i64, position: u64) {
         if self.of(offset) == Some(position) {
             return;
@@ -47,13 +47,13 @@ impl Ends {
         self.0.push_back((offset, position));
     }
 
-    /// Where the first batch at or behind `offset` begins, if a read ended there.
+    /// Returns the position of the first batch at or after `offset`, if a recent read ended there.
     fn of(&self, offset: i64) -> Option<u64> {
         self.0.iter().rev().find(|(end, _)| *end == offset).map(|(_, position)| *position)
     }
 }
 
-/// What the header of a batch says.
+/// A batch's position, size and offsets.
 struct Header {
     position: u64,
     size_bytes: u64,
@@ -62,25 +62,25 @@ struct Header {
 }
 
 impl Header {
-    /// Whether a reader who would begin with this batch gets nothing.
+    /// Whether a read that starts with this batch returns nothing because of its size limit.
     fn has_no_room(&self, wanted: ReadRange) -> bool {
         !wanted.at_least_one && self.size_bytes > wanted.max_bytes as u64
     }
 }
 
 impl Segment {
-    /// The file as it is shown to those who send parts of it; `None` when it cannot be sent.
+    /// Returns the file's mapping for zero-copy sends, or `None` if the file does not support them.
     pub(crate) fn shown(&self, disk: &dyn Disk) -> Result<Option<Arc<Shown>>, StorageError> {
         self.showing.get(self.size(), || self.file(disk))
     }
 
-    /// The same if it is shown already, and nobody is about to show it.
+    /// Like `shown`, but only if the mapping already exists and its lock is free.
     pub(crate) fn shown_already(&self) -> Option<Arc<Shown>> {
         self.showing.already(self.size())
     }
 
-    /// Where in the file the same whole batches stand that [`Segment::read`] finds, and the offset behind them; an empty
-    /// part when there is no room for the first. `None` when that takes a closer look.
+    /// Returns the file range of the batches that [`Segment::read`] would return, and the offset after them. The range
+    /// is empty if the first batch exceeds the size limit. Returns `None` if a full read is needed.
     pub(crate) fn locate(
         &self,
         disk: &dyn Disk,
@@ -107,16 +107,15 @@ impl Segment {
         Ok(Some((first.position..end, next_offset)))
     }
 
-    /// The same for a reader that begins the segment or goes on where it left off, when the page cache has all that it may get:
-    /// that takes neither the disk nor a lock that somebody holds who waits for it. `None` when it would, and for what is
-    /// unusual.
+    /// A non-blocking `locate` for a reader that starts at the segment's beginning or continues a recent read. Returns
+    /// `None` if the data is not all in the page cache, a lock is contended, or the case is unusual.
     pub(crate) fn locate_at_hand(&self, shown: &Shown, wanted: ReadRange) -> Option<(Range<u64>, i64)> {
         let start = match wanted.offset - self.base_offset {
             0 => 0,
             _ => self.ends.try_lock().ok()?.of(wanted.offset)?,
         };
         let limit = start.saturating_add(wanted.max_bytes as u64).min(self.size());
-        // The header of the batch behind them says that it is too much.
+        // Include the next batch's header, which is read to find that the batch does not fit.
         let end = limit.saturating_add(BLOCK_BYTES as u64).min(self.size());
         if !shown.is_resident(&(usize::try_from(start).ok()?..usize::try_from(end).ok()?)) {
             return None;
@@ -139,7 +138,7 @@ impl Segment {
         Some((start..end, next_offset))
     }
 
-    /// The batch that holds `offset`, or the first behind it.
+    /// Returns the header of the batch that contains `offset`, or of the first batch after it.
     fn first_wanted(
         &self,
         disk: &dyn Disk,
@@ -164,8 +163,8 @@ impl Segment {
         Ok(None)
     }
 
-    /// The end of the last batch from `first` on that ends within a position and begins below an offset, and the offset behind it.
-    /// The index has `entry` for a batch that is not far before.
+    /// Starting at `first`, finds the last batch that ends within position `limit` and starts below offset `below`.
+    /// Returns its end position and next offset. `entry` is an index entry shortly before that batch.
     fn end_wanted(
         &self,
         headers: &mut Headers<'_>,
@@ -188,7 +187,8 @@ impl Segment {
         headers.walk((end, next_offset), limit, below)
     }
 
-    /// Whether the batch of an entry begins at or before a position and ends below an offset.
+    /// Returns a predicate for index entries whose batch starts at or before position `limit` and ends below offset
+    /// `below`.
     fn is_before(&self, limit: u64, below: i64) -> impl Fn(&[u8; OFFSET_ENTRY_BYTES]) -> bool {
         let below = below.saturating_sub(self.base_offset);
         move |entry| {
@@ -198,17 +198,17 @@ impl Segment {
     }
 }
 
-/// Fills a buffer from a position of the file on.
+/// Fills a buffer from a file position.
 type Read<'a> = &'a dyn Fn(&mut [u8], u64) -> io::Result<()>;
 
-/// Reads headers, those that are close together at once.
+/// Reads batch headers, fetching nearby headers with one read.
 struct Headers<'a> {
     read: Read<'a>,
     path: &'a Path,
     /// Published bytes of the file.
     size: u64,
     left: usize,
-    /// Of the batch that was looked at last: those beside it are rarely much smaller.
+    /// The size of the last inspected batch. Neighboring batches are rarely much smaller.
     last_bytes: u64,
     block: [u8; BLOCK_BYTES],
     block_at: Range<u64>,
@@ -219,8 +219,8 @@ impl<'a> Headers<'a> {
         Headers { read, path, size, left: HEADERS_MAX, last_bytes: 0, block: [0; BLOCK_BYTES], block_at: 0..0 }
     }
 
-    /// From the end of a batch, and the offset behind it, over those that follow within `limit` and below an offset. `None`
-    /// when no whole batch stands there, or too many do.
+    /// Advances an end position and next offset over the batches that end within position `limit` and start below
+    /// offset `below`. Returns `None` on an invalid batch or after too many headers.
     fn walk(
         &mut self,
         (mut end, mut next_offset): (u64, i64),
@@ -238,7 +238,8 @@ impl<'a> Headers<'a> {
         Ok(Some((end, next_offset)))
     }
 
-    /// The header of the batch that begins at `position`; `None` when no whole batch does, or too many were looked at.
+    /// Returns the header of the batch at `position`, or `None` if no whole batch starts there or the header budget is
+    /// exhausted.
     fn at(&mut self, position: u64) -> Result<Option<Header>, StorageError> {
         let end = position.saturating_add(HEADER_LEN as u64);
         if end > self.size || self.left == 0 {

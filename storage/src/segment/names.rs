@@ -1,4 +1,4 @@
-//! The names of a segment's files: what it is called, aside, in its place, and on its way out.
+//! Naming, renaming and removal of a segment's files.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -10,16 +10,16 @@ use crate::StorageError;
 use crate::disk::Disk;
 use crate::files::remove_if_there;
 
-/// Suffix of files on their way out.
+/// The suffix of files that are pending deletion.
 pub(crate) const DELETED_SUFFIX: &str = ".deleted";
 
-/// Twenty digits, so that names sort as numbers do.
+/// Pads the offset to 20 digits, so that names sort numerically.
 pub(crate) fn file_name(base_offset: i64, suffix: &str) -> String {
     format!("{base_offset:020}{suffix}")
 }
 
 impl Segment {
-    /// Holds all files open for as long as somebody reads: others are about to take their names.
+    /// Keeps all files open for the remaining readers, because other files are about to take their names.
     pub(crate) fn pin(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         self.pinned.store(true, Ordering::Release);
         self.keep_open(disk)?;
@@ -29,7 +29,7 @@ impl Segment {
         indexes.aborted.pin(disk)
     }
 
-    /// The names stay its own after all.
+    /// Reverts `pin` after an aborted replacement.
     pub(crate) fn unpin(&self) {
         self.pinned.store(false, Ordering::Release);
         self.close();
@@ -39,7 +39,7 @@ impl Segment {
         indexes.aborted.unpin();
     }
 
-    /// Replaces what the names of the indexes end in after `.index`.
+    /// Replaces the temporary suffix of the index files with `suffix`.
     pub(crate) fn rename_indexes(&mut self, disk: &dyn Disk, suffix: &str) -> Result<(), StorageError> {
         let indexes = &mut *lock(&self.indexes);
         let renamed = |path: &Path| with_suffix(&path.with_extension(""), suffix);
@@ -49,7 +49,7 @@ impl Segment {
         indexes.aborted.rename(disk, to)
     }
 
-    /// Replaces what the name of the data ends in after `.log`.
+    /// Replaces the data file's suffix after `.log` with `suffix`.
     pub(crate) fn rename_data(&mut self, disk: &dyn Disk, suffix: &str) -> Result<(), StorageError> {
         let to = with_suffix(&self.path.with_extension(""), suffix);
         disk.rename(&self.path, &to).map_err(StorageError::io("rename", &self.path))?;
@@ -66,15 +66,15 @@ impl Segment {
         indexes.aborted.discard(disk)
     }
 
-    /// The same when something has failed already, which is what must be told.
+    /// Like `discard`, but only logs a failure, so that the caller can return its original error.
     pub(crate) fn discard_after_failure(&self, disk: &dyn Disk) {
         if let Err(error) = self.discard(disk) {
             warn!(%error, "failed to delete a partially rewritten segment; it will be removed at the next start");
         }
     }
 
-    /// Renames the files so that a restart does not see them. The data goes last: data without indexes is a segment
-    /// still, indexes without data are rubbish.
+    /// Renames the files to `.deleted`, so that recovery does not load them. The data file goes last: it is a valid
+    /// segment without its indexes, but indexes are useless without data.
     pub(crate) fn put_aside(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         self.close();
         self.showing.end();
@@ -89,7 +89,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Removes what was put aside.
+    /// Removes the files that `put_aside` renamed.
     pub(crate) fn remove(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         for renamed in self.files_aside() {
             remove_if_there(disk, &renamed).map_err(StorageError::io("remove", &renamed))?;
@@ -97,7 +97,7 @@ impl Segment {
         Ok(())
     }
 
-    /// What the files are called that were put aside. Those that never were are among them.
+    /// Returns the file names after `put_aside`, including those of indexes that never existed.
     pub(crate) fn files_aside(&self) -> [PathBuf; 4] {
         self.files().map(|path| with_suffix(&path, DELETED_SUFFIX))
     }
@@ -107,7 +107,7 @@ impl Segment {
         [offset, time, aborted, self.path.clone()]
     }
 
-    /// Where the indexes are, or will be.
+    /// Returns the index paths. The files may not exist yet.
     pub(super) fn index_files(&self) -> [PathBuf; 3] {
         ["index", "timeindex", "txnindex"].map(|suffix| self.path.with_extension(suffix))
     }

@@ -1,4 +1,4 @@
-//! Reading from a segment: the batches that a reader wants, found by the index and then by walking.
+//! Reads batches from a segment, using an index lookup followed by a scan.
 
 use std::ops::Range;
 use std::sync::atomic::Ordering;
@@ -12,12 +12,13 @@ use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
 use crate::window::WindowBudget;
 
-/// Behind an index entry the wanted batch may be this far, beyond the index interval.
+/// Extra bytes to read after an index entry, because the requested batch may start some way after it.
 const LOOK_AHEAD_BYTES: u64 = 64 * 1024;
 
 impl Segment {
-    /// Whole batches from the one that holds `offset`, below `upper_bound`; at most `max_bytes`, but at least one if
-    /// `at_least_one`. They end before known damage and before a batch whose CRC is wrong.
+    /// Reads whole batches below `upper_bound`, starting with the batch that contains `offset`. Returns at most
+    /// `max_bytes`, except that `at_least_one` always allows the first batch. Stops before known damage or a CRC
+    /// mismatch.
     pub(crate) fn read(
         &self,
         disk: &dyn Disk,
@@ -31,7 +32,7 @@ impl Segment {
         let position = indexed.unwrap_or(intact.start);
         let (position, bytes) = match self.read_from(&*file, budget, intact.clone(), position, wanted) {
             Err(StorageError::Corrupt { reason, .. }) if position > intact.start => {
-                // An index is only a short cut: if it leads astray, the batches themselves show the way.
+                // The index is only an optimization. If it is wrong, scan the batches instead.
                 if !self.astray.swap(true, Ordering::AcqRel) {
                     warn!(
                         segment = %self.path.display(), position, reason,
@@ -51,7 +52,7 @@ impl Segment {
         Ok(bytes.slice(..valid_bytes))
     }
 
-    /// Walks `intact` from `position` on. Returns the wanted batches and where they start.
+    /// Scans `intact` from `position` on. Returns the position of the requested batches and their bytes.
     fn read_from(
         &self,
         file: &dyn DiskFile,
@@ -102,11 +103,11 @@ impl Segment {
     }
 }
 
-/// Whether a batch stands at the start of `window` from which `offset` is ahead.
+/// Whether `window` starts with a batch whose base offset is at most `offset`.
 fn begins_before(window: &[u8], offset: i64) -> bool {
     match batches(window).next() {
         Some(Ok(batch)) => batch.base_offset() <= offset,
-        // Larger than the window: its base offset is there all the same.
+        // The batch is larger than the window, but its base offset is still readable.
         Some(Err(BatchError::Truncated { .. })) => {
             window.first_chunk().is_some_and(|base| i64::from_be_bytes(*base) <= offset)
         }
@@ -114,7 +115,7 @@ fn begins_before(window: &[u8], offset: i64) -> bool {
     }
 }
 
-/// What a reader wants of a segment.
+/// The parameters of a read.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReadRange {
     pub(crate) offset: i64,
@@ -125,11 +126,11 @@ pub(crate) struct ReadRange {
 
 enum Selected {
     Range(std::ops::Range<usize>),
-    /// The wanted batch is behind the window, of which this much was passed over.
+    /// The requested batch is beyond the window. `skipped` bytes of earlier batches were passed.
     Beyond {
         skipped: usize,
     },
-    /// The first wanted batch is larger than the window.
+    /// The first requested batch is larger than the window.
     Cut {
         skipped: usize,
         needed: usize,

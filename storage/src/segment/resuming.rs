@@ -1,4 +1,4 @@
-//! Where recovery may begin in a segment, and beginning there.
+//! Creates a segment's restart points, and restores a segment from one.
 
 use std::sync::atomic::Ordering;
 
@@ -11,8 +11,8 @@ use crate::scan::scan;
 use crate::txn_index::TxnIndex;
 
 impl Segment {
-    /// Where recovery may begin once everything up to here is flushed; `offset` is the log's end, and this its active
-    /// segment. Nothing without a batch.
+    /// Returns a restart point for the active segment's current state, where `offset` is the log end offset. It is
+    /// valid once all data so far is flushed. Returns `None` if there is no known last batch.
     pub(crate) fn mark(&self, offset: i64) -> Option<RestartPoint> {
         let last_position = self.last_position.load(Ordering::Acquire);
         if self.size() == 0 || last_position == NO_BATCH {
@@ -33,7 +33,7 @@ impl Segment {
         })
     }
 
-    /// Takes the state of a restart point; false when the files do not agree with it, and nothing is taken then.
+    /// Restores the state of a restart point. Returns false, and changes nothing, if the files do not match it.
     pub(crate) fn resume(&self, disk: &dyn Disk, point: &RestartPoint, length: u64) -> Result<bool, StorageError> {
         if point.last_position >= point.position || point.position > length {
             return Ok(false);

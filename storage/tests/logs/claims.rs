@@ -1,4 +1,4 @@
-//! A batch is what its records say: what its header claims of them is put right, or the batch refused.
+//! A batch header that misdescribes its records is corrected, or the batch is rejected.
 
 use crate::rig::{RigDisk, append, config, open_one, read_all, tempdir};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -13,7 +13,7 @@ fn log_with(config: LogConfig, test: impl FnOnce(&PartitionLog)) {
     test(&log);
 }
 
-/// Appends what must not be let in; the log stays as it was.
+/// Asserts that appending the batch fails and leaves the log unchanged.
 fn refuse(log: &PartitionLog, batch: Bytes) -> AppendError {
     let before = (log.log_end_offset(), log.size_bytes());
     let refused = append(log, batch).unwrap_err();
@@ -21,7 +21,7 @@ fn refuse(log: &PartitionLog, batch: Bytes) -> AppendError {
     refused
 }
 
-/// A record of 64 bytes at most, with any offset and time, relative to those of its batch.
+/// Encodes a record of at most 64 bytes with arbitrary offset and timestamp deltas.
 fn record(offset_delta: i8, timestamp_delta: i8, value: &[u8]) -> Vec<u8> {
     let number = |number: i8| (number << 1 ^ number >> 7) as u8;
     let mut record = vec![0, 0, number(timestamp_delta), number(offset_delta), number(-1), number(value.len() as i8)];
@@ -31,7 +31,7 @@ fn record(offset_delta: i8, timestamp_delta: i8, value: &[u8]) -> Vec<u8> {
     record
 }
 
-/// A batch whose header says `count` records from 500 ms on, with whatever body.
+/// Builds a batch whose header declares `count` records and a base timestamp of 500 ms, with an arbitrary body.
 fn batch(codec: Codec, count: i32, body: &[u8]) -> Bytes {
     let mut bytes = BytesMut::zeroed(8);
     bytes.put_i32((HEADER_LEN - 12 + body.len()) as i32);
@@ -85,7 +85,7 @@ fn a_wrong_largest_timestamp_is_put_right() {
                 let stored = Batch::parse(&bytes).unwrap();
                 assert!(stored.is_crc_valid());
                 assert_eq!((stored.max_timestamp(), stored.timestamp_type()), (501, TimestampType::CreateTime));
-                // The records went to disk as they came.
+                // The records are stored unchanged.
                 assert_eq!(stored.body(), Batch::parse(&packed(codec, 3, &three())).unwrap().body());
                 assert_eq!(log.offset_for_timestamp(501).unwrap(), Some((1, 501)), "{codec:?} {claimed}");
                 assert_eq!(log.offset_of_max_timestamp().unwrap(), Some((1, 501)));
@@ -145,7 +145,7 @@ fn a_header_that_counts_wrong_or_bytes_that_are_no_records_are_refused() {
             invalid(packed(codec, 1, &[]));
             invalid(packed(codec, 3, &[all.clone(), vec![0]]));
             invalid(packed(codec, 3, &[all[..all.len() - 1].to_vec()]));
-            // A length that is not that of the record.
+            // The record's length field is wrong.
             for length in [0, 1, 10, 14, 16, 0x7e] {
                 let mut lying = all.clone();
                 lying[8] = length;
@@ -171,7 +171,7 @@ fn each_record_is_judged_by_its_own_time() {
     let limited = LogConfig { timestamp_before_max_ms: Some(520), timestamp_after_max_ms: Some(0), ..config() };
     for codec in Codec::ALL {
         log_with(limited.clone(), |log| {
-            // The clock stands at 1,000, and the first record at 500.
+            // The current time is 1,000, and the first record's timestamp is 500.
             let records = [record(0, 0, b"a"), record(1, -21, b"b"), record(2, -20, b"c"), record(3, -22, b"d")];
             let AppendError::InvalidTimestamp { records, .. } = refuse(log, packed(codec, 4, &records)) else {
                 panic!("{codec:?}")
@@ -200,7 +200,7 @@ fn a_batch_may_not_grow_beyond_the_largest_message() {
 
 #[test]
 fn more_than_anybody_unpacks_is_refused() {
-    // One record with a value of 200 MiB, in frames of one.
+    // One record with a 200 MiB value, compressed in frames of 1 MiB.
     const VALUE_MIB: i64 = 200;
     let value_bytes = VALUE_MIB << 20;
     let front = [&[0, 0, 0, 1], &varint(value_bytes)[..]].concat();
@@ -227,7 +227,7 @@ fn varint(value: i64) -> Vec<u8> {
     bytes
 }
 
-/// Streams in forms that some consumers cannot read are stored in the one that all read.
+/// Compressed streams that some consumers cannot read are rewritten in the universally supported form.
 #[test]
 fn rarer_forms_of_streams_are_written_anew() {
     let [a, b, c] = [record(0, 0, b"a"), record(1, 0, b"b"), record(2, 0, b"c")];
@@ -242,10 +242,10 @@ fn rarer_forms_of_streams_are_written_anew() {
             forms.push((codec, [pack(b""), pack(&all)].concat()));
         }
     }
-    // Java takes these for the end.
+    // The Java client treats trailing bytes as the end of the stream.
     forms.push((Codec::Gzip, [&compress(Codec::Gzip, None, &all)[..], b"left over"].concat()));
     forms.push((Codec::Lz4, [&compress(Codec::Lz4, None, &all)[..], b"left over"].concat()));
-    // Blocks that may refer to one another, which Java does not read.
+    // Linked blocks, which the Java client cannot read.
     let mut linked = compress(Codec::Lz4, None, &all);
     assert_eq!(linked[4..7], [0x60, 0x40, 0x82]);
     linked[4..7].copy_from_slice(&[0x40, 0x40, 0xc0]);

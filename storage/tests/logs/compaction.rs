@@ -1,6 +1,7 @@
-//! Compaction against a model: the last record of each key stays, nothing moves, and a crash costs nothing.
+//! Model-based compaction tests: the latest record of each key survives, offsets do not change, and a crash loses
+//! nothing.
 //!
-//! A failure names its seed; `OTTLA_SEED=<seed>` runs that one alone, and `OTTLA_SEEDS=<count>` more of them.
+//! A failure prints its seed. `OTTLA_SEED=<seed>` runs only that seed, and `OTTLA_SEEDS=<count>` runs more seeds.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -144,7 +145,7 @@ impl Run {
         let done = log.compact(self.now_ms, self.map_bytes, &NoLimit).unwrap();
         if let Some(done) = done {
             assert!(done.end_offset > before && done.end_offset == log.cleaned_offset());
-            // What a batch notes of its tombstones may take a little room.
+            // Setting a delete horizon can make a batch slightly larger.
             assert!(done.after_bytes <= done.before_bytes / 10 * 11 + 200);
             self.model.may_compact(done.end_offset, self.now_ms, RETENTION_MS);
             self.model.end = done.end_offset;
@@ -158,7 +159,7 @@ impl Run {
         }
     }
 
-    /// For a while records may come without keys.
+    /// Toggles compaction, so that some records have no key.
     fn toggle(&mut self) {
         self.config.compact = !self.config.compact;
         self.log().set_config(self.config.clone());
@@ -178,10 +179,10 @@ impl Run {
         self.reopen();
     }
 
-    /// Indexes and snapshots are lost with the process, and everything must be in the batches.
+    /// Simulates a crash that also loses indexes and snapshots, so that recovery must use the batches.
     fn crash(&mut self) {
         let (dir, log) = self.open.take().unwrap();
-        // What starts were asked for is only remembered once it was written down.
+        // A DeleteRecords start offset survives only once it is checkpointed.
         dir.checkpoint(std::iter::once(&log)).unwrap();
         drop((dir, log));
         if self.path.path().join("orders-0").exists() {
@@ -303,7 +304,7 @@ fn what_was_compacted_is_remembered_and_forgotten_with_the_topic() {
     put(&log, "a", Some("1"), 0);
     assert_eq!(fs::read_to_string(&file).unwrap(), "0\n0\n");
 
-    // A log that ends before what was compacted is another one.
+    // A cleaner offset beyond the log end belongs to a different log.
     log.close().unwrap();
     drop((dir, log));
     fs::write(&file, "0\n1\norders 0 700\n").unwrap();
@@ -358,7 +359,7 @@ fn of_two_failures_the_first_is_told() {
         other => panic!("{other:?}"),
     }
     model.check(&log, false);
-    // What could not be removed is in nobody's way.
+    // Files that could not be removed do not block the next pass.
     disk.heal();
     assert!(log.compact(0, MAP_BYTES, &NoLimit).unwrap().is_some());
 }
@@ -400,11 +401,11 @@ fn the_power_may_fail_at_every_operation() {
     });
 }
 
-/// Whether both passes came to their end before the power failed.
+/// Returns whether both passes finished before the power failed.
 fn crash(seed: u64, operations: u64) -> bool {
     let (disk, mut rng, mut model) = (SimDisk::default(), Rng::with_seed(seed), Model::default());
     let (dir, log) = open_power(&disk).unwrap();
-    // Of few keys hardly anything stays, of many enough that segments grow together.
+    // With few keys almost nothing survives. With many, enough survives that segments are merged.
     let keys = [6, 40][(seed % 2) as usize];
     let mut done = true;
     for (pass, now_ms) in [1_000, 6_000].into_iter().enumerate() {
@@ -413,7 +414,7 @@ fn crash(seed: u64, operations: u64) -> bool {
         dir.checkpoint(std::iter::once(&log)).unwrap();
         model.may_compact(i64::MAX, now_ms, RETENTION_MS);
         if pass == 1 || operations.is_multiple_of(2) {
-            // Every other life the first pass is the one that fails.
+            // In every other run, the first pass fails.
             disk.fail_after(operations / 2);
         }
         done = log.compact(now_ms, MAP_BYTES, &NoLimit).is_ok();
@@ -481,7 +482,7 @@ fn readers_go_on_while_segments_are_replaced() {
     });
 }
 
-/// No segment reaches into the next.
+/// Asserts that no segment overlaps the next.
 fn check_files(disk: &SimDisk) {
     let dir = Path::new("/data/orders-0");
     let mut end = 0;

@@ -1,4 +1,5 @@
-//! One thread appends while others read, flush and delete: readers see whole batches in order, or that they are gone.
+//! One thread appends while others read, flush and delete. Readers must see whole batches in order, or an out-of-range
+//! error.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Barrier};
@@ -11,7 +12,7 @@ use storage::{LogConfig, LogDir, PartitionLog, ReadError, SharedLimits};
 
 const BATCHES: usize = 4_000;
 
-/// Reads at random places; answers how many batches it saw.
+/// Reads at random offsets and returns the number of batches seen.
 fn read_until(log: &PartitionLog, seed: u64, done: &AtomicBool) -> usize {
     let mut rng = Rng::with_seed(seed);
     let mut seen = 0;
@@ -99,7 +100,7 @@ fn a_batch_that_comes_twice_at_once_is_written_once() {
     assert_eq!(log.log_end_offset(), 500);
 }
 
-/// Ends the other threads even when the writer fails, so that the test ends too.
+/// Stops the other threads even if the writer panics, so that the test terminates.
 struct Stop<'a>(&'a AtomicBool);
 
 impl Drop for Stop<'_> {

@@ -1,4 +1,4 @@
-//! A disk that fails: what was written stays readable, what was not is never shown, and nobody panics.
+//! Disk failures: written data stays readable, failed writes are never served, and nothing panics.
 
 use std::io::ErrorKind;
 
@@ -29,7 +29,7 @@ fn once(operation: Operation, suffix: &'static str, error: ErrorKind) -> Fault {
     Fault { operation, suffix, after: 0, times: 1, error }
 }
 
-/// The records' values that a log has, by reading all of it.
+/// Reads the values of all records in a log.
 fn values(log: &PartitionLog) -> Vec<Vec<u8>> {
     let bytes = read_all(log, log.log_start_offset());
     let mut values = Vec::new();
@@ -41,8 +41,8 @@ fn values(log: &PartitionLog) -> Vec<Vec<u8>> {
     values
 }
 
-/// Appends until the disk is whole again and a little longer, deletes a few records, flushes and reopens: whatever the
-/// disk did, the log has what was acknowledged, each record once, in order.
+/// Appends through the fault and a little beyond, deletes a few records, flushes and reopens. The log must contain
+/// each acknowledged record exactly once, in order.
 fn live_through(fault: Fault) -> u64 {
     let (disk, path) = (RigDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), small_segments());
@@ -64,7 +64,7 @@ fn live_through(fault: Fault) -> u64 {
     assert!(flushed.is_err() || flushed.unwrap() == log.log_end_offset());
     let failures = disk.failures();
     disk.heal();
-    // Refusing has a cause, and a failure that nobody heard of did no harm.
+    // Every rejected append must have a cause, and unreported failures must be harmless.
     assert!(refused == 0 || failures > 0, "{fault:?}");
     assert!(values(&log) == acknowledged, "{fault:?}");
     drop((dir, log));
@@ -101,7 +101,7 @@ fn a_failed_fsync_stops_the_log() {
     assert!(matches!(log.flush(), Err(StorageError::Io { operation: "flush", .. })));
     disk.heal();
 
-    // The kernel would report success now, and have dropped the bytes.
+    // The kernel would report success now, although it has dropped the bytes.
     assert!(matches!(log.flush(), Err(StorageError::Offline { .. })));
     assert!(matches!(append(&log, plain(1, 0, b"x")), Err(AppendError::Storage(StorageError::Offline { .. }))));
     assert!(matches!(log.apply_retention(0), Err(StorageError::Offline { .. })));
@@ -126,7 +126,8 @@ fn an_fsync_that_fails_while_a_segment_is_closed_stops_it_too() {
     assert_eq!((log.log_end_offset(), log.flushed_offset()), (1, 0));
 }
 
-/// Of a file or a directory, in a flush, a roll, a checkpoint or the first append of a log: there is one disk below.
+/// Applies to files and directories, in a flush, a roll, a checkpoint or a log's first append, because all share one
+/// disk.
 #[test]
 fn the_first_failed_fsync_is_the_directorys_last() {
     for (operation, suffix) in [
@@ -172,7 +173,7 @@ fn the_first_failed_fsync_is_the_directorys_last() {
     }
 }
 
-/// Nothing was flushed and nothing was lost.
+/// No fsync was attempted, so no data was lost.
 #[test]
 fn a_directory_that_cannot_be_opened_to_be_flushed_stops_nothing() {
     let (disk, path) = (RigDisk::default(), tempdir());
@@ -189,7 +190,7 @@ fn a_directory_that_cannot_be_opened_to_be_flushed_stops_nothing() {
     assert_eq!(log.flush().unwrap(), 2);
 }
 
-/// Whoever made the directories above ours may have been killed before their names were durable.
+/// The process that created the parent directories may have been killed before it fsynced them.
 #[test]
 fn a_failure_above_a_directory_is_told_and_a_closed_door_is_not() {
     let (disk, path) = (RigDisk::default(), tempdir());
@@ -264,7 +265,7 @@ fn an_index_that_cannot_be_written_stops_nobody() {
     }
     assert!(disk.failures() > 0);
     assert_eq!(log.offset_for_timestamp(700).unwrap(), Some((700, 700)));
-    // Only a stop that counts on the index hears of it.
+    // Only a clean shutdown, which relies on the index, reports the failure.
     log.close().unwrap_err();
     disk.heal();
     drop((dir, log));

@@ -1,4 +1,4 @@
-//! What a compacted log must still have, and what it must not have any more.
+//! A model of the records that a compacted log must keep and must drop.
 
 #![allow(dead_code, reason = "each test file is a crate of its own and uses a part")]
 
@@ -9,7 +9,7 @@ use fastrand::Rng;
 use protocol::records::{BatchBuilder, Codec, batches};
 use storage::{AppendOrigin, Pace, PartitionLog};
 
-/// Compaction as fast as it goes.
+/// Unthrottled compaction.
 pub(crate) struct NoLimit;
 
 impl Pace for NoLimit {
@@ -31,15 +31,15 @@ pub(crate) struct Written {
     pub(crate) epoch: i32,
 }
 
-/// Everything that was ever appended, by offset, and what compaction may have done.
+/// Every appended record by offset, and the changes that compaction may have made.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Model {
     pub(crate) written: BTreeMap<i64, Written>,
-    /// For each tombstone when a pass that may have marked it came first.
+    /// For each tombstone, the time of the first pass that may have set its delete horizon.
     met_ms: BTreeMap<i64, i64>,
     /// Tombstones that may be gone.
     may_go: BTreeMap<i64, bool>,
-    /// Everything below was compacted.
+    /// All offsets below this one were compacted.
     pub(crate) end: i64,
 }
 
@@ -75,7 +75,7 @@ impl Model {
         assert_eq!((appended.base_offset, appended.last_offset, appended.duplicate), (base, base + count - 1, false));
     }
 
-    /// A pass begins that may reach up to `end`.
+    /// Records the start of a pass that may reach up to `end`.
     pub(crate) fn may_compact(&mut self, end: i64, now_ms: i64, retention_ms: i64) {
         for (offset, record) in &self.written {
             if record.value.is_none() && *offset < end {
@@ -96,8 +96,8 @@ impl Model {
         self.may_go.split_off(&end);
     }
 
-    /// Compares the log with what must be in it. `is_exact` when every pass so far has ended well: then nothing that
-    /// must go may be left either.
+    /// Compares the log with the model. Set `is_exact` if every pass so far succeeded; superseded records must then be
+    /// gone too.
     pub(crate) fn check(&self, log: &PartitionLog, is_exact: bool) -> BTreeMap<i64, Written> {
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         assert_eq!(
@@ -177,7 +177,7 @@ pub(crate) fn read(log: &PartitionLog) -> BTreeMap<i64, Written> {
     found
 }
 
-/// All batches from the log's start on, a read at a time; whatever was compacted at the end is passed over.
+/// Returns all batches from the log start offset on, in read-sized chunks. Skips a compaction gap at the end.
 pub(crate) fn chunks(log: &PartitionLog) -> Vec<Bytes> {
     let (mut offset, mut all) = (log.log_start_offset(), Vec::new());
     while offset < log.log_end_offset() {
