@@ -1,6 +1,6 @@
-//! What a request costs the allocator, in steady state, and what a connection holds that is idle: a broker in this process,
-//! and clients that hold nothing while they measure. Every allocation of the process counts, so what runs in the background
-//! can only add.
+//! Measures steady-state allocations per request and memory per idle connection. The broker runs in this process and
+//! the clients do not allocate while measuring. Every allocation in the process is counted, so background work can
+//! only inflate the result.
 
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 
@@ -26,21 +26,22 @@ use security::{Authority, ClientTls, TlsSettings};
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConnection, StreamOwned};
 
-/// Heap allocations that one request may cost.
+/// Maximum heap allocations per request.
 const ALLOCATIONS_MAX: f64 = 8.0;
-/// What grows by doubling, and what the flusher and the network's cuts do meanwhile, add to a number.
+/// Tolerance for buffer doubling, the flusher and fragmented network reads.
 const NOISE: f64 = 0.5;
-/// A frame that does not fit a thread's block may come in pieces, and each is waited for: more of them on a busy machine.
+/// Tolerance for frames larger than a thread's read block. They may arrive in several pieces, more on a busy machine,
+/// and each needs a wait.
 const CUTS: f64 = 1.5;
-/// How far the numbers of a batch with one record and of one with 1,000 may differ. What is allocated for each record
-/// would make it 999 at least.
+/// The allowed difference between a batch of one record and a batch of 1,000. A per-record allocation would make it at
+/// least 999.
 const SAME: f64 = 2.0;
 const WARM_UP: usize = 100;
 const REQUESTS: usize = 500;
 const ROUNDS: usize = 3;
-/// Records of a batch, and bytes of each: the last two are as many bytes on the wire.
+/// Record count and value size of each batch. The last two have the same size on the wire.
 const BATCHES: [(usize, usize); 3] = [(1, 20), (1, 28_000), (1_000, 20)];
-/// What a client may hold that is connected by TLS and says nothing, bytes.
+/// Maximum broker memory per idle TLS connection.
 const IDLE_TLS_MAX_BYTES: i64 = 40_000;
 const IDLE_CONNECTIONS: i64 = 100;
 const TOPIC: &str = "measured";
@@ -48,10 +49,10 @@ const CREATE_TOPICS_VERSION: i16 = 7;
 
 #[global_allocator]
 static ALLOCATOR: Counting = Counting(AtomicU64::new(0));
-/// Bytes that are allocated now.
+/// Bytes currently allocated.
 static HELD: AtomicI64 = AtomicI64::new(0);
 
-/// The system's allocator, with a count of what was asked of it. A buffer that grows asks again.
+/// Wraps the system allocator and counts allocations, including reallocations.
 struct Counting(AtomicU64);
 
 fn hold(bytes: usize) {
@@ -62,7 +63,7 @@ fn let_go(bytes: usize) {
     HELD.fetch_sub(bytes as i64, Ordering::Relaxed);
 }
 
-// Every call goes to the system's allocator as it came.
+// Every call is forwarded unchanged to the system allocator.
 #[allow(unsafe_code)]
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
@@ -90,7 +91,7 @@ unsafe impl GlobalAlloc for Counting {
     }
 }
 
-/// One test, so that nothing else in the process allocates beside it.
+/// A single test, so that no other test allocates concurrently.
 #[test]
 fn a_request_costs_few_allocations_however_many_records_it_has() {
     let directory = tempfile::tempdir().unwrap();
@@ -136,7 +137,7 @@ fn a_request_costs_few_allocations_however_many_records_it_has() {
     assert!(over.is_empty(), "at most {ALLOCATIONS_MAX} each, however many records are in as many bytes:\n{over}");
 }
 
-/// Appends one batch, acks=1, as often as there are requests.
+/// Builds the produce requests of a measurement, each with one batch and acks=1.
 fn produce(version: i16, topic_id: Uuid, (records, value_bytes): (usize, usize)) -> Vec<Bytes> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as i64;
     let mut builder = BatchBuilder::new(0);
@@ -149,7 +150,7 @@ fn produce(version: i16, topic_id: Uuid, (records, value_bytes): (usize, usize))
     vec![encode(&request, version); WARM_UP + ROUNDS * REQUESTS]
 }
 
-/// Reads from `offset` on, at most `max_bytes`, in a session: the request of each of its epochs.
+/// Builds one fetch request from `offset` for each of the session's `epochs`.
 fn fetch(version: i16, topic_id: Uuid, session_id: i32, offset: i64, epochs: std::ops::Range<i32>) -> Vec<Bytes> {
     let one =
         |session_epoch| encode(&FetchRequest { session_id, session_epoch, ..fetch_request(topic_id, offset) }, version);
@@ -157,7 +158,7 @@ fn fetch(version: i16, topic_id: Uuid, session_id: i32, offset: i64, epochs: std
 }
 
 fn fetch_request(topic_id: Uuid, offset: i64) -> FetchRequest {
-    // Its answer fits the client's buffer.
+    // Small enough for the response to fit the client's buffer.
     let partition = FetchPartition { fetch_offset: offset, partition_max_bytes: 1 << 19, ..Default::default() };
     let topic = FetchTopic { topic: TOPIC.into(), topic_id, partitions: vec![partition] };
     FetchRequest { max_wait_ms: 500, min_bytes: 1, max_bytes: 50 << 20, topics: vec![topic], ..Default::default() }
@@ -167,7 +168,8 @@ fn encode<R: Request>(request: &R, version: i16) -> Bytes {
     encode_request(request, version, 7, Some("allocations")).concat().into()
 }
 
-/// What the broker holds for each client that asked once, by TLS. Of the clients only the sockets are left.
+/// Returns the broker's memory per idle TLS connection after one request. On the client side only the sockets are
+/// kept.
 fn held_by_idle_tls(address: SocketAddr, authority_pem: &str) -> i64 {
     let get = |key: &str| match key {
         "ssl.truststore.type" => Some("PEM".to_owned()),
@@ -188,7 +190,7 @@ fn held_by_idle_tls(address: SocketAddr, authority_pem: &str) -> i64 {
         stream.read_exact(&mut vec![0; u32::from_be_bytes(size) as usize]).unwrap();
         stream.sock
     };
-    // What the first ones make is there for all.
+    // The first connections create shared state, which must not be counted.
     let first: Vec<TcpStream> = (0..10).map(|_| connect()).collect();
     let mut sockets = Vec::with_capacity(IDLE_CONNECTIONS as usize);
     let before = HELD.load(Ordering::Relaxed);
@@ -211,7 +213,7 @@ impl Client {
         Client { stream, answer: vec![0; 1 << 20] }
     }
 
-    /// Sends one request and waits for its answer, of which it gives the number of bytes.
+    /// Sends one request and returns the size of its response in bytes.
     fn ask(&mut self, request: &[u8]) -> usize {
         self.stream.write_all(request).unwrap();
         let mut size = [0; 4];
@@ -241,7 +243,7 @@ impl Client {
         answer.topics[0].topic_id
     }
 
-    /// Allocations for each of the requests: of the least disturbed of a few rounds.
+    /// Returns the allocations per request in the least disturbed of several rounds.
     fn cost(&mut self, requests: &[Bytes]) -> f64 {
         let (warm_up, measured) = requests.split_at(WARM_UP);
         let size = self.ask(&warm_up[0]);
@@ -257,9 +259,9 @@ impl Client {
         counts.into_iter().fold(f64::INFINITY, f64::min)
     }
 
-    /// The same of fetches that find one batch at the end of the log.
+    /// Returns the allocations per fetch of one batch at the end of the log.
     fn fetch_cost(&mut self, version: i16, id: Uuid, batch: (usize, usize)) -> f64 {
-        // Memory keeps nothing of a log that nobody reads.
+        // Fetch first, because the tail cache skips logs that have no reader.
         self.ask(&encode(&FetchRequest { session_epoch: -1, ..fetch_request(id, 0) }, version));
         let size = self.ask(&produce(13, id, batch)[0]);
         let appended = self.read::<ProduceRequest>(size, 13);

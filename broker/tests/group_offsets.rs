@@ -1,9 +1,9 @@
-//! Committed offsets over power failures: the machine of `state::group` on a partition of `__consumer_offsets`, driven
-//! as the coordinator's shell drives it (append what was decided, answer when it is flushed, replay at a start), with
-//! compaction in between.
+//! Tests that committed offsets survive power failures. The `state::group` state machine runs on a
+//! `__consumer_offsets` partition, driven as the broker drives it (append the records, respond after the flush, replay
+//! at startup), with compaction in between.
 //!
-//! Each seed is one life of the partition with several failures. `OTTLA_SEED=<seed>` runs one alone, and
-//! `OTTLA_SEEDS=<count>` more of them.
+//! Each seed simulates one partition through several failures. `OTTLA_SEED=<seed>` runs a single seed and
+//! `OTTLA_SEEDS=<count>` runs more seeds.
 
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 
@@ -29,7 +29,7 @@ const GROUPS: u32 = 3;
 const PARTITIONS: i32 = 4;
 const CLEANER_MAP_BYTES: usize = 1 << 20;
 
-/// What all groups have committed, by group and partition.
+/// Committed offsets by group and partition.
 type Committed = BTreeMap<(String, i32), i64>;
 type Stopped = Box<dyn std::error::Error>;
 
@@ -50,14 +50,14 @@ struct Run {
     rng: Rng,
     disk: SimDisk,
     config: LogConfig,
-    /// What was committed after each batch since the last start; the first is what was found then.
+    /// The committed offsets after each batch since the last startup. The first entry is the recovered state.
     history: Vec<Committed>,
-    /// Of these the last that was flushed.
+    /// Index of the last flushed entry of `history`.
     flushed: usize,
     clock_ms: i64,
 }
 
-/// What is open in one life.
+/// The state that exists between a startup and the next failure.
 struct Open {
     dir: LogDir,
     log: PartitionLog,
@@ -72,7 +72,7 @@ impl Run {
             delete: false,
             segment_bytes: [600, 2_000][rng.usize(..2)],
             min_cleanable_dirty_ppm: 0,
-            // Tombstones go when compaction has met them twice.
+            // Tombstones are removed by the second compaction that sees them.
             delete_retention_ms: 1,
             timestamp_after_max_ms: None,
             ..LogConfig::default()
@@ -84,11 +84,11 @@ impl Run {
     fn go(mut self) -> u64 {
         for _ in 0..LIVES {
             self.disk.fail_after(self.rng.u64(..250));
-            // Whatever fails now fails for want of power.
+            // Any error here is caused by the simulated power failure.
             let _ = self.live();
             self.fail();
             while self.rng.u32(..4) == 0 {
-                // Again, while it recovers.
+                // Fail again during recovery.
                 self.disk.fail_after(self.rng.u64(..25));
                 let _ = self.open();
                 self.fail();
@@ -144,7 +144,7 @@ impl Run {
         Ok(())
     }
 
-    /// Commits, or the deletion of a group: decided, applied, appended as one batch.
+    /// Submits an offset commit or a group deletion and appends its records as one batch.
     fn submit(&mut self, open: &mut Open, now: Now) -> Result<(), Stopped> {
         let mut after = self.history.last().unwrap().clone();
         let group_id = format!("group-{}", self.rng.u32(..GROUPS));
@@ -163,14 +163,14 @@ impl Run {
             builder.append(now.wall_ms, Some(&key), value.as_deref(), &[]);
         }
         if !output.records.is_empty() {
-            // From here on it may be there.
+            // From here on the batch may survive a failure.
             self.history.push(after);
             open.log.append_as_leader(builder.build().freeze(), 0, AppendOrigin::Coordinator, now.wall_ms)?;
         }
         Ok(())
     }
 
-    /// Each group goes on in some partitions.
+    /// Advances the group's offsets in a random subset of partitions.
     fn commit(&mut self, group_id: String, after: &mut Committed) -> GroupRequest {
         let mut partitions = Vec::new();
         for partition_index in 0..PARTITIONS {
@@ -195,7 +195,7 @@ impl Run {
         })
     }
 
-    /// Starts after a failure and asks every group; what was lost is forgotten here too.
+    /// Restarts after a failure, fetches every group's offsets, and drops the lost commits from the model.
     fn inspect(&mut self) {
         let mut open = self.open().unwrap_or_else(|error| panic!("the log does not open: {error}"));
         let now = self.now();
@@ -225,7 +225,7 @@ impl Run {
     }
 }
 
-/// Gives the machine every record, as at a start.
+/// Replays every record into the state machine, as at startup.
 fn load(log: &PartitionLog, machine: &mut GroupCoordinator) {
     let mut offset = log.log_start_offset();
     while offset < log.log_end_offset() {
@@ -241,7 +241,7 @@ fn load(log: &PartitionLog, machine: &mut GroupCoordinator) {
             }
         }
         if offset == before {
-            // Whatever stood at the end was compacted away.
+            // The remaining records were compacted away.
             break;
         }
     }

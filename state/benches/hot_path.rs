@@ -1,4 +1,4 @@
-//! What each request pays for being allowed, where there are 10,000 access rules: `cargo bench -p state`.
+//! Benchmarks the per-request cost of authorization with 10,000 ACLs: `cargo bench -p state`.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -9,7 +9,7 @@ use state::acl::{EVERYBODY, Operation, PatternType, Permission, Resource, Resour
 use state::authorizer::Authorizer;
 use state::cluster::AclBinding;
 
-/// Each user may read ten topics, and write to those whose names begin with his.
+/// Each user may read ten topics and write to topics prefixed with the user's name.
 const USERS: usize = 910;
 const TOPICS_PER_USER: usize = 10;
 

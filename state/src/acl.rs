@@ -1,5 +1,4 @@
-//! The nouns of access control: kinds of resources, operations, patterns, permissions, each with Kafka's number for it
-//! (KIP-11, KIP-290).
+//! ACL resource types, operations, pattern types and permissions, with their Kafka protocol codes (KIP-11, KIP-290).
 
 use serde::{Deserialize, Serialize};
 
@@ -10,20 +9,20 @@ macro_rules! numbered {
         pub enum $name { $($(#[$variant_doc])* $variant,)* }
 
         impl $name {
-            /// Every one, numbers ascending.
+            /// All variants, by ascending code.
             pub const ALL: &[$name] = &[$($name::$variant,)*];
 
-            /// Kafka's number for it.
+            /// The Kafka protocol code.
             pub const fn id(self) -> i8 {
                 match self { $($name::$variant => $id,)* }
             }
 
-            /// As logs and tools write it.
+            /// The name used in logs and tools.
             pub const fn name(self) -> &'static str {
                 match self { $($name::$variant => $text,)* }
             }
 
-            /// The one with that number: none for what stands for several, and for what nobody knows.
+            /// Returns the variant with this code, or `None` for unknown codes and filter-only codes such as `ANY`.
             pub fn from_id(id: i8) -> Option<$name> {
                 $name::ALL.iter().copied().find(|known| known.id() == id)
             }
@@ -32,17 +31,17 @@ macro_rules! numbered {
 }
 
 numbered! {
-    /// What may be protected.
+    /// The type of a resource that ACLs protect.
     ResourceType {
-        /// A topic, by its name.
+        /// A topic, identified by name.
         Topic = 2, "Topic";
-        /// A group of consumers, by its id.
+        /// A consumer group, identified by group ID.
         Group = 3, "Group";
-        /// The cluster, which is always called [`CLUSTER_NAME`].
+        /// The cluster, always named [`CLUSTER_NAME`].
         Cluster = 4, "Cluster";
         /// A transactional id.
         TransactionalId = 5, "TransactionalId";
-        /// A delegation token, by its id.
+        /// A delegation token, identified by token ID.
         DelegationToken = 6, "DelegationToken";
         /// A user, written as a principal: `User:alice`.
         User = 7, "User";
@@ -50,82 +49,82 @@ numbered! {
 }
 
 numbered! {
-    /// How a rule's name fits that of a resource.
+    /// How an ACL's resource name is matched against a resource.
     PatternType {
-        /// It is the same, or the rule's is `*`.
+        /// The names are equal, or the ACL's name is `*`.
         Literal = 3, "LITERAL";
-        /// It begins with the rule's.
+        /// The resource name starts with the ACL's name.
         Prefixed = 4, "PREFIXED";
     }
 }
 
 numbered! {
-    /// What somebody wants to do. The number is also the bit in answers that say what a client may do (KIP-430).
+    /// An operation on a resource. Its code is also its bit position in authorized-operations fields (KIP-430).
     Operation {
-        /// All of those below.
+        /// Every operation.
         All = 2, "ALL";
-        /// Reads records, or takes part in a group.
+        /// Read records or join a group.
         Read = 3, "READ";
-        /// Writes records.
+        /// Produce records.
         Write = 4, "WRITE";
-        /// Makes a topic.
+        /// Create a topic.
         Create = 5, "CREATE";
-        /// Removes it, its records or its offsets.
+        /// Delete a resource, its records or its offsets.
         Delete = 6, "DELETE";
-        /// Changes what it is.
+        /// Modify a resource.
         Alter = 7, "ALTER";
-        /// Sees that it exists.
+        /// Read a resource's metadata.
         Describe = 8, "DESCRIBE";
-        /// What only brokers do.
+        /// Inter-broker operations.
         ClusterAction = 9, "CLUSTER_ACTION";
-        /// Sees its settings.
+        /// Read a resource's configuration.
         DescribeConfigs = 10, "DESCRIBE_CONFIGS";
-        /// Changes its settings.
+        /// Change a resource's configuration.
         AlterConfigs = 11, "ALTER_CONFIGS";
-        /// Produces with a producer id, whatever the topic.
+        /// Produce with a producer ID, to any topic.
         IdempotentWrite = 12, "IDEMPOTENT_WRITE";
-        /// Makes delegation tokens for a user.
+        /// Create delegation tokens for a user.
         CreateTokens = 13, "CREATE_TOKENS";
-        /// Sees a user's delegation tokens.
+        /// List a user's delegation tokens.
         DescribeTokens = 14, "DESCRIBE_TOKENS";
     }
 }
 
 impl Operation {
-    /// Its bit in a set of operations.
+    /// This operation's bit in an operation bit set.
     pub const fn bit(self) -> u16 {
         1 << self.id()
     }
 }
 
 numbered! {
-    /// What a rule says. A denial wins.
+    /// Whether an ACL allows or denies. Deny takes precedence.
     Permission {
-        /// No.
+        /// Denies the operation.
         Deny = 2, "DENY";
-        /// Yes.
+        /// Allows the operation.
         Allow = 3, "ALLOW";
     }
 }
 
-/// The only name of the cluster as a resource.
+/// The only valid name of the cluster resource.
 pub const CLUSTER_NAME: &str = "kafka-cluster";
-/// In a rule: the name of every resource, and the host of every address.
+/// In an ACL, matches any resource name or any host.
 pub const WILDCARD: &str = "*";
-/// In a rule: the principal of everybody.
+/// In an ACL, matches any principal.
 pub const EVERYBODY: &str = "User:*";
 
-/// One thing that somebody wants to do something with.
+/// The target of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Resource<'a> {
-    /// Its kind.
+    /// The resource type.
     pub kind: ResourceType,
-    /// Its name.
+    /// The resource name.
     pub name: &'a str,
 }
 
 impl<'a> Resource<'a> {
-    /// The cluster as a whole.
+    /// The cluster resource.
     pub const CLUSTER: Resource<'static> = Resource { kind: ResourceType::Cluster, name: CLUSTER_NAME };
 
     /// A topic.
@@ -148,7 +147,7 @@ impl<'a> Resource<'a> {
         Resource { kind: ResourceType::User, name }
     }
 
-    /// A delegation token, by its id.
+    /// A delegation token, identified by token ID.
     pub const fn token(name: &'a str) -> Resource<'a> {
         Resource { kind: ResourceType::DelegationToken, name }
     }

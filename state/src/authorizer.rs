@@ -1,8 +1,8 @@
-//! Who may do what: the decision of Kafka's StandardAuthorizer, over an index of all access rules.
+//! Authorization with the semantics of Kafka's `StandardAuthorizer`, over an index of all ACLs.
 //!
-//! A super user may do everything. For all others each rule counts that fits the resource, the principal and the host;
-//! one that denies wins, however many allow. Operations are bits, so that what several rules say is joined by an OR,
-//! and one look finds all that somebody may do with a resource.
+//! Super users are always allowed. For other principals, every ACL that matches the resource, principal and host
+//! applies, and any deny overrides all allows. Operations are stored as bit sets, so ACLs are combined with OR and one
+//! lookup yields all operations permitted on a resource.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ use crate::text_table::TextTable;
 
 const KINDS: usize = ResourceType::ALL.len();
 
-/// What rules say of operations, a bit each.
+/// Allowed and denied operations as bit sets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Bits {
     allowed: u16,
@@ -29,7 +29,7 @@ impl Bits {
     fn of(acl: &AclBinding) -> Bits {
         match acl.permission {
             Permission::Allow => Bits { allowed: allowed_by(acl.operation), denied: 0 },
-            // It denies what it says, and nothing that would follow from it.
+            // Unlike an allow, a deny does not extend to implied operations.
             Permission::Deny if acl.operation == Operation::All => Bits { allowed: 0, denied: ALL_OPERATIONS },
             Permission::Deny => Bits { allowed: 0, denied: acl.operation.bit() },
         }
@@ -51,7 +51,8 @@ impl BitOrAssign for Bits {
     }
 }
 
-/// Who may read, write, delete or alter something may also see that it is there.
+/// Returns the operations that allowing `operation` implies: for example, Read, Write, Delete and Alter imply
+/// Describe.
 fn allowed_by(operation: Operation) -> u16 {
     match operation {
         Operation::All => ALL_OPERATIONS,
@@ -63,15 +64,15 @@ fn allowed_by(operation: Operation) -> u16 {
     }
 }
 
-/// The address that a rule names. What is none fits nobody: there are neither names nor ranges.
+/// Parses an ACL's host as an IP address. Host names and ranges are not supported and match no client.
 fn address(host: &str) -> Option<IpAddr> {
-    // Java writes the interface behind addresses that need one.
+    // Strip the `%interface` suffix that Java appends to scoped addresses.
     let text = host.split('%').next().unwrap_or(host);
     text.parse().ok().map(|address: IpAddr| address.to_canonical())
 }
 
 impl AclBinding {
-    /// Whether it says anything of that, if it concerns who asks.
+    /// Whether this ACL allows or denies `operation` on `resource` from `host`, ignoring the principal.
     pub fn decides(&self, host: IpAddr, operation: Operation, resource: Resource<'_>) -> bool {
         let Bits { allowed, denied } = Bits::of(self);
         (allowed | denied) & operation.bit() != 0
@@ -79,17 +80,17 @@ impl AclBinding {
             && (self.host == WILDCARD || address(&self.host) == Some(host.to_canonical()))
     }
 
-    /// Whether it concerns that principal.
+    /// Whether this ACL applies to `principal`.
     pub fn concerns(&self, principal: &str) -> bool {
         self.principal == principal || self.principal == EVERYBODY
     }
 }
 
-/// What the rules of one pattern say, by host.
+/// The permissions of one resource pattern, by host.
 #[derive(Debug, Default)]
 struct Grants {
     everywhere: Bits,
-    /// Addresses ascending.
+    /// Sorted by address.
     hosts: Box<[(IpAddr, Bits)]>,
 }
 
@@ -103,18 +104,18 @@ impl Grants {
     }
 }
 
-/// Rules by pattern and host while an index is made; no host is every host.
+/// ACLs by pattern and host while the index is being built. A `None` host is the wildcard.
 type Draft<'a> = BTreeMap<(PatternType, &'a str), BTreeMap<Option<IpAddr>, Bits>>;
 type Drafts<'a> = [Draft<'a>; KINDS];
 
-/// What the rules of one principal say of resources of one kind.
+/// One principal's ACLs for one resource type.
 #[derive(Debug)]
 struct OfKind {
-    /// Of all of them.
+    /// The ACLs for the wildcard resource name.
     every: Grants,
     literals: TextTable<Grants>,
     prefixes: TextTable<Grants>,
-    /// Each length that a prefix has, ascending, bytes.
+    /// The distinct prefix lengths in bytes, ascending.
     prefix_lengths: Box<[usize]>,
 }
 
@@ -161,7 +162,7 @@ impl OfKind {
     }
 }
 
-/// The rules of one principal.
+/// One principal's ACLs, by resource type.
 #[derive(Debug, Default)]
 struct Rules([Option<Box<OfKind>>; KINDS]);
 
@@ -199,17 +200,17 @@ struct Principal {
     rules: Rules,
 }
 
-/// All rules, ready to decide. A change of the rules makes another one.
+/// An immutable index of all ACLs, rebuilt whenever they change.
 #[derive(Debug)]
 pub struct Authorizer {
     principals: TextTable<Principal>,
     everybody: Rules,
-    /// Every pattern that any rule has, whomever it concerns: where what no rule is about is open to everybody.
+    /// The resource patterns of all ACLs, for any principal. Present only with `allow.everyone.if.no.acl.found`.
     patterns: Option<Rules>,
 }
 
 impl Authorizer {
-    /// `super_users` are principals, letter for letter.
+    /// Builds the index. `super_users` are principals and are matched exactly.
     pub fn new<'a>(
         acls: impl Iterator<Item = &'a AclBinding>,
         super_users: &BTreeSet<String>,
@@ -242,14 +243,14 @@ impl Authorizer {
         Authorizer { principals: TextTable::new(principals.collect()), everybody, patterns }
     }
 
-    /// Whether the principal may do that from there.
+    /// Whether `principal` may perform `operation` on `resource` from `host`.
     #[inline]
     pub fn may(&self, principal: &str, host: IpAddr, operation: Operation, resource: Resource<'_>) -> bool {
         self.operations(principal, host, resource) & operation.bit() != 0
     }
 
-    /// All that the principal may do with it from there, a bit for each operation. `host` is an IPv4 address where it
-    /// can be.
+    /// Returns the bit set of operations that `principal` may perform on `resource` from `host`. `host` must be
+    /// canonical: IPv4 rather than IPv4-mapped IPv6.
     #[inline]
     pub fn operations(&self, principal: &str, host: IpAddr, resource: Resource<'_>) -> u16 {
         let own = self.principals.get(principal.as_bytes());
@@ -261,13 +262,13 @@ impl Authorizer {
         if self.patterns.as_ref().is_some_and(is_open) { ALL_OPERATIONS } else { bits.allowed & !bits.denied }
     }
 
-    /// Whether there could be a resource of that kind with which the principal may do that.
+    /// Whether `principal` may perform `operation` on at least one possible resource of type `kind`.
     pub fn may_with_any(&self, principal: &str, host: IpAddr, operation: Operation, kind: ResourceType) -> bool {
         let own = self.principals.get(principal.as_bytes());
         if own.is_some_and(|own| own.is_super) {
             return true;
         }
-        // Among endlessly many names there is always one more that no rule is about, if none is about all.
+        // Unless there is a wildcard ACL, some name is always covered by no ACL.
         let is_open = |patterns: &Rules| patterns.of_kind(kind).is_none_or(|all| all.every.at(host) == Bits::NONE);
         if self.patterns.as_ref().is_some_and(is_open) {
             return true;

@@ -1,29 +1,29 @@
-//! The clients that ask and push, as far as it takes to say when they may do so again.
+//! Tracks client instances to enforce the push interval on their telemetry requests.
 
 use std::collections::{BTreeSet, HashMap};
 
 use protocol::{ErrorCode, Uuid};
 
-/// Clients that are remembered, as many as Kafka remembers. Above it, who was silent for longest is forgotten: he is met
-/// as if he came for the first time.
+/// Maximum number of tracked instances, as in Kafka. Above it, the least recently seen instance is evicted and treated
+/// as new if it returns.
 pub(super) const INSTANCES_MAX: usize = 16_384;
-/// A client is forgotten when it was silent for so many of its intervals...
+/// An instance expires after this many idle push intervals.
 const INTERVALS_REMEMBERED: u64 = 3;
-/// ...and for this long.
+/// The minimum idle time before an instance expires.
 const REMEMBERED_MIN_MS: u64 = 60_000;
 
-/// What a client was told, and when it came.
+/// The subscription and request times of one client instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Instance {
     pub(super) subscription_id: i32,
     pub(super) interval_ms: u32,
-    /// Of the subscriptions from which this follows.
+    /// The version of the subscriptions from which this state was derived.
     version: u64,
     asked_ms: Option<u64>,
     pushed_ms: Option<u64>,
-    /// It has said that it would push no more.
+    /// The client has announced its last push.
     is_terminating: bool,
-    /// It was told to, and may at once.
+    /// The client has to fetch its subscription again and may do so immediately.
     must_ask: bool,
     seen_ms: u64,
 }
@@ -42,11 +42,11 @@ impl Instance {
         }
     }
 
-    /// A client asks for its subscription: not before its interval is over since it asked or pushed last, unless a push was
-    /// refused for what it would learn by asking.
+    /// Admits a GetTelemetrySubscriptions request. One interval must have passed since the last request or push,
+    /// unless a push was rejected because the client's subscription was outdated.
     ///
     /// # Errors
-    /// `THROTTLING_QUOTA_EXCEEDED`.
+    /// `THROTTLING_QUOTA_EXCEEDED` if the request is too early.
     pub(super) fn ask(&mut self, now_ms: u64) -> Result<(), ErrorCode> {
         if !std::mem::take(&mut self.must_ask) && !self.is_over(self.asked_ms.max(self.pushed_ms), now_ms) {
             return Err(ErrorCode::THROTTLING_QUOTA_EXCEEDED);
@@ -55,11 +55,11 @@ impl Instance {
         Ok(())
     }
 
-    /// A client pushes: at any time after it has asked, because its first interval is shortened by chance, so that not
-    /// all clients push at once; then not before its interval is over, except to say good-bye.
+    /// Admits a push. The first push after fetching the subscription may come at any time, because clients jitter
+    /// their first interval. Later pushes must wait one interval, except for a terminating push.
     ///
     /// # Errors
-    /// `INVALID_REQUEST` from somebody who said good-bye, `THROTTLING_QUOTA_EXCEEDED`.
+    /// `INVALID_REQUEST` after a terminating push; `THROTTLING_QUOTA_EXCEEDED` if the push is too early.
     pub(super) fn push(&mut self, is_terminating: bool, now_ms: u64) -> Result<(), ErrorCode> {
         if std::mem::replace(&mut self.is_terminating, is_terminating) {
             return Err(ErrorCode::INVALID_REQUEST);
@@ -72,12 +72,12 @@ impl Instance {
         Ok(())
     }
 
-    /// What it pushed does not go with its subscription.
+    /// Notes that a push did not match the subscription, so the client must fetch it again.
     pub(super) fn has_to_ask(&mut self) {
         self.must_ask = true;
     }
 
-    /// For how long it is remembered after it was seen.
+    /// The idle time after which the instance expires.
     pub(super) fn remembered_ms(&self) -> u64 {
         (u64::from(self.interval_ms) * INTERVALS_REMEMBERED).max(REMEMBERED_MIN_MS)
     }
@@ -91,16 +91,17 @@ impl Instance {
     }
 }
 
-/// All of them.
+/// All tracked client instances.
 #[derive(Debug, Default)]
 pub(super) struct Instances {
     known: HashMap<Uuid, Instance>,
-    /// By when they were seen.
+    /// Ordered by last-seen time, for eviction.
     seen: BTreeSet<(u64, Uuid)>,
 }
 
 impl Instances {
-    /// A client, as subscriptions of this version have it; `meet` says how, when it is new to them.
+    /// Returns the instance `id`. Creates it with `meet` if it is unknown, expired or from another subscription
+    /// `version`.
     pub(super) fn of(&mut self, id: Uuid, version: u64, now_ms: u64, meet: impl FnOnce() -> Instance) -> &mut Instance {
         let is_known = self.known.get(&id).is_some_and(|known| known.version == version && !known.is_expired(now_ms));
         if !is_known {
@@ -133,7 +134,7 @@ impl Instances {
         }
     }
 
-    /// Forgets who was silent for long.
+    /// Removes expired instances.
     pub(super) fn expire(&mut self, now_ms: u64) {
         let seen = &mut self.seen;
         self.known.retain(|id, instance| {

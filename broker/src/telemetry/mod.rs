@@ -1,8 +1,8 @@
-//! What clients measure of themselves and push here, as subscriptions ask them to (KIP-714).
+//! Client telemetry (KIP-714): metrics that clients push according to subscriptions.
 //!
-//! `subscription.rs` says what is wanted of whom, `instances.rs` remembers who was asked and when he came, `otlp.rs` reads
-//! what he pushed, on top of `protobuf.rs`, and `series.rs` keeps it for /metrics. Everything has a limit, because anybody
-//! may push.
+//! `subscription.rs` matches subscriptions to clients, `instances.rs` tracks each client's requests, `otlp.rs` decodes
+//! payloads using `protobuf.rs`, and `series.rs` stores them for `/metrics`. Every structure is bounded, because any
+//! client may push.
 
 mod instances;
 mod otlp;
@@ -32,16 +32,16 @@ use subscription::Wanted;
 pub(crate) use series::{Dropped, Family};
 pub(crate) use subscription::{Client, Subscription};
 
-/// For how long the last push of a client that said good-bye is told, so that somebody sees it.
+/// How long a terminating client's last push stays exported, so that a scrape can see it.
 const GOOD_BYE_MS: u64 = 120_000;
-/// Ids that Kafka keeps for itself: those whose first fifteen bytes are zero, up to this last one.
+/// Kafka reserves IDs whose first 15 bytes are zero and whose last byte is below this value.
 const RESERVED_IDS: u8 = 100;
-/// Points of one push; one with more is refused. A client may have a fifth of that.
+/// A push with more data points is rejected. At most a fifth of this number of series is stored per client.
 const POINTS_MAX: usize = 10_000;
-/// How a payload may be compressed, the best first, as Kafka lists them.
+/// Accepted compression codecs in order of preference, as Kafka lists them.
 pub(crate) const ACCEPTED_CODECS: [Codec; 4] = [Codec::Zstd, Codec::Lz4, Codec::Gzip, Codec::Snappy];
 
-/// What a client is told that asks.
+/// The subscription returned to a client.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Granted {
     pub(crate) client_instance_id: Uuid,
@@ -50,17 +50,17 @@ pub(crate) struct Granted {
     pub(crate) metrics: BTreeSet<String>,
 }
 
-/// A push that may be read.
+/// An admitted push that has not been decoded yet.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Admitted {
     client_instance_id: Uuid,
     codec: Codec,
     payload: Bytes,
-    /// Until when it is told.
+    /// When its series stop being exported.
     expires_ms: u64,
 }
 
-/// How much there is.
+/// Usage statistics of the telemetry store.
 #[derive(Debug)]
 pub(crate) struct Usage {
     pub(crate) instances: usize,
@@ -70,10 +70,10 @@ pub(crate) struct Usage {
     pub(crate) dropped: Dropped,
 }
 
-/// Subscriptions, as the image that was followed last has them.
+/// The subscriptions of the last applied image.
 #[derive(Debug, Default)]
 struct Subscriptions {
-    /// Goes up with each change.
+    /// Incremented on every change.
     version: u64,
     configs: Vec<(String, Configs)>,
     parsed: Vec<Subscription>,
@@ -85,21 +85,21 @@ struct State {
     instances: Instances,
 }
 
-/// The room.
+/// The broker's client telemetry state.
 #[derive(Debug)]
 pub(crate) struct Telemetry {
     state: Mutex<State>,
     series: Mutex<Series>,
-    /// Pushes that named a subscription which their client does not have, or no longer.
+    /// Pushes with an unknown or outdated subscription ID.
     pub(crate) unknown_subscriptions: Counter,
-    /// Requests that came too early.
+    /// Requests rejected for arriving too early.
     pub(crate) throttled: Counter,
-    /// Subscriptions of the metadata that make no sense to this release.
+    /// Subscriptions in the metadata that this release cannot parse.
     pub(crate) not_in_force: Counter,
 }
 
 impl Telemetry {
-    /// With the subscriptions of an image, and so many bytes for what is pushed.
+    /// Starts with the subscriptions of `image` and a budget of `series_bytes` for pushed series.
     pub(crate) fn new(series_bytes: usize, image: &Image) -> Telemetry {
         let telemetry = Telemetry {
             state: Mutex::default(),
@@ -112,7 +112,7 @@ impl Telemetry {
         telemetry
     }
 
-    /// Makes the subscriptions of an image those in force.
+    /// Applies the subscriptions of `image`.
     pub(crate) fn follow(&self, image: &Image) {
         let subscriptions = &mut lock(&self.state).subscriptions;
         let same = |(name, configs): &(String, Configs), (other, others): (&str, &Configs)| {
@@ -138,10 +138,10 @@ impl Telemetry {
         };
     }
 
-    /// A client asks what is wanted of it. `id` is its own, or the one it gets when it has none.
+    /// Handles GetTelemetrySubscriptions. `id` is the client's instance ID, or a newly assigned one if it sent none.
     ///
     /// # Errors
-    /// `THROTTLING_QUOTA_EXCEEDED` when it asks too often.
+    /// `THROTTLING_QUOTA_EXCEEDED` if the request is too early.
     pub(crate) fn ask(&self, client: &Client<'_>, id: Uuid, now_ms: u64) -> Result<Granted, ErrorCode> {
         let mut state = lock(&self.state);
         let instance = state.instance(client, id, now_ms);
@@ -151,11 +151,11 @@ impl Telemetry {
         Ok(Granted { client_instance_id: id, subscription_id, push_interval_ms, metrics })
     }
 
-    /// A client pushes; `max_bytes` is the most that it may. What is admitted is yet to be read.
+    /// Validates a push of at most `max_bytes`, without decoding its payload.
     ///
     /// # Errors
-    /// As Kafka has it, and in Kafka's order: `INVALID_REQUEST`, `THROTTLING_QUOTA_EXCEEDED`, `UNKNOWN_SUBSCRIPTION_ID`,
-    /// `UNSUPPORTED_COMPRESSION_TYPE`, `TELEMETRY_TOO_LARGE`.
+    /// Kafka's errors, checked in Kafka's order: `INVALID_REQUEST`, `THROTTLING_QUOTA_EXCEEDED`,
+    /// `UNKNOWN_SUBSCRIPTION_ID`, `UNSUPPORTED_COMPRESSION_TYPE`, `TELEMETRY_TOO_LARGE`.
     pub(crate) fn admit(
         &self,
         client: &Client<'_>,
@@ -186,10 +186,11 @@ impl Telemetry {
         Ok(Admitted { client_instance_id: id, codec, payload: push.metrics, expires_ms: now_ms + told_ms })
     }
 
-    /// Reads what was admitted, into at most `max_bytes`, and keeps it, all or nothing.
+    /// Decompresses an admitted push to at most `max_bytes`, decodes it and stores it. An invalid push stores nothing.
     ///
     /// # Errors
-    /// `TELEMETRY_TOO_LARGE` when it is larger than that or has too many points, `INVALID_RECORD` when it cannot be read.
+    /// `TELEMETRY_TOO_LARGE` if the payload is larger or has too many data points; `INVALID_RECORD` if it is
+    /// malformed.
     pub(crate) fn keep(
         &self,
         push: &Admitted,
@@ -222,18 +223,18 @@ impl Telemetry {
         otlp::read(metrics, &mut sink).map_err(|_| ErrorCode::INVALID_RECORD)
     }
 
-    /// The connection is gone on which a client came; it is met anew when it comes on another one.
+    /// Removes the instance when its connection closes. The client is treated as new on its next connection.
     pub(crate) fn disconnected(&self, id: Uuid) {
         lock(&self.state).instances.forget(id);
     }
 
-    /// Forgets who was silent for long.
+    /// Removes expired instances and series.
     pub(crate) fn expire(&self, now_ms: u64) {
         lock(&self.state).instances.expire(now_ms);
         lock(&self.series).expire(now_ms);
     }
 
-    /// The series of the name that follows another one.
+    /// Returns the metric family that follows `name` in name order.
     pub(crate) fn family_after(&self, name: Option<&str>) -> Option<Family> {
         lock(&self.series).family_after(name)
     }
@@ -247,7 +248,7 @@ impl Telemetry {
 }
 
 impl State {
-    /// A client as the subscriptions have it.
+    /// Returns the client's instance under the current subscriptions.
     fn instance(&mut self, client: &Client<'_>, id: Uuid, now_ms: u64) -> &mut Instance {
         let Subscriptions { version, parsed, .. } = &self.subscriptions;
         let meet = || {
@@ -258,7 +259,7 @@ impl State {
     }
 }
 
-/// Reads, counts, and keeps nothing.
+/// A sink that only counts data points.
 struct Points(usize);
 
 impl Sink for Points {

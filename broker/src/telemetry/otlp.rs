@@ -1,35 +1,35 @@
-//! What clients push: `MetricsData` of OpenTelemetry's protocol, version 1 (KIP-714).
+//! Decodes push payloads: OpenTelemetry `MetricsData`, version 1 (KIP-714).
 //!
-//! Clients send gauges and sums. Fields may stand in any order, so a message is gone over once for what its points have
-//! in common, and once more for the points. What is not asked for is passed over, as protobuf has it. Nothing here
-//! recurses, and nothing is kept besides one point's attributes.
+//! Only gauges and sums are decoded. Protobuf fields may appear in any order, so each message is scanned twice: once
+//! for the fields that its data points share, and once for the points. Unknown fields are skipped. The decoder does
+//! not recurse and buffers only one point's attributes.
 
 use super::protobuf::Content::{Bytes, Fixed64, Varint};
 use super::protobuf::{Content, Fields, Malformed};
 
-/// Attributes of a point, its resource's included; a point with more is malformed.
+/// Maximum attributes of a data point, including resource attributes. A point with more is malformed.
 const ATTRIBUTES_MAX: usize = 64;
 const DELTA: u64 = 1;
-/// The flag of a point that says that there was nothing to measure.
+/// The data point flag for "no recorded value".
 const NO_VALUE: u64 = 1;
 
-/// A number that was measured.
+/// A numeric data point.
 #[derive(Debug, PartialEq)]
 pub(super) struct Point<'a> {
     /// The name of the metric, such as `org.apache.kafka.producer.record.send.total`.
     pub(super) metric: &'a str,
     pub(super) measure: Measure,
     pub(super) value: f64,
-    /// Those of the resource, which is the client, then those of the point.
+    /// The resource (client) attributes, followed by the point's own.
     pub(super) attributes: &'a [(&'a str, Attribute<'a>)],
 }
 
-/// What a number means.
+/// The semantics of a data point's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Measure {
-    /// It only ever grows.
+    /// The value never decreases.
     pub(super) is_monotonic: bool,
-    /// It is the difference to what was pushed before.
+    /// The value is the change since the previous push.
     pub(super) is_delta: bool,
 }
 
@@ -42,17 +42,17 @@ pub(super) enum Attribute<'a> {
     Double(f64),
 }
 
-/// What there is in a payload.
+/// Receives the contents of a payload.
 pub(super) trait Sink {
     fn point(&mut self, point: &Point<'_>);
-    /// A metric of a kind that is not read: a histogram or a summary.
+    /// Reports an unsupported metric type: a histogram or a summary.
     fn unread(&mut self);
 }
 
-/// Reads a payload.
+/// Decodes a payload into `sink`.
 ///
 /// # Errors
-/// When it is none. What was read until then was given to the sink.
+/// If the payload is malformed. Points decoded before the error have already been passed to the sink.
 pub(super) fn read(payload: &[u8], sink: &mut impl Sink) -> Result<(), Malformed> {
     messages(payload, 1).try_for_each(|resource_metrics| {
         let resource_metrics = resource_metrics?;
@@ -69,7 +69,7 @@ pub(super) fn read(payload: &[u8], sink: &mut impl Sink) -> Result<(), Malformed
     })
 }
 
-/// The messages of one field.
+/// Iterates over the embedded messages with field number `number`.
 fn messages(message: &[u8], number: u64) -> impl Iterator<Item = Result<&[u8], Malformed>> {
     Fields::of(message).filter_map(move |field| match field {
         Ok((found, Bytes(bytes))) if found == number => Some(Ok(bytes)),
@@ -124,7 +124,7 @@ fn measure_of_sum(sum: &[u8]) -> Result<Measure, Malformed> {
     Ok(measure)
 }
 
-/// The number of a point, if it has one.
+/// Returns the value of a data point, if it has one.
 fn value(point: &[u8]) -> Result<Option<f64>, Malformed> {
     let mut value = None;
     for field in Fields::of(point) {
@@ -138,7 +138,7 @@ fn value(point: &[u8]) -> Result<Option<f64>, Malformed> {
     Ok(value)
 }
 
-/// Adds the key-value pairs of one field.
+/// Appends the key-value pairs with field number `number` to `attributes`.
 fn read_attributes<'a>(
     message: &'a [u8],
     number: u64,
@@ -161,7 +161,7 @@ fn read_attributes<'a>(
     Ok(())
 }
 
-/// A value that can be told in a word; lists, maps and bytes cannot.
+/// Decodes a scalar attribute value. Returns `None` for arrays, maps and bytes.
 fn attribute(value: &[u8]) -> Result<Option<Attribute<'_>>, Malformed> {
     let mut found = None;
     for field in Fields::of(value) {

@@ -1,22 +1,22 @@
-//! The fields of a protobuf message, one after the other, without copying.
+//! A zero-copy iterator over the fields of a protobuf message.
 //!
-//! All there is to read are a handful of fields of one format (`otlp.rs`), which is not worth a code generator.
+//! `otlp.rs` needs only a few fields of one format, which does not justify a code generator.
 
-/// Bytes that are no protobuf message.
+/// The input is not a valid protobuf message.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Malformed;
 
-/// What a field holds.
+/// A field's value, by wire type.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Content<'a> {
     Varint(u64),
     Fixed64(u64),
     Fixed32(u32),
-    /// A text, bytes, a message, or packed numbers.
+    /// A string, bytes, an embedded message or packed numbers.
     Bytes(&'a [u8]),
 }
 
-/// The fields of a message, in the order in which they were written. After an error there are no more.
+/// Iterates over the fields of a message in wire order. Ends after the first error.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Fields<'a>(&'a [u8]);
 
@@ -39,7 +39,7 @@ impl<'a> Fields<'a> {
                 Content::Bytes(self.take(length)?)
             }
             5 => Content::Fixed32(u32::from_le_bytes(self.array()?)),
-            // Groups, which nobody has written for long.
+            // The deprecated group wire types are not supported.
             _ => return Err(Malformed),
         };
         Ok((number, content))
@@ -71,7 +71,7 @@ impl<'a> Fields<'a> {
 }
 
 impl<'a> Iterator for Fields<'a> {
-    /// The number of the field, and what it holds.
+    /// The field number and value.
     type Item = Result<(u64, Content<'a>), Malformed>;
 
     fn next(&mut self) -> Option<Self::Item> {

@@ -1,8 +1,8 @@
-//! What clients pushed, as /metrics tells it: the last value of each series, within a budget of bytes.
+//! Stores the latest value of each pushed series for `/metrics`, within a byte budget.
 //!
-//! A client's series leave when it was silent for three of its intervals, or soon after it said good-bye, and a gauge when
-//! it was not pushed for as long; before that, when there is no room, those of the client that was silent for longest. What
-//! has to leave for others, and points that are left out, are counted.
+//! A client's series expire after three idle push intervals, or shortly after its terminating push. A single gauge
+//! expires when it has not been pushed for the same time. When the budget is exhausted, the series of the client that
+//! pushed least recently are evicted. Evicted series and dropped points are counted.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write;
@@ -13,52 +13,52 @@ use protocol::Uuid;
 
 use super::otlp::{Attribute, Measure, Point, Sink};
 
-/// Series of one client; what is beyond is left out.
+/// Maximum series per client; further series are dropped.
 const SERIES_PER_CLIENT_MAX: usize = 2_000;
-/// Names of metrics that are longer are left out, bytes.
+/// Metrics with longer names are dropped.
 const NAME_BYTES_MAX: usize = 128;
-/// What one client may have of the room for all, one part in so many: nobody can take the others' series away.
+/// One client may use at most `1 / SHARES` of the budget, so that it cannot evict all other clients' series.
 const SHARES: usize = 4;
-/// Attributes with longer names are left out, bytes.
+/// Attributes with longer names are dropped.
 const LABEL_NAME_BYTES_MAX: usize = 64;
-/// Longer values are cut, bytes.
+/// Longer label values are truncated.
 const LABEL_VALUE_BYTES_MAX: usize = 256;
-/// Attributes of one series that are told.
+/// Maximum attributes exported per series.
 const LABELS_MAX: usize = 16;
-/// What a series, a family and a client take besides their texts, bytes: entries of maps, and what allocators add.
+/// Fixed overhead of a series, a family and a client besides their strings: map entries and allocator padding.
 const SERIES_BYTES: usize = 128;
 const FAMILY_BYTES: usize = 512;
 const CLIENT_BYTES: usize = 256;
-/// What clients' names begin with, and ours do not.
+/// The prefix of client metric names, which is replaced by `PREFIX` on export.
 const KAFKAS_PREFIX: &str = "org.apache.kafka.";
 const PREFIX: &str = "ottla_client_";
 const TOTAL: &str = "_total";
-/// The labels of the client itself.
+/// The labels that identify the client.
 const OWN_LABELS: [&str; 2] = ["client_id", "client_instance_id"];
 
-/// Why points were left out, or series had to leave.
+/// Counts of dropped points and evicted series, by reason.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Dropped {
-    /// Series of clients that were silent for longest, when others needed the room.
+    /// Series of the least recently active clients, evicted to make space.
     pub(crate) evicted: u64,
-    /// Points of a client that has too many series, or for which there was no room.
+    /// Points dropped because of the per-client limit or the total budget.
     pub(crate) limit: u64,
-    /// Points whose metric has no name, too long a one, or one that another client uses for another kind.
+    /// Points whose metric name is empty, too long, or already used for another metric type.
     pub(crate) name: u64,
-    /// Metrics that are neither gauges nor sums, and changes that are no numbers.
+    /// Metrics that are neither gauges nor sums, and non-finite deltas.
     pub(crate) kind: u64,
 }
 
-/// The samples of one name, for a scrape.
+/// A copy of one metric family for a scrape.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Family {
     pub(crate) name: Arc<str>,
     pub(crate) is_counter: bool,
-    /// Labels of the client and of the series as they are written, and the value.
+    /// The formatted client labels, the formatted series labels and the value.
     pub(crate) samples: Vec<(Arc<str>, Box<str>, f64)>,
 }
 
-/// The series of one name.
+/// The stored series of one metric name.
 #[derive(Debug)]
 struct Known {
     is_counter: bool,
@@ -75,20 +75,20 @@ struct Sample {
 struct Pusher {
     labels: Arc<str>,
     series: usize,
-    /// What they take.
+    /// The memory used by the client's series.
     series_bytes: usize,
     pushed_ms: u64,
     expires_ms: u64,
 }
 
 impl Pusher {
-    /// Whether what was pushed then is too old to be told.
+    /// Whether a sample pushed at `pushed_ms` has expired.
     fn has_outlived(&self, pushed_ms: u64, now_ms: u64) -> bool {
         pushed_ms.saturating_add(self.expires_ms.saturating_sub(self.pushed_ms)) <= now_ms
     }
 }
 
-/// All of them.
+/// The store of all pushed series.
 #[derive(Debug)]
 pub(super) struct Series {
     families: BTreeMap<Arc<str>, Known>,
@@ -109,13 +109,13 @@ impl Series {
         }
     }
 
-    /// Takes what a client pushes, which is told until `expires_ms`, or until it pushes again.
+    /// Returns a sink for one push. The client's series expire at `expires_ms` unless it pushes again.
     pub(super) fn of<'s>(&'s mut self, id: Uuid, client_id: &str, now_ms: u64, expires_ms: u64) -> impl Sink + use<'s> {
         if !self.clients.contains_key(&id) {
             let id_label = (OWN_LABELS[1], Attribute::Text(&id.to_string()));
             let labels = Arc::from(label_text(&[(OWN_LABELS[0], Attribute::Text(client_id)), id_label], &[]));
             let bytes = CLIENT_BYTES + str::len(&labels);
-            // Where there is no room for a client, there is none for its series.
+            // If the client entry does not fit, its points are dropped too.
             if self.make_room(bytes, id) {
                 self.used_bytes += bytes;
                 self.clients.insert(id, Pusher { labels, series: 0, series_bytes: 0, pushed_ms: now_ms, expires_ms });
@@ -125,15 +125,14 @@ impl Series {
         Pushed { series: self, id, now_ms }
     }
 
-    /// A client pushed, perhaps nothing.
+    /// Extends the client's expiry after a push, which may be empty.
     pub(super) fn seen(&mut self, id: Uuid, now_ms: u64, expires_ms: u64) {
         if let Some(client) = self.clients.get_mut(&id) {
             (client.pushed_ms, client.expires_ms) = (now_ms, expires_ms);
         }
     }
 
-    /// Forgets clients whose time is over, and gauges that theirs do not push any more. They were told for as long as they
-    /// should.
+    /// Removes expired clients and gauges that are no longer pushed. These do not count as evictions.
     pub(super) fn expire(&mut self, now_ms: u64) {
         let expired = |(id, client): (&Uuid, &Pusher)| (client.expires_ms <= now_ms).then_some(*id);
         let expired: Vec<_> = self.clients.iter().filter_map(expired).collect();
@@ -161,7 +160,7 @@ impl Series {
         self.used_bytes = self.used_bytes.saturating_sub(freed);
     }
 
-    /// The family that follows a name, names ascending.
+    /// Returns the family that follows `name` in ascending name order.
     pub(super) fn family_after(&self, name: Option<&str>) -> Option<Family> {
         let from = name.map_or(Bound::Unbounded, Bound::Excluded);
         let (name, known) = self.families.range::<str, _>((from, Bound::Unbounded)).next()?;
@@ -176,7 +175,7 @@ impl Series {
         self.used_bytes
     }
 
-    /// Series, and the clients that have some.
+    /// Returns the number of series and the number of clients.
     pub(super) fn count(&self) -> (usize, usize) {
         (self.clients.values().map(|client| client.series).sum(), self.clients.len())
     }
@@ -188,7 +187,7 @@ impl Series {
     fn record(&mut self, id: Uuid, point: &Point<'_>, now_ms: u64) {
         let Measure { is_monotonic, is_delta } = point.measure;
         if is_delta && !point.value.is_finite() {
-            // It would never be a number again.
+            // A non-finite delta would corrupt the running sum permanently.
             self.dropped.kind += 1;
             return;
         }
@@ -202,7 +201,7 @@ impl Series {
             return;
         }
         let key = (id, label_text(point.attributes, &OWN_LABELS));
-        // A counter that is told to fall was counted wrongly; it stays.
+        // Ignore a negative delta of a counter, which is a client error.
         let value = if is_delta && is_monotonic { point.value.max(0.0) } else { point.value };
         if let Some(sample) = known.and_then(|known| known.series.get_mut(&key)) {
             sample.value = if is_delta { sample.value + value } else { value };
@@ -212,7 +211,7 @@ impl Series {
         self.add(&name, is_monotonic, key, Sample { value, pushed_ms: now_ms });
     }
 
-    /// A series that was not there.
+    /// Adds a new series if the limits allow it.
     fn add(&mut self, name: &str, is_counter: bool, key: (Uuid, Box<str>), sample: Sample) {
         let id = key.0;
         let family_bytes = if self.families.contains_key(name) { 0 } else { FAMILY_BYTES + name.len() };
@@ -226,7 +225,7 @@ impl Series {
             self.dropped.limit += 1;
             return;
         }
-        // Whoever made room may have taken the family with him.
+        // The eviction may have removed the family.
         if !self.families.contains_key(name) {
             self.families.insert(Arc::from(name), Known { is_counter, series: BTreeMap::new() });
             self.used_bytes += FAMILY_BYTES + name.len();
@@ -239,9 +238,9 @@ impl Series {
         }
     }
 
-    /// Lets those go who were silent for longest, but not `id`, until there is room. Answers whether there is.
+    /// Evicts the least recently active clients other than `id` until `bytes` fit. Returns whether they fit.
     fn make_room(&mut self, bytes: usize, id: Uuid) -> bool {
-        // With room for a family that goes with the last of its series, and is then needed again.
+        // Leave headroom for a family that is evicted with its last series and then has to be recreated.
         while self.used_bytes + bytes + FAMILY_BYTES + NAME_BYTES_MAX > self.max_bytes {
             let others = self.clients.iter().filter(|(other, _)| **other != id);
             let Some((oldest, _)) = others.min_by_key(|(_, client)| client.pushed_ms) else { return false };
@@ -250,7 +249,7 @@ impl Series {
         true
     }
 
-    /// Removes a client, and answers how many series went with it.
+    /// Removes a client and returns the number of series it had.
     fn remove(&mut self, id: Uuid) -> usize {
         let Some(client) = self.clients.remove(&id) else { return 0 };
         let mut freed = CLIENT_BYTES + client.labels.len();
@@ -268,7 +267,7 @@ impl Series {
     }
 }
 
-/// A push on its way.
+/// The sink for a push in progress.
 struct Pushed<'a> {
     series: &'a mut Series,
     id: Uuid,
@@ -285,8 +284,8 @@ impl Sink for Pushed<'_> {
     }
 }
 
-/// The name under which a metric is told: `org.apache.kafka.producer.record.send.total` is
-/// `ottla_client_producer_record_send_total`. Counters end as Prometheus wants them to.
+/// Returns the exported name of a metric: `org.apache.kafka.producer.record.send.total` becomes
+/// `ottla_client_producer_record_send_total`. Counters get Prometheus's `_total` suffix.
 fn name_of(metric: &str, is_counter: bool) -> Option<String> {
     let metric = metric.strip_prefix(KAFKAS_PREFIX).unwrap_or(metric);
     if metric.is_empty() || metric.len() > NAME_BYTES_MAX - PREFIX.len() - TOTAL.len() {
@@ -300,16 +299,16 @@ fn name_of(metric: &str, is_counter: bool) -> Option<String> {
     Some(name)
 }
 
-/// What may stand in a name.
+/// Replaces a character that is invalid in Prometheus names with `_`.
 fn plain(c: char) -> char {
     if c.is_ascii_alphanumeric() { c } else { '_' }
 }
 
-/// Attributes as labels, as they are written: by name, each name once, without `taken` ones.
+/// Formats attributes as labels: sorted by name, deduplicated, and excluding the `taken` names.
 fn label_text(attributes: &[(&str, Attribute<'_>)], taken: &[&str]) -> Box<str> {
     let mut labels = BTreeMap::new();
     for (name, value) in attributes {
-        // Before anything is made of it. And to Prometheus an empty value is no label.
+        // Check the length before allocating. Prometheus treats an empty value as an absent label.
         if !(1..=LABEL_NAME_BYTES_MAX).contains(&name.len()) || matches!(value, Attribute::Text("")) {
             continue;
         }
@@ -317,7 +316,7 @@ fn label_text(attributes: &[(&str, Attribute<'_>)], taken: &[&str]) -> Box<str> 
         if label.starts_with(|c: char| c.is_ascii_digit()) {
             label.insert(0, '_');
         }
-        // Two underscores are Prometheus's own.
+        // Prometheus reserves label names that start with `__`.
         if labels.len() < LABELS_MAX && !label.starts_with("__") && !taken.contains(&&*label) {
             labels.insert(label, *value);
         }

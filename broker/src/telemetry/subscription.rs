@@ -1,4 +1,4 @@
-//! A subscription to what clients measure: which metrics, how often, of which clients.
+//! Client metrics subscriptions: which metrics to push, how often, and from which clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -9,18 +9,18 @@ use state::cluster::Refusal;
 
 use crate::config::validate_client_metrics;
 
-/// The interval of a client that matches no subscription, and of a subscription that names none.
+/// The push interval for clients that match no subscription and for subscriptions that set none.
 pub(super) const DEFAULT_INTERVAL_MS: u32 = 300_000;
-/// The prefix that stands for every metric.
+/// The prefix that matches every metric.
 const ALL_METRICS: &str = "*";
-/// What a compiled expression may take, bytes: with as many as there may be it is some 24 MiB.
+/// Size limit of a compiled regex. With the maximum number of subscriptions, all regexes take about 24 MiB.
 const PATTERN_BYTES_MAX: usize = 16 << 10;
-/// Longer texts of a client match nothing: expressions are tried one after the other while others wait, bytes.
+/// Longer client-supplied strings match nothing, because the regexes run sequentially under a lock.
 const MATCHED_BYTES_MAX: usize = 256;
-/// What Kafka calls the software of a client that does not say what it is.
+/// Kafka's value for clients that do not report their software.
 const UNKNOWN: &str = "unknown";
 
-/// By what a subscription tells clients apart.
+/// A client attribute that a subscription can match on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Selector {
     InstanceId,
@@ -45,18 +45,18 @@ impl Selector {
     }
 }
 
-/// Who asks or pushes, as his connection tells.
+/// The attributes of the requesting client, taken from its connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Client<'a> {
-    /// Empty when it sent none.
+    /// Empty if the client sent none.
     pub(crate) client_id: &'a str,
-    /// The name and the version of its software, if it told (KIP-511).
+    /// The client software name and version, if reported (KIP-511).
     pub(crate) software: Option<(&'a str, &'a str)>,
     pub(crate) peer: SocketAddr,
 }
 
 impl Client<'_> {
-    /// Whether an expression matches the whole of what it is about. Nobody without a client id has one that matches.
+    /// Whether `pattern` matches the whole selected attribute. An empty client ID never matches.
     fn is_matched(&self, selector: Selector, pattern: &Regex, instance_id: Uuid) -> bool {
         let (name, version) = self.software.unwrap_or((UNKNOWN, UNKNOWN));
         let matches = |text: &str| text.len() <= MATCHED_BYTES_MAX && pattern.is_match(text);
@@ -71,20 +71,20 @@ impl Client<'_> {
     }
 }
 
-/// One subscription.
+/// A parsed subscription.
 #[derive(Debug)]
 pub(crate) struct Subscription {
     metrics: Vec<String>,
     interval_ms: u32,
-    /// All of them must match.
+    /// A client must match every pattern.
     patterns: BTreeMap<Selector, Regex>,
 }
 
 impl Subscription {
-    /// Reads the settings of a CLIENT_METRICS resource.
+    /// Parses the configuration of a `CLIENT_METRICS` resource.
     ///
     /// # Errors
-    /// What is wrong with them, with Kafka's codes and sentences.
+    /// Invalid settings are reported with Kafka's error codes and messages.
     pub(crate) fn of(configs: &BTreeMap<String, String>) -> Result<Subscription, Refusal> {
         let values = validate_client_metrics(configs)?;
         let mut patterns = BTreeMap::new();
@@ -102,7 +102,7 @@ impl Subscription {
     }
 }
 
-/// `selector=expression`; only the first `=` may stand there.
+/// Parses `selector=regex`. The regex must not contain `=`.
 fn parse_match(entry: &str) -> Option<(Selector, Regex)> {
     let (name, pattern) = entry.trim_end_matches('=').split_once('=')?;
     if pattern.contains('=') {
@@ -110,21 +110,21 @@ fn parse_match(entry: &str) -> Option<(Selector, Regex)> {
     }
     let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(PATTERN_BYTES_MAX).build().ok();
     let (selector, pattern) = (Selector::from_name(name.trim())?, pattern.trim());
-    // By itself first: what is around it must not make a broken one whole.
+    // Compile the bare pattern first, because the anchoring wrapper could make an invalid pattern valid.
     build(pattern)?;
     Some((selector, build(&format!("^(?:{pattern})$"))?))
 }
 
-/// What a client is asked for.
+/// The effective subscription of one client.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Wanted {
-    /// Prefixes of names, ascending, without duplicates; `*` alone for all of them.
+    /// Metric name prefixes; a lone `*` means all metrics.
     pub(super) metrics: BTreeSet<String>,
     pub(super) interval_ms: u32,
 }
 
 impl Wanted {
-    /// What all subscriptions that are about a client want together: all their metrics, as often as the most eager.
+    /// Merges all subscriptions that match the client: the union of their metrics and the shortest interval.
     pub(super) fn of(subscriptions: &[Subscription], client: &Client<'_>, instance_id: Uuid) -> Wanted {
         let mut wanted = Wanted { metrics: BTreeSet::new(), interval_ms: DEFAULT_INTERVAL_MS };
         for subscription in subscriptions.iter().filter(|subscription| subscription.is_about(client, instance_id)) {
@@ -137,7 +137,7 @@ impl Wanted {
         wanted
     }
 
-    /// The id of the subscription: other for another client, other metrics and another interval.
+    /// The subscription ID: a hash of the client instance ID, the metrics and the interval.
     pub(super) fn id(&self, instance_id: Uuid) -> i32 {
         let metrics: Vec<_> = self.metrics.iter().map(String::as_str).collect();
         let text = format!("[{}]{}", metrics.join(", "), self.interval_ms);

@@ -1,4 +1,4 @@
-//! Certificates: who shows one, and what becomes of those that change while the broker runs.
+//! Tests of TLS client certificates and of certificate reloading.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -22,7 +22,7 @@ async fn a_client_without_a_certificate_stays_outside_where_one_is_required() {
     connection.send(&MetadataRequest::default()).await.unwrap();
     let none = [("ssl.keystore.location", ""), ("ssl.keystore.type", "")];
     assert!(rig.connect(Protocol::Ssl, &none).await.is_err());
-    // One that another authority signed.
+    // A certificate signed by another CA.
     let other = tempfile::tempdir().unwrap();
     write_certificate(other.path(), &Authority::create("Others", 1).unwrap(), "broker");
     let own = other.path().join("own.pem").display().to_string();
@@ -30,7 +30,7 @@ async fn a_client_without_a_certificate_stays_outside_where_one_is_required() {
     rig.stop().await;
 }
 
-/// Its address would be none that the certificate has.
+/// The broker must advertise the host name that the client used, because its IP address may not be in the certificate.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_are_sent_on_to_the_name_by_which_they_came() {
     let rig = Rig::start(&[]).await;
@@ -46,10 +46,11 @@ async fn clients_are_sent_on_to_the_name_by_which_they_came() {
     rig.stop().await;
 }
 
-/// The files change one after the other, while clients come and go: nobody is refused who trusts one of the two.
+/// The files are replaced one at a time while clients connect. Every handshake must present either the old or the new
+/// certificate.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_certificates_are_taken_under_load_and_open_connections_stay() {
-    // From here on the signal does not end this process.
+    // Registering a handler keeps SIGHUP from terminating the test process.
     let _hangups = signal(SignalKind::hangup()).unwrap();
     let rig = Arc::new(Rig::start(&[]).await);
     let before = rig.connect(Protocol::Ssl, &[]).await.unwrap();
@@ -62,8 +63,8 @@ async fn new_certificates_are_taken_under_load_and_open_connections_stay() {
         let (rig, is_over, served, old) = (Arc::clone(&rig), Arc::clone(&is_over), Arc::clone(&served), old.clone());
         async move {
             while !is_over.load(Ordering::Relaxed) {
-                // Until the new one is in force the old one is, and never half of each.
-                // The store of its own is being written.
+                // The old certificate is served until the new one is loaded, never a mix of both. Use no client
+                // keystore, because that file is being rewritten.
                 let settings =
                     [("ssl.truststore.location", &*old), ("ssl.keystore.location", ""), ("ssl.keystore.type", "")];
                 match rig.connect(Protocol::Ssl, &settings).await {
@@ -89,7 +90,7 @@ async fn new_certificates_are_taken_under_load_and_open_connections_stay() {
     Arc::into_inner(rig).unwrap().stop().await;
 }
 
-/// As people do after a renewal: the file is where it was, and `kafka-configs` names it once more.
+/// The usual procedure after a renewal: the file is replaced in place and `kafka-configs` sets the same path again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_store_that_is_named_again_is_read_at_once() {
     let rig = Rig::start(&[]).await;
@@ -103,7 +104,7 @@ async fn a_store_that_is_named_again_is_read_at_once() {
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
     assert_eq!(before.send(&request).await.unwrap().responses[0].error_code, ErrorCode::NONE);
     while rig.connect(Protocol::Ssl, &[]).await.is_err() {
-        // The broker by itself looks twice, ten seconds apart.
+        // The periodic reload would need two checks, ten seconds apart.
         assert!(begun.elapsed() < Duration::from_secs(10), "the new certificate is not taken");
         sleep(Duration::from_millis(20)).await;
     }

@@ -1,4 +1,4 @@
-//! Brokers that log in to each other: with the cluster's secret, and with certificates of one authority.
+//! Tests of inter-broker authentication with the cluster secret and with certificates from a shared CA.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -21,7 +21,7 @@ use crate::rig::{PASSWORD, PATIENCE, USER, stores, write_certificate};
 const NODES: usize = 3;
 const ALL: i16 = -1;
 
-/// So many ports that nobody has now.
+/// Returns `count` ports that are currently free.
 fn free_ports(count: usize) -> Vec<u16> {
     let sockets: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
     sockets.iter().map(|socket| socket.local_addr().unwrap().port()).collect()
@@ -89,7 +89,7 @@ async fn brokers_know_each_other_by_the_secret_and_replicate() {
     let topic = known.topics.iter().find(|topic| topic.name.as_deref() == Some("t")).unwrap();
     let leader = connect(topic.partitions[0].leader_id).await;
 
-    // Committed is what the others have fetched, each over a connection of its own.
+    // The record commits only after each follower has fetched it over its own connection.
     let mut batch = BatchBuilder::new(0);
     batch.append(0, None, Some(b"value"), &[]);
     let partition = PartitionProduceData { index: 0, records: Some(Records::from(batch.build().freeze())) };
@@ -103,7 +103,7 @@ async fn brokers_know_each_other_by_the_secret_and_replicate() {
         loop {
             let produced = leader.send_version(&request, 12).await.unwrap();
             let code = produced.responses[0].partition_responses[0].error_code;
-            // It may not have heard yet that it leads.
+            // The broker may not know yet that it is the leader.
             if !code.is_retriable() {
                 return code;
             }

@@ -1,4 +1,4 @@
-//! HTTPS, and who may see what there.
+//! Tests of HTTPS and of access control on the HTTP listener.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -13,8 +13,8 @@ use tokio_rustls::rustls::{ClientConnection, StreamOwned};
 
 use crate::rig::{PASSWORD, PATIENCE, Rig, USER, write_certificate};
 
-/// The status and all of the answer that somebody gets who trusts the authority in one file, and shows the certificate in
-/// another.
+/// Sends `request`, trusting the CA in `ca` and presenting the client certificate in `own`. Returns the status and the
+/// full response.
 fn ask(rig: &Rig, ca: &Path, own: Option<&Path>, request: &str) -> Result<(u16, String), String> {
     let path = |path: &Path| Some(path.display().to_string());
     let settings = TlsSettings::of_client(&|key| match key {
@@ -54,7 +54,7 @@ async fn https_has_the_certificate_and_the_users_of_the_others() {
     let mut in_clear = TcpStream::connect(rig.http_address()).unwrap();
     in_clear.write_all(b"GET /livez HTTP/1.1\r\n\r\n").unwrap();
     let mut answer = String::new();
-    // A reset may follow it.
+    // The response may be followed by a connection reset.
     let _ = in_clear.read_to_string(&mut answer);
     assert!(answer.starts_with("HTTP/1.1 400 ") && answer.contains("https"), "{answer}");
     rig.stop().await;
@@ -76,7 +76,7 @@ async fn tokens_are_taken_where_kafkas_clients_show_some() {
     rig.stop().await;
 }
 
-/// One line, without a store anywhere.
+/// HTTPS needs only the listener setting and no keystore.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_certificate_is_made_where_there_is_none() {
     let none = ["ssl.keystore.location=", "ssl.truststore.location=", "ssl.keystore.type=", "ssl.truststore.type="];
@@ -89,7 +89,7 @@ async fn a_certificate_is_made_where_there_is_none() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn certificates_say_who_it_is_and_change_while_it_runs() {
-    // From here on the signal does not end this process.
+    // Registering a handler keeps SIGHUP from terminating the test process.
     let _hangups = signal(SignalKind::hangup()).unwrap();
     let files = tempfile::tempdir().unwrap();
     let file = |name: &str| files.path().join(name);
@@ -132,7 +132,8 @@ async fn certificates_say_who_it_is_and_change_while_it_runs() {
     rig.stop().await;
 }
 
-/// One listener knows its clients by an authority and by rules of its own; the key that HTTPS shows is that of all.
+/// A Kafka listener has its own truststore and principal mapping rules, while HTTPS presents the broker-wide
+/// certificate.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn certificates_mean_what_they_mean_to_kafkas_listener() {
     let files = tempfile::tempdir().unwrap();

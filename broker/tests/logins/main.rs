@@ -1,4 +1,4 @@
-//! How clients come in, against a broker in this process: by each mechanism, in time, and as nobody else.
+//! Client authentication tests against an in-process broker: each mechanism, timeouts and impersonation.
 
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 

@@ -1,4 +1,5 @@
-//! Each mechanism, in Kafka's frames and in bare ones; and what may not be asked before.
+//! Tests of each SASL mechanism, with Kafka framing and with raw tokens, and of the requests forbidden before
+//! authentication.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -32,14 +33,14 @@ async fn every_mechanism_lets_in_who_knows_the_password_and_nobody_else() {
             for wrong in [("sasl.password", "guessed"), ("sasl.username", "bob")] {
                 let refused = rig.connect(protocol, &[name, wrong]).await.err().unwrap();
                 let ClientError::Login { reason, .. } = &refused else { panic!("{refused}") };
-                // The same for both, or names could be guessed one after the other.
+                // An unknown user and a wrong password give the same message, to prevent user enumeration.
                 let expected =
                     if mechanism == "PLAIN" { "Invalid username or password" } else { "invalid credentials" };
                 assert!(reason.contains(expected), "{mechanism}: {reason}");
             }
         }
     }
-    // TLS alone is enough where nobody has to log in, and certificates are checked by clients.
+    // An SSL listener needs no SASL; the client verifies the broker's certificate.
     let connection = rig.connect(Protocol::Ssl, &[]).await.unwrap();
     connection.send(&MetadataRequest::default()).await.unwrap();
     rig.stop().await;
@@ -54,7 +55,7 @@ async fn clients_from_before_kip_152_log_in_by_bare_messages() {
         assert_eq!((known.error_code, known.mechanisms.len()), (ErrorCode::NONE, 3));
         let message = plain(USER, password);
         let length = u32::try_from(message.len()).unwrap().to_be_bytes();
-        // The next request is written before the answer has come, as some do.
+        // Pipeline the next request before the response arrives, as some clients do.
         raw.write(&[&length[..], &message, &encode(&MetadataRequest::default(), 0)].concat());
         raw
     };
@@ -70,7 +71,7 @@ async fn nothing_else_is_answered_before_a_login() {
     let rig = Rig::start(&[]).await;
     let connect = || Raw::connect(rig.address(Protocol::SaslPlaintext));
     assert!(connect().ask(&MetadataRequest::default(), 1).is_none());
-    // Not even between the choice of a mechanism and its first message.
+    // Requests are also rejected between the handshake and the first SASL message.
     let mut raw = connect();
     assert!(!raw.ask(&handshake("PLAIN"), 1).unwrap().error_code.is_error());
     assert!(raw.ask(&MetadataRequest::default(), 1).is_none());
@@ -86,7 +87,7 @@ async fn nothing_else_is_answered_before_a_login() {
     assert_eq!(raw.ask(&message, 2).unwrap().error_code, ErrorCode::ILLEGAL_SASL_STATE);
     assert!(raw.read().is_none());
 
-    // Where nobody has to log in, nobody can, and that is all.
+    // A listener without SASL rejects SASL requests but keeps the connection open.
     let mut raw = Raw::connect(rig.address(Protocol::Plaintext));
     let answer = raw.ask(&handshake("PLAIN"), 1).unwrap();
     assert_eq!((answer.error_code, answer.mechanisms.len()), (ErrorCode::ILLEGAL_SASL_STATE, 0));
@@ -101,7 +102,7 @@ async fn signed_tokens_are_good_until_they_expire() {
     let (random, algorithm) = (SystemRandom::new(), &ECDSA_P256_SHA256_FIXED_SIGNING);
     let pkcs8 = EcdsaKeyPair::generate_pkcs8(algorithm, &random).unwrap();
     let key = EcdsaKeyPair::from_pkcs8(algorithm, pkcs8.as_ref(), &random).unwrap();
-    // Behind a byte that says so, both coordinates.
+    // An uncompressed point: a tag byte followed by both coordinates.
     let (x, y) = key.public_key().as_ref()[1..].split_at(32);
     let (x, y) = (encode_url(x), encode_url(y));
     let published = format!(r#"{{"keys":[{{"kty":"EC","crv":"P-256","kid":"k","alg":"ES256","x":"{x}","y":"{y}"}}]}}"#);
@@ -131,7 +132,7 @@ async fn signed_tokens_are_good_until_they_expire() {
     assert!(!answer.error_code.is_error() && answer.auth_bytes.is_empty(), "{answer:?}");
     assert!((1..=LIFETIME_S as i64 * 1000).contains(&answer.session_lifetime_ms), "{answer:?}");
     assert!(raw.ask(&MetadataRequest::default(), 1).is_some());
-    // The client hears it first, and says so; then comes the error.
+    // The broker sends an error challenge, and fails the authentication once the client acknowledges it.
     let (mut raw, answer) = log_in("them");
     assert_eq!((answer.error_code, &answer.auth_bytes[..]), (ErrorCode::NONE, &br#"{"status":"invalid_token"}"#[..]));
     let heard = SaslAuthenticateRequest { auth_bytes: b"\x01"[..].into() };

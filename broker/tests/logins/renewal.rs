@@ -1,4 +1,4 @@
-//! Sessions that end, and clients that renew them, as somebody else too (KIP-368).
+//! Tests of session expiry and re-authentication, including with a different principal (KIP-368).
 
 use std::time::Instant;
 
@@ -17,7 +17,7 @@ fn message(user: &str, password: &str) -> SaslAuthenticateRequest {
     SaslAuthenticateRequest { auth_bytes: format!("\0{user}\0{password}").into_bytes().into() }
 }
 
-/// Logged in by PLAIN.
+/// Returns a connection authenticated with PLAIN.
 fn log_in(rig: &Rig) -> Raw {
     let mut raw = Raw::connect(rig.address(Protocol::SaslPlaintext));
     let plain = SaslHandshakeRequest { mechanism: "PLAIN".to_owned() };
@@ -34,7 +34,7 @@ async fn sessions_are_renewed_between_other_requests_or_end() {
     let plain = |mechanism: &str| SaslHandshakeRequest { mechanism: mechanism.to_owned() };
     let metadata = encode(&MetadataRequest::default(), 1);
 
-    // All of it is written at once, and answered in order.
+    // All requests are pipelined and answered in order.
     let mut raw = log_in(&rig);
     let (handshake, login) = (encode(&plain("PLAIN"), 1), encode(&message(USER, PASSWORD), 2));
     raw.write(&[&metadata[..], &handshake, &metadata, &login, &metadata].concat());
@@ -43,10 +43,10 @@ async fn sessions_are_renewed_between_other_requests_or_end() {
     assert!(raw.answer::<MetadataRequest>(1).is_some(), "the old session lasts until there is a new one");
     assert_eq!(raw.answer::<SaslAuthenticateRequest>(2).unwrap().session_lifetime_ms, LIFETIME_MS);
     assert!(raw.answer::<MetadataRequest>(1).is_some());
-    // Again at once is too soon, and changes nothing.
+    // An immediate second re-authentication is rejected and has no effect.
     assert_eq!(raw.ask(&plain("PLAIN"), 1).unwrap().error_code, ErrorCode::ILLEGAL_SASL_STATE);
 
-    // As somebody else, or by another mechanism, it is the end.
+    // Changing the principal or the mechanism closes the connection.
     for (mechanism, user, password, words) in [
         ("PLAIN", "bob", "b", "Cannot change principals during re-authentication from User.alice: User.bob"),
         ("SCRAM-SHA-256", USER, PASSWORD, "is not supported for re-authentication of mechanism 'PLAIN'"),
@@ -59,7 +59,7 @@ async fn sessions_are_renewed_between_other_requests_or_end() {
         assert!(other.read().is_none());
     }
 
-    // Whoever does not renew is closed, and not before.
+    // A connection that does not re-authenticate is closed, but not before its session expires.
     let (mut idle, begun) = (log_in(&rig), Instant::now());
     while idle.ask(&MetadataRequest::default(), 1).is_some() {
         assert!(begun.elapsed() < PATIENCE, "the session does not end");
@@ -87,7 +87,7 @@ async fn who_loses_the_credentials_loses_the_connection() {
         salt: SALT.into(),
         salted_password: salted.clone().into(),
     };
-    // The password in the settings would go on letting her in.
+    // Rejected, because the user's statically configured password would remain valid.
     let hers = AlterUserScramCredentialsRequest { upsertions: vec![make(USER)], ..Default::default() };
     let refused = admin.send(&hers).await.unwrap();
     assert_eq!(refused.results[0].error_code, ErrorCode::UNACCEPTABLE_CREDENTIAL, "{refused:?}");
@@ -99,7 +99,7 @@ async fn who_loses_the_credentials_loses_the_connection() {
     };
     let (carol, dave) =
         (log_in("carol", "SCRAM-SHA-512").await.unwrap(), log_in("dave", "SCRAM-SHA-512").await.unwrap());
-    // What is stored for SCRAM is good for PLAIN, too.
+    // Stored SCRAM credentials are also valid for PLAIN.
     let plain = log_in("carol", "PLAIN").await.unwrap();
     for connection in [&carol, &plain] {
         connection.send(&MetadataRequest::default()).await.unwrap();

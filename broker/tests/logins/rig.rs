@@ -1,4 +1,4 @@
-//! A broker with a listener of each protocol, and clients for them.
+//! Test fixture: a broker with one listener per security protocol, and matching clients.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -17,7 +17,7 @@ use protocol::wire::Decoder;
 use security::{Authority, ClientSecurity};
 use tempfile::TempDir;
 
-/// Far longer than anything takes here.
+/// A timeout far longer than any expected operation.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 pub(crate) const USER: &str = "alice";
 pub(crate) const PASSWORD: &str = "alice's secret";
@@ -47,7 +47,8 @@ pub(crate) struct Rig {
     pub(crate) dir: TempDir,
 }
 
-/// Writes the certificate and the key of `name`, which come of an authority, where the settings of a broker expect them.
+/// Writes the CA certificate, and a certificate and key issued to `name`, to the files that the broker is configured
+/// with.
 pub(crate) fn write_certificate(dir: &Path, authority: &Authority, name: &str) {
     let names = ["localhost".to_owned(), "127.0.0.1".to_owned()];
     let issued = authority.issue(name, &names, 1).unwrap();
@@ -91,12 +92,13 @@ impl Rig {
         self.running.addresses()[protocol as usize]
     }
 
-    /// Where it serves HTTP.
+    /// The address of the HTTP listener.
     pub(crate) fn http_address(&self) -> SocketAddr {
         self.running.http_address().unwrap()
     }
 
-    /// What a client needs to come in by `protocol`, in the words of Java's clients. Later settings win.
+    /// Returns the client security configuration for `protocol`. `settings` use the Java client's keys, and later
+    /// entries win.
     pub(crate) fn security(&self, protocol: Protocol, settings: &[(&str, &str)]) -> Arc<ClientSecurity> {
         let mut all = BTreeMap::from(stores(self.dir.path()));
         all.insert("security.protocol".to_owned(), protocol.name().to_owned());
@@ -120,7 +122,7 @@ impl Rig {
     }
 }
 
-/// A client that says what it wants, in the clear.
+/// A plaintext client that can send arbitrary bytes.
 pub(crate) struct Raw(TcpStream);
 
 impl Raw {
@@ -131,11 +133,11 @@ impl Raw {
     }
 
     pub(crate) fn write(&mut self, bytes: &[u8]) {
-        // The broker may have closed it already, which the next answer tells.
+        // The broker may have closed the connection already, which the next read detects.
         let _ = self.0.write_all(bytes);
     }
 
-    /// The next frame, without its length; `None` at the end.
+    /// Reads the next frame without its length prefix, or `None` if the connection is closed.
     pub(crate) fn read(&mut self) -> Option<Vec<u8>> {
         let mut size = [0; 4];
         self.0.read_exact(&mut size).ok()?;

@@ -1,4 +1,4 @@
-//! Access rules: which there are, and what may be asked of them (KIP-11, KIP-290). `authorizer.rs` says what they mean.
+//! Stores, filters, creates and deletes ACLs (KIP-11, KIP-290). `authorizer.rs` evaluates them.
 
 use std::sync::Arc;
 
@@ -9,31 +9,31 @@ use super::command::Refusal;
 use super::image::Image;
 use crate::acl::{CLUSTER_NAME, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
 
-/// How many rules there may be. Each broker has all of them at hand, so there is an end.
+/// Maximum number of ACLs, because every broker keeps all of them in memory.
 pub const ACLS_MAX: usize = 100_000;
-/// How many rules one request may remove, as in Kafka.
+/// Maximum number of ACLs that one request may delete, as in Kafka.
 pub const ACLS_PER_DELETION_MAX: usize = 10_000;
-/// By how many filters: each may have to be held against every rule.
+/// Maximum number of filters per deletion, because each may have to be compared with every ACL.
 pub const ACL_FILTERS_MAX: usize = 1_000;
-/// What the texts of a rule may have together, bytes.
+/// Maximum combined length of an ACL's resource name, principal and host.
 const TEXT_MAX_BYTES: usize = 1_024;
 
-/// A rule: whom it concerns, from where, and what it says of which resources.
+/// An ACL: allows or denies a principal an operation on a resource pattern from a host.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AclBinding {
-    /// The kind of the resources.
+    /// The resource type.
     pub kind: ResourceType,
-    /// Their name, or how it begins, or `*`.
+    /// The resource name, a prefix, or `*`.
     pub name: String,
-    /// Which of these.
+    /// How `name` is matched.
     pub pattern: PatternType,
-    /// `User:alice`, or `User:*` for everybody.
+    /// `User:alice`, or `User:*` for all principals.
     pub principal: String,
-    /// An address, or `*`.
+    /// An IP address, or `*`.
     pub host: String,
-    /// What is done.
+    /// The operation that is allowed or denied.
     pub operation: Operation,
-    /// Whether it may be.
+    /// Allow or deny.
     pub permission: Permission,
 }
 
@@ -46,7 +46,7 @@ impl std::fmt::Display for AclBinding {
 }
 
 impl AclBinding {
-    /// Whether it is about that resource.
+    /// Whether this ACL's pattern matches `resource`.
     pub fn covers(&self, resource: Resource<'_>) -> bool {
         self.kind == resource.kind && self.fits_name(resource.name)
     }
@@ -58,7 +58,7 @@ impl AclBinding {
         }
     }
 
-    /// Whether there may be such a rule, with Kafka's words where it has some.
+    /// Validates the ACL, using Kafka's error messages where they exist.
     fn check(&self) -> Result<(), Refusal> {
         let invalid = |message: String| Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
         if self.kind == ResourceType::Cluster && self.name != CLUSTER_NAME {
@@ -87,39 +87,39 @@ impl AclBinding {
     }
 }
 
-/// Which rules are meant. What is `None` may be anything.
+/// Selects ACLs. A `None` field matches anything.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AclFilter {
-    /// The kind of the resources.
+    /// The resource type.
     pub kind: Option<ResourceType>,
-    /// A name; `pattern` says how it is taken.
+    /// The resource name, interpreted according to `pattern`.
     pub name: Option<String>,
-    /// Which patterns.
+    /// The pattern types to match.
     pub pattern: PatternFilter,
-    /// Letter for letter: `User:*` is the rules for everybody.
+    /// Matched exactly: `User:*` selects only the wildcard ACLs.
     pub principal: Option<String>,
-    /// Letter for letter.
+    /// Matched exactly.
     pub host: Option<String>,
-    /// `Some(All)` is the rules that say so.
+    /// Matched exactly: `Some(All)` selects only ACLs whose operation is `All`.
     pub operation: Option<Operation>,
-    /// What they say.
+    /// Allow or deny.
     pub permission: Option<Permission>,
 }
 
-/// Which patterns a filter means.
+/// The resource patterns that a filter selects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PatternFilter {
-    /// Those with the filter's name, whatever they are.
+    /// Patterns of any type whose name equals the filter's name.
     #[default]
     Any,
-    /// Those that fit a resource of the filter's name.
+    /// Patterns that would match a resource with the filter's name.
     Match,
-    /// Those of one type with the filter's name.
+    /// Patterns of this type whose name equals the filter's name.
     Only(PatternType),
 }
 
 impl AclFilter {
-    /// Whether it means that rule.
+    /// Whether the filter selects `acl`.
     pub fn fits(&self, acl: &AclBinding) -> bool {
         self.kind.is_none_or(|kind| kind == acl.kind)
             && self.fits_pattern(acl)
@@ -141,19 +141,19 @@ impl AclFilter {
 }
 
 impl Image {
-    /// Every rule, sorted by resource.
+    /// All ACLs, sorted by resource.
     pub fn acls(&self) -> impl Iterator<Item = &AclBinding> {
         self.acls.iter().map(|(acl, ())| &**acl)
     }
 
-    /// How many rules there are.
+    /// The number of ACLs.
     pub fn acl_count(&self) -> usize {
         self.acls.len()
     }
 
-    /// The rules that a filter means, sorted by resource.
+    /// The ACLs that `filter` selects, sorted by resource.
     pub fn acls_like<'a>(&'a self, filter: &'a AclFilter) -> impl Iterator<Item = &'a AclBinding> {
-        // Those of one name stand side by side.
+        // ACLs of the same resource are adjacent, so a range scan suffices.
         let name = filter.name.as_deref().filter(|_| filter.kind.is_some() && filter.pattern != PatternFilter::Match);
         let first = AclBinding {
             kind: filter.kind.unwrap_or(ResourceType::ALL[0]),
@@ -170,12 +170,12 @@ impl Image {
         self.acls.iter_from(&first).map(|(acl, ())| &**acl).take_while(is_near).filter(move |acl| filter.fits(acl))
     }
 
-    /// Whether both have the same rules. Costs little when one image came of the other.
+    /// Whether both images have the same ACLs. Cheap if one image was derived from the other.
     pub fn has_acls_of(&self, other: &Image) -> bool {
         self.acls.differences(&other.acls, |(), ()| true).is_empty()
     }
 
-    /// One that exists already is made again without an error, and is there once.
+    /// Adds an ACL. Creating an existing ACL succeeds and changes nothing.
     pub(super) fn create_acl(&mut self, acl: &AclBinding) -> Result<(), Refusal> {
         acl.check()?;
         if self.acls.get(acl).is_some() {
@@ -192,7 +192,8 @@ impl Image {
         Ok(())
     }
 
-    /// Removes what each filter means, and says what that was. Every filter is held against the same rules.
+    /// Deletes the ACLs that the filters select and returns them per filter. All filters are evaluated before any
+    /// deletion.
     pub(super) fn delete_acls(&mut self, filters: &[AclFilter]) -> Result<Vec<Vec<AclBinding>>, Refusal> {
         let too_many = |message: String| Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
         if filters.len() > ACL_FILTERS_MAX {

@@ -1,4 +1,4 @@
-//! What a command does to an image.
+//! Applies commands to the metadata image.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,10 +9,10 @@ use super::command::{Applied, BrokerRun, Command, ProducerIdBlock, Refusal};
 use super::image::Image;
 
 impl Image {
-    /// Does what the command asks, item by item, as far as its preconditions hold here.
+    /// Applies each item of the command whose preconditions hold in this image.
     ///
-    /// Deterministic: the same image and command give the same image and outcome on every node, forever. A refused
-    /// item leaves no trace.
+    /// Deterministic: the same image and command must give the same result on every node and in every release. A
+    /// rejected item changes nothing.
     pub fn apply(&mut self, command: &Command) -> Applied {
         match command {
             Command::ClusterCreated { cluster_id, features } => {
@@ -106,7 +106,7 @@ impl Image {
         Ok(ProducerIdBlock { first, count })
     }
 
-    /// The ids of those that do not stand in `known`.
+    /// Returns the members of `ids` that are not registered brokers.
     pub(super) fn unknown_brokers(&self, ids: &[i32]) -> BTreeSet<i32> {
         ids.iter().copied().filter(|id| !self.brokers.contains_key(id)).collect()
     }

@@ -1,4 +1,4 @@
-//! Leaders that are not where they belong: after a restart others lead what the broker led before.
+//! Finds partitions that are not led by their preferred replica, as happens after a broker restarts.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +6,10 @@ use super::command::PartitionId;
 use super::image::Image;
 
 impl Image {
-    /// Partitions that `leader` leads, and that their first replica could lead just as well. A broker to which no more than
-    /// this share of its partitions is missing is left alone.
+    /// Returns the partitions led by `leader` that could move to their preferred replica. A preferred replica is
+    /// skipped if its leader imbalance is at most `tolerated_percent`.
     pub fn misplaced(&self, leader: i32, tolerated_percent: usize) -> Vec<PartitionId> {
-        // Of each first replica: partitions that others lead, and all.
+        // Per preferred replica: the partitions it does not lead, and the total.
         let mut missing: BTreeMap<i32, (usize, usize)> = BTreeMap::new();
         let mut misplaced = Vec::new();
         for topic in self.topics() {

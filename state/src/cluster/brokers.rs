@@ -1,4 +1,4 @@
-//! Brokers come, fall silent, come back and go; leadership follows.
+//! Broker registration, fencing, controlled shutdown and unregistration, and the resulting leader changes.
 
 use std::sync::Arc;
 
@@ -10,11 +10,11 @@ use super::log_election::Loss;
 use super::metadata_version::MetadataVersion;
 use super::partition::{NO_LEADER, PartitionState};
 
-/// What a broker still has of its logs when it starts again.
+/// How much of its logs a restarted broker still has.
 #[derive(Clone, Copy)]
 enum Kept {
     Everything,
-    /// Without their ends.
+    /// The tails of the logs may be lost.
     Beginnings,
     Nothing,
 }
@@ -70,10 +70,11 @@ impl Image {
         Err(Refusal::new(ErrorCode::INVALID_REGISTRATION, message))
     }
 
-    /// Gives a new leader epoch to what a restarted broker leads, and a leader to what had none.
+    /// Bumps the leader epoch of the partitions that a restarted broker leads, and elects leaders for leaderless
+    /// partitions.
     ///
-    /// The broker may have lost the unflushed tail of its logs. Records it writes from now on carry another epoch, so
-    /// a client that had read that tail can tell (KIP-320).
+    /// The broker may have lost the unflushed tail of its logs. Its new records carry a new epoch, so a client that
+    /// read the lost tail can detect the truncation (KIP-320).
     fn start_again(&mut self, broker_id: i32, kept: Kept, is_fenced: bool) {
         let concerned = |partition: &PartitionState| {
             partition.leader == NO_LEADER
@@ -83,7 +84,7 @@ impl Image {
         };
         self.change_partitions(concerned, |partition| {
             match kept {
-                // Nobody has more of it.
+                // No other replica can have more records.
                 _ if partition.replicas == [broker_id] => {}
                 Kept::Everything => {}
                 Kept::Beginnings => partition.distrust(broker_id),
@@ -110,7 +111,7 @@ impl Image {
         });
     }
 
-    /// Takes a broker out of every ISR.
+    /// Fences a broker and removes it from every ISR.
     pub(super) fn fence_broker(&mut self, run: BrokerRun) -> Result<(), Refusal> {
         let mut broker = self.check_run(run)?.clone();
         if !broker.fenced {
@@ -120,7 +121,7 @@ impl Image {
         Ok(())
     }
 
-    /// Takes a broker out of every ISR, for as long as this run of it lasts.
+    /// Starts a controlled shutdown: removes the broker from every ISR for the rest of this incarnation.
     pub(super) fn stop_broker(&mut self, run: BrokerRun) -> Result<(), Refusal> {
         let mut broker = self.check_run(run)?.clone();
         if !broker.in_controlled_shutdown {
@@ -140,7 +141,8 @@ impl Image {
         self.change_partitions(concerned, |partition| partition.suspend(id));
     }
 
-    /// Lets a broker lead where nobody does. It joins ISRs by fetching.
+    /// Unfences a broker and retries the elections of leaderless partitions. The broker rejoins other ISRs by
+    /// fetching.
     pub(super) fn unfence_broker(&mut self, run: BrokerRun) -> Result<(), Refusal> {
         let mut broker = self.check_run(run)?.clone();
         if broker.fenced {
@@ -151,10 +153,11 @@ impl Image {
         Ok(())
     }
 
-    /// Whether the cluster may forget this broker.
+    /// Checks that a broker may be unregistered.
     ///
     /// # Errors
-    /// BROKER_ID_NOT_REGISTERED, and INVALID_REQUEST of one that is alive: it would go on, and nobody would know of it.
+    /// `BROKER_ID_NOT_REGISTERED` for an unknown broker. `INVALID_REQUEST` for an unfenced broker, which would keep
+    /// running unknown to the cluster.
     pub fn check_unregistration(&self, broker_id: i32) -> Result<(), Refusal> {
         match self.broker(broker_id) {
             None => {
@@ -169,8 +172,9 @@ impl Image {
         }
     }
 
-    /// Forgets a broker. It stays among the replicas of its partitions until they are moved. If it comes back it may do so
-    /// with another disk, and nobody could tell any more: it leads what others have only on an operator's word.
+    /// Unregisters a broker. It remains in its partitions' replica lists until they are reassigned. If it returns, a
+    /// replaced disk can no longer be detected, so its replicas are treated as lost: it can lead a replicated
+    /// partition without catching up only if an operator forces it.
     pub(super) fn unregister_broker(&mut self, broker_id: i32) -> Result<(), Refusal> {
         self.check_unregistration(broker_id)?;
         Arc::make_mut(&mut self.brokers).remove(&broker_id);
@@ -189,7 +193,7 @@ impl Image {
         Ok(())
     }
 
-    /// The registration that a run of a broker has, if it is the last.
+    /// Returns the broker's registration if `run` is its current incarnation.
     pub(super) fn check_run(&self, run: BrokerRun) -> Result<&BrokerRegistration, Refusal> {
         let BrokerRun { broker_id, broker_epoch } = run;
         let Some(broker) = self.brokers.get(&broker_id) else {
@@ -203,7 +207,7 @@ impl Image {
         Ok(broker)
     }
 
-    /// Changes the partitions that are concerned, and settles what follows.
+    /// Applies `change` to every partition that matches `concerned`, then updates its leader and epochs.
     fn change_partitions(&mut self, concerned: impl Fn(&PartitionState) -> bool, change: impl Fn(&mut PartitionState)) {
         self.change_partitions_of(self.topics().cloned().collect(), concerned, change);
     }

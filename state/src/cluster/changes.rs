@@ -1,4 +1,4 @@
-//! What differs between two images, for those who must act on it.
+//! Computes the differences between two metadata images.
 
 use std::sync::Arc;
 
@@ -7,31 +7,32 @@ use super::image::{BrokerRegistration, ConfigResource, Configs, Image, Topic};
 /// One difference between an older image and a newer one.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Change {
-    /// A topic is gone. A name that was created again is reported as gone first, then as created.
+    /// A topic was deleted. A recreated topic is reported as deleted and then as created.
     TopicDeleted(Arc<Topic>),
-    /// A topic is new.
+    /// A topic was created.
     TopicCreated(Arc<Topic>),
-    /// A topic has more partitions, or a partition another leader, epoch or ISR.
+    /// A topic gained partitions, or a partition's leader, epoch or ISR changed.
     TopicChanged {
-        /// As it was.
+        /// The previous state.
         old: Arc<Topic>,
-        /// As it is.
+        /// The new state.
         new: Arc<Topic>,
     },
-    /// The overrides of a resource are others. Those of a deleted topic change to none.
+    /// A resource's config overrides changed. Also reported when a topic with overrides is deleted.
     ConfigsChanged {
-        /// Whose.
+        /// The affected resource.
         resource: ConfigResource,
-        /// What they are now; `None` when there are none.
+        /// The new overrides, or `None` if there are none.
         configs: Option<Configs>,
     },
-    /// A broker registered, or registered again.
+    /// A broker's registration was added or changed.
     BrokerChanged(Arc<BrokerRegistration>),
 }
 
-/// Every difference from `old` to `new`: topics by name, then configs, then brokers.
+/// Returns the differences from `old` to `new`: topics in name order, then configs, then brokers.
 ///
-/// Parts that both images share are skipped, so the cost follows the number of changes, not the size of the cluster.
+/// Structure that both images share is skipped, so the cost is proportional to the number of changes, not to the
+/// cluster size.
 pub fn changes(old: &Image, new: &Image) -> Vec<Change> {
     let mut changes = Vec::new();
     for (_, was, is) in old.topics.differences(&new.topics, Arc::ptr_eq) {

@@ -1,7 +1,7 @@
-//! What can be asked of the cluster, and what comes of it.
+//! The commands of the metadata log and their results.
 //!
-//! Commands stand in the metadata log for as long as it is kept: fields are only ever added, with a default, and a
-//! variant never changes its meaning.
+//! Commands are persisted, so they must stay compatible: fields may only be added, with a default, and a variant never
+//! changes its meaning.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,100 +18,102 @@ use super::scram::ScramAlteration;
 use super::serde_form;
 use super::tokens::DelegationToken;
 
-/// A change to the cluster.
+/// A change to the cluster metadata. Unless stated otherwise, the items of a list succeed or fail independently.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// The first command of a cluster. Proposed again with the same id it changes nothing.
+    /// The first command of a cluster. Repeating it with the same ID changes nothing.
     ClusterCreated {
         /// 22 characters, see `protocol::Uuid`.
         cluster_id: String,
         /// Feature levels (KIP-584).
         features: BTreeMap<String, i16>,
     },
-    /// A node has become leader of the quorum.
+    /// A node has become the leader of the metadata quorum.
     ControllerElected {
-        /// Its node.id.
+        /// The controller's `node.id`.
         controller_id: i32,
-        /// What its file says of `min.insync.replicas`: that holds for every topic that has no other.
+        /// The controller's static `min.insync.replicas`, the default for topics without an override.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         min_insync_replicas: Option<i32>,
-        /// The same of `unclean.leader.election.enable`.
+        /// The controller's static `unclean.leader.election.enable`, likewise.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         unclean_leader_election: bool,
     },
     /// Every member supports this metadata version. A version below the current one changes nothing.
     RaiseMetadataVersion(MetadataVersion),
-    /// A broker has started.
+    /// Registers a broker at startup.
     RegisterBroker(RegisterBroker),
-    /// New topics, each on its own.
+    /// Creates topics.
     CreateTopics(Vec<NewTopic>),
-    /// Topics to remove, with their configs, each on its own.
+    /// Deletes topics and their configs.
     DeleteTopics(#[serde(with = "serde_form::uuids")] Vec<Uuid>),
-    /// More partitions for topics, each on its own.
+    /// Adds partitions to topics.
     CreatePartitions(Vec<MorePartitions>),
-    /// New overrides, each resource on its own.
+    /// Changes config overrides.
     AlterConfigs(Vec<ConfigAlteration>),
-    /// A block of producer ids for a broker to hand out (KIP-730).
+    /// Allocates a block of producer IDs to a broker (KIP-730).
     AllocateProducerIds {
-        /// Who asks.
+        /// The requesting broker.
         broker_id: i32,
-        /// The epoch of its registration; an older one is refused.
+        /// The broker's registration epoch. A stale epoch is rejected.
         broker_epoch: i64,
-        /// How many ids, at least 1.
+        /// The number of IDs, at least 1.
         count: i32,
     },
-    /// New quotas, each entity on its own.
+    /// Changes client quotas.
     AlterClientQuotas(Vec<QuotaAlteration>),
-    /// A broker is not heard of any more, or does not want to serve: it leaves every ISR, and others lead.
+    /// Fences a broker that is unresponsive or asked to be fenced. It leaves every ISR and loses its leaderships.
     FenceBroker(BrokerRun),
-    /// A broker serves, and leads where nobody else could.
+    /// Unfences a broker, which may then be elected for leaderless partitions.
     UnfenceBroker(BrokerRun),
-    /// A broker is about to stop: it leaves every ISR, and others lead. This run of it does not take part again.
+    /// Starts a controlled shutdown. The broker leaves every ISR and loses its leaderships for the rest of this
+    /// incarnation.
     StopBroker(BrokerRun),
-    /// Other ISRs, as the leader of the partitions asks for, each on its own.
+    /// Applies ISR changes proposed by a partition leader.
     AlterPartitions {
-        /// Who asks.
+        /// The proposing leader.
         leader: BrokerRun,
-        /// What for.
+        /// The proposed changes.
         partitions: Vec<AlterPartition>,
     },
-    /// Leaders that somebody wants elected, each on its own.
+    /// Runs leader elections on request.
     ElectLeaders {
-        /// Which ones may be.
+        /// The election type.
         kind: ElectionKind,
-        /// Where.
+        /// The partitions to hold elections for.
         partitions: Vec<PartitionId>,
     },
-    /// Other replicas, each partition on its own.
+    /// Starts, changes or cancels partition reassignments.
     ReassignPartitions(Vec<Reassignment>),
-    /// More replicas, each partition on its own. Refused unless the partition is not being reassigned and the new list begins
-    /// with its current replicas, so it never overrides another reassignment. Needs [`MetadataVersion::V2`].
+    /// Adds replicas to partitions. An item is rejected unless the partition is not being reassigned and the new list
+    /// begins with its current replicas, so it never overrides another reassignment. Requires [`MetadataVersion::V2`].
     AddReplicas(Vec<Reassignment>),
-    /// A broker, by its id, that is fenced and does not come back: the cluster forgets it.
+    /// Removes the registration of a fenced broker that will not return.
     UnregisterBroker(i32),
-    /// New access rules, each on its own.
+    /// Creates ACLs.
     CreateAcls(Vec<AclBinding>),
-    /// Access rules to remove, by what is said of them: all together, so that none escapes that was made meanwhile.
+    /// Atomically deletes the ACLs that match the filters. Filters are evaluated when the command is applied, so that
+    /// concurrently created ACLs are not missed.
     DeleteAcls(Vec<AclFilter>),
-    /// New credentials, each user on his own.
+    /// Changes users' SCRAM credentials.
     AlterScramCredentials(Vec<ScramAlteration>),
-    /// A new token, with an id that its proposer drew.
+    /// Creates a delegation token with an ID generated by the proposer.
     CreateDelegationToken(DelegationToken),
-    /// A token ends at another time.
+    /// Changes a delegation token's expiry time.
     RenewDelegationToken {
-        /// Which one.
+        /// The token ID.
         id: String,
-        /// When, in milliseconds since 1970-01-01 UTC; never after its last day.
+        /// The new expiry in milliseconds since the Unix epoch; never beyond the token's maximum lifetime.
         expiry_timestamp_ms: i64,
     },
-    /// Tokens, by their ids, that are of no use any more.
+    /// Removes delegation tokens by ID.
     RemoveDelegationTokens(Vec<String>),
-    /// A broker cannot write to partitions any more: others lead them and are in sync, where there are others. Each on its
-    /// own.
+    /// A broker can no longer write to these partitions. It gives up its leadership and ISR membership where other
+    /// replicas can take over.
     GiveUpPartitions {
-        /// Who.
+        /// The broker.
         replica: BrokerRun,
-        /// What.
+        /// The affected partitions.
         partitions: Vec<PartitionId>,
     },
     /// A broker's findings about its replicas, each applied on its own. Requires metadata version 2.
@@ -124,21 +126,21 @@ pub enum Command {
 }
 
 impl Command {
-    /// Whether it may be proposed again by whoever did not hear what came of it: the second time it changes nothing,
-    /// and says what the first one would have said.
+    /// Whether the command is safe to retry when its outcome is unknown: a repeat has no further effect and returns an
+    /// equivalent result.
     pub fn is_repeatable(&self) -> bool {
         match self {
             Command::ClusterCreated { .. } | Command::RegisterBroker(_) | Command::CreateTopics(_) => true,
             Command::CreateAcls(_) | Command::CreateDelegationToken(_) | Command::RemoveDelegationTokens(_) => true,
             // A repeated finding is recorded once, or refused for its old leader epoch.
             Command::ReportReplicas { .. } => true,
-            // What the first one gave is used by nobody.
+            // The block from the first attempt is never used.
             Command::AllocateProducerIds { .. } => true,
             _ => false,
         }
     }
 
-    /// Whether a client may have asked for it, who looks at what came of it next, on whichever node.
+    /// Whether the command may come from a client request. Such a client may next read the result from any node.
     pub fn is_a_clients(&self) -> bool {
         match self {
             Command::CreateTopics(_) | Command::DeleteTopics(_) | Command::CreatePartitions(_) => true,
@@ -156,22 +158,22 @@ impl Command {
     }
 }
 
-/// What a broker says of itself at its start.
+/// The registration that a broker submits at startup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegisterBroker {
-    /// node.id, at least 0.
+    /// The broker's `node.id`, at least 0.
     pub broker_id: i32,
-    /// Drawn at each start: the same one again means the same registration again.
+    /// Generated at each startup. A repeated ID identifies a retry of the same registration.
     #[serde(with = "serde_form::uuid")]
     pub incarnation_id: Uuid,
-    /// From meta.properties.
+    /// The data directory ID from `meta.properties`.
     #[serde(with = "serde_form::uuid")]
     pub directory_id: Uuid,
-    /// Where it is reached.
+    /// The advertised listeners.
     pub listeners: Vec<Listener>,
-    /// broker.rack.
+    /// The broker's `broker.rack`.
     pub rack: Option<String>,
-    /// Whether it starts without serving.
+    /// Whether the broker starts fenced.
     pub fenced: bool,
     /// The epoch of the registration this one replaces, or -1 when the proposer saw none.
     pub replaces_epoch: i64,
@@ -181,16 +183,16 @@ pub struct RegisterBroker {
     pub lost_records: bool,
 }
 
-/// One run of a broker: from a registration to the next.
+/// One incarnation of a broker, from one registration to the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct BrokerRun {
-    /// node.id.
+    /// The broker's `node.id`.
     pub broker_id: i32,
-    /// The epoch of its registration.
+    /// The epoch of the registration.
     pub broker_epoch: i64,
 }
 
-/// A partition, wherever its topic's name went.
+/// Identifies a partition by topic ID rather than by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PartitionId {
     /// The topic's id.
@@ -200,124 +202,124 @@ pub struct PartitionId {
     pub partition: i32,
 }
 
-/// Another ISR for a partition.
+/// A proposed ISR change for one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlterPartition {
-    /// Which one.
+    /// The partition.
     pub partition: PartitionId,
-    /// What its leader wants.
+    /// The leader's proposal.
     pub change: IsrChange,
 }
 
-/// The ISR that a leader wants, and the state that it knew when it did. Accepted, it raises the partition's epoch, even
-/// if the ISR is the same: whatever the leader asked for before is void then.
+/// A leader's proposed ISR and the state it is based on. Accepting it bumps the partition epoch even if the ISR is
+/// unchanged, which fences the leader's earlier proposals.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IsrChange {
-    /// The epoch it leads in.
+    /// The proposer's leader epoch.
     pub leader_epoch: i32,
-    /// The epoch of the state that shall change.
+    /// The partition epoch that the proposal is based on.
     pub partition_epoch: i32,
-    /// Who shall be in sync, itself among them, each in the run that the leader saw catch up.
+    /// The new ISR, including the leader. Each member carries the broker epoch in which the leader saw it catch up.
     pub isr: Vec<BrokerRun>,
 }
 
-/// Which leaders an election may bring (KIP-460).
+/// The type of a requested leader election (KIP-460).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ElectionKind {
-    /// The first replica, if it is in sync.
+    /// Elects the preferred replica if it is in the ISR.
     Preferred,
-    /// Any that is alive, where there is no leader: what only others had is lost.
+    /// Elects any live replica of a leaderless partition. Records that only other replicas have are lost.
     Unclean,
 }
 
-/// Other replicas for a partition (KIP-455).
+/// A partition reassignment (KIP-455).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reassignment {
-    /// Which one.
+    /// The partition.
     pub partition: PartitionId,
-    /// Who shall have it, the preferred leader first; `None` takes back a reassignment that is not complete.
+    /// The target replicas, preferred leader first. `None` cancels an ongoing reassignment.
     pub replicas: Option<Vec<i32>>,
 }
 
 /// A topic to create.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewTopic {
-    /// Its name.
+    /// The topic name.
     pub name: String,
-    /// Drawn by the proposer. The same name and id again mean the same topic again, which is no error.
+    /// Generated by the proposer. Repeating the same name and ID is a retry and succeeds.
     #[serde(with = "serde_form::uuid")]
     pub id: Uuid,
-    /// The replicas of each partition, the one with index 0 first.
+    /// The replicas of each partition, by partition index.
     pub assignments: Vec<Vec<i32>>,
-    /// Its overrides, already checked against the config table.
+    /// The config overrides, already validated by the proposer.
     pub configs: BTreeMap<String, String>,
 }
 
 /// Partitions to add to a topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MorePartitions {
-    /// Which topic.
+    /// The topic ID.
     #[serde(with = "serde_form::uuid")]
     pub topic_id: Uuid,
-    /// How many it shall have in the end.
+    /// The new total partition count.
     pub count: i32,
     /// The replicas of each new partition.
     pub assignments: Vec<Vec<i32>>,
 }
 
-/// A change of one resource's overrides.
+/// A change to one resource's config overrides.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigAlteration {
-    /// Whose.
+    /// The resource.
     pub resource: ConfigResource,
-    /// What.
+    /// The change to apply.
     pub change: ConfigChange,
 }
 
-/// How overrides change.
+/// A full or incremental change of config overrides.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConfigChange {
-    /// These and no others (the AlterConfigs API).
+    /// Replaces all overrides (AlterConfigs).
     Replace(BTreeMap<String, String>),
-    /// Key by key (IncrementalAlterConfigs, KIP-339).
+    /// Changes individual keys (IncrementalAlterConfigs, KIP-339).
     Update(BTreeMap<String, ConfigOperation>),
 }
 
-/// What happens to one key.
+/// An incremental operation on one config key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConfigOperation {
-    /// It has this value.
+    /// Sets the value.
     Set(String),
-    /// It has its default again.
+    /// Reverts the key to its default.
     Delete,
-    /// These are added to its list, where they are missing.
+    /// Adds items to a list value, unless already present.
     Append {
         /// The items to add.
         items: Vec<String>,
-        /// The list it has while nobody set one, comma separated.
+        /// The comma-separated list to start from if the key has no override.
         default: String,
     },
-    /// These are taken out of its list.
+    /// Removes items from a list value.
     Subtract {
         /// The items to remove.
         items: Vec<String>,
-        /// The list it has while nobody set one, comma separated.
+        /// The comma-separated list to start from if the key has no override.
         default: String,
     },
 }
 
-/// Why something was not done.
+/// The reason why an operation was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
-    /// For the program.
+    /// The Kafka error code.
     #[serde(with = "serde_form::error_code")]
     pub error: ErrorCode,
-    /// For the person.
+    /// The human-readable message.
     pub message: String,
 }
 
 impl Refusal {
-    /// A refusal with a message.
+    /// Creates a rejection from an error code and a message.
     pub fn new(error: ErrorCode, message: impl Into<String>) -> Refusal {
         Refusal { error, message: message.into() }
     }
@@ -331,38 +333,38 @@ impl fmt::Display for Refusal {
 
 impl std::error::Error for Refusal {}
 
-/// Producer ids that belong to one broker and to nobody else, ever.
+/// A range of producer IDs that is allocated to one broker and never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProducerIdBlock {
     /// The first id.
     pub first: i64,
-    /// How many.
+    /// The number of IDs.
     pub count: i32,
 }
 
-/// What came of a command.
+/// The result of applying a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Applied {
-    /// One result per item, in the order of the command: CreateTopics, DeleteTopics, CreatePartitions, AlterConfigs,
-    /// AlterClientQuotas, AlterPartitions, ElectLeaders, ReassignPartitions, GiveUpPartitions, ReportReplicas, CreateAcls,
-    /// AlterScramCredentials and RemoveDelegationTokens; ClusterCreated, FenceBroker, UnfenceBroker, StopBroker, UnregisterBroker,
-    /// CreateDelegationToken and RenewDelegationToken are their only item. A refused item left no trace, but for
-    /// NEW_LEADER_ELECTED: that ISR is in force, and the one who asked for it does not lead any more.
+    /// One result per item, in command order, for CreateTopics, DeleteTopics, CreatePartitions, AlterConfigs,
+    /// AlterClientQuotas, AlterPartitions, ElectLeaders, ReassignPartitions, GiveUpPartitions, ReportReplicas,
+    /// CreateAcls, AlterScramCredentials and RemoveDelegationTokens. ClusterCreated, FenceBroker, UnfenceBroker,
+    /// StopBroker, UnregisterBroker, CreateDelegationToken and RenewDelegationToken have a single item.
+    ///
+    /// A rejected item changes nothing, except with `NEW_LEADER_ELECTED`: the ISR change was applied, and the proposer
+    /// is no longer the leader.
     Items(Vec<Result<(), Refusal>>),
     /// The epoch of the registration.
     BrokerEpoch(Result<i64, Refusal>),
     /// The new controller epoch.
     ControllerEpoch(Result<i32, Refusal>),
-    /// The block.
+    /// The allocated producer IDs.
     ProducerIds(Result<ProducerIdBlock, Refusal>),
-    /// The access rules that are gone, by filter.
+    /// The deleted ACLs, per filter.
     DeletedAcls(Result<Vec<Vec<AclBinding>>, Refusal>),
 }
 
 impl Applied {
-    /// The results of a command with items.
-    ///
-    /// A command of another kind has a single result, without its value.
+    /// Returns the per-item results. Other variants yield a single result without its value.
     pub fn into_items(self) -> Vec<Result<(), Refusal>> {
         match self {
             Applied::Items(items) => items,
@@ -373,7 +375,7 @@ impl Applied {
         }
     }
 
-    /// The epoch that RegisterBroker gave, or why there is none.
+    /// Returns the result of RegisterBroker.
     pub fn into_broker_epoch(self) -> Result<i64, Refusal> {
         match self {
             Applied::BrokerEpoch(result) => result,
@@ -381,7 +383,7 @@ impl Applied {
         }
     }
 
-    /// The block that AllocateProducerIds gave, or why there is none.
+    /// Returns the result of AllocateProducerIds.
     pub fn into_producer_ids(self) -> Result<ProducerIdBlock, Refusal> {
         match self {
             Applied::ProducerIds(result) => result,
@@ -389,7 +391,7 @@ impl Applied {
         }
     }
 
-    /// The access rules that DeleteAcls removed, by filter, or why it removed none.
+    /// Returns the result of DeleteAcls: the deleted ACLs per filter.
     pub fn into_deleted_acls(self) -> Result<Vec<Vec<AclBinding>>, Refusal> {
         match self {
             Applied::DeletedAcls(result) => result,

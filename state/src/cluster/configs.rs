@@ -1,4 +1,4 @@
-//! Changing overrides.
+//! Applies changes to dynamic config overrides.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,13 +9,14 @@ use super::command::{ConfigAlteration, ConfigChange, ConfigOperation, Refusal};
 use super::image::{ConfigResource, Image};
 use super::partition::{NO_LEADER, PartitionState};
 
-/// Subscriptions to what clients measure (KIP-714) that there may be: each client that asks is compared with all of them.
+/// Maximum number of client metrics subscriptions (KIP-714), because each client is matched against all of them.
 pub const CLIENT_METRICS_MAX: usize = 256;
 
 impl Image {
-    /// The overrides a resource would have after a change: what `validate_only` asks, and what the change itself does.
+    /// Returns the overrides that a resource would have after a change. Used both for `validate_only` and to apply the
+    /// change.
     ///
-    /// Whether keys and values make sense is the proposer's to check: the config table is not known here.
+    /// The proposer must validate keys and values, because the config definitions are not known here.
     pub fn altered_configs(&self, alteration: &ConfigAlteration) -> Result<BTreeMap<String, String>, Refusal> {
         self.check_resource(&alteration.resource)?;
         let configs = match &alteration.change {
@@ -46,7 +47,7 @@ impl Image {
         Ok(())
     }
 
-    /// Takes what the file of the active controller says, as Kafka does.
+    /// Adopts the active controller's static election settings as the cluster defaults, as Kafka does.
     pub(super) fn take_rules_of_file(&mut self, min_insync_replicas: Option<i32>, unclean_leader_election: bool) {
         let from_file = (min_insync_replicas, unclean_leader_election);
         if from_file != (self.min_insync_replicas, self.unclean_leader_election) {
@@ -55,7 +56,8 @@ impl Image {
         }
     }
 
-    /// `min.insync.replicas` says who is in an ELR, and `unclean.leader.election.enable` may find a leader at once.
+    /// Re-evaluates partitions after a config change: `min.insync.replicas` determines the ELR, and
+    /// `unclean.leader.election.enable` may allow an immediate election.
     fn elect_by_new_rules(&mut self, changed: &ConfigResource) {
         let topics = match changed {
             ConfigResource::Topic(name) => self.topic(name).into_iter().cloned().collect(),
@@ -90,7 +92,7 @@ impl Image {
         }
     }
 
-    /// Only what would be one more subscription needs room: those there are can be changed, and any can be deleted.
+    /// Enforces the subscription limit. It applies only to new subscriptions, not to changes or deletions.
     fn check_room(&self, resource: &ConfigResource, configs: &BTreeMap<String, String>) -> Result<(), Refusal> {
         let is_subscription = matches!(resource, ConfigResource::ClientMetrics(_));
         let is_new = self.configs(resource).is_none() && !configs.is_empty();
@@ -106,7 +108,7 @@ impl Image {
 }
 
 impl ConfigOperation {
-    /// The override after the operation, given the one before it.
+    /// Returns the override that results from applying this operation to `before`.
     fn value_after(&self, before: Option<&String>) -> Option<String> {
         match self {
             ConfigOperation::Set(value) => Some(value.clone()),

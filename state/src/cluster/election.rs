@@ -1,4 +1,5 @@
-//! What must hold of a partition after every change: who leads may, and who may, leads.
+//! Leader election. After every change, a partition's leader is an eligible replica, and a partition with an eligible
+//! replica has a leader.
 
 use super::image::{ConfigResource, Image};
 use super::log_election::LogElection;
@@ -8,14 +9,14 @@ use super::partition::{NO_LEADER, PartitionState};
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 const UNCLEAN_LEADER_ELECTION: &str = "unclean.leader.election.enable";
 
-/// What configurations, or whoever asks for an election, say about it.
+/// The parameters of an election, from the configuration or the election request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ElectionRules {
     /// `min.insync.replicas`.
     pub(super) min_isr: usize,
-    /// Whether the first replica takes over from another that leads well.
+    /// Whether the preferred replica replaces a healthy leader.
     pub(super) prefers_first: bool,
-    /// Whether somebody may lead who lacks what was committed.
+    /// Whether a replica that may lack committed records can be elected.
     pub(super) may_be_unclean: bool,
     /// Whether an operator demands a leader now, even if replicas have not reported their logs.
     pub(super) is_forced: bool,
@@ -28,15 +29,16 @@ enum Elected {
     Directly,
     /// By comparing logs.
     ByLog { is_complete: bool },
-    /// With the consent of an operator or of `unclean.leader.election.enable` to the loss of records.
+    /// Uncleanly: an operator or `unclean.leader.election.enable` accepted the loss of records.
     Uncleanly,
 }
 
 impl Image {
-    /// `min.insync.replicas` of a topic: its own, or what holds for every broker, or what the controller's file says.
+    /// Returns a topic's `min.insync.replicas`: its override, else the cluster-wide default, else the controller's
+    /// static setting.
     ///
-    /// Leaders take it from here, never from a file of their own: who may lead next is decided by the same number, and
-    /// if the two were different, committed records could be lost.
+    /// Leaders must use this value, never their own static setting. Leader eligibility is derived from the same
+    /// number, and committed records could be lost if the two differed.
     pub fn min_insync_replicas(&self, topic: &str) -> usize {
         self.election_rules(topic).min_isr
     }
@@ -54,8 +56,8 @@ impl Image {
         }
     }
 
-    /// What `old` becomes when somebody wants it to be `next`: a reassignment ends, a leader is elected, the ELR is
-    /// what the ISR makes it, and the epochs tell of it.
+    /// Finalizes the transition from `old` to `next`: completes a reassignment, elects a leader, updates the ELR and
+    /// bumps the epochs.
     pub(super) fn settle(
         &self,
         rules: ElectionRules,
@@ -66,7 +68,7 @@ impl Image {
         let before = next.leader;
         let elected = self.elect(rules, &mut next);
         if next.isr.len() >= next.min_isr(rules.min_isr) {
-            // From here on records are committed without the others.
+            // From now on records can be committed without the ELR members.
             next.elr.clear();
         }
         let isr = &next.isr;

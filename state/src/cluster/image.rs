@@ -1,4 +1,4 @@
-//! The cluster at one moment.
+//! The metadata image and its accessors.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,7 +16,7 @@ use super::serde_form;
 use super::shared_map::SharedMap;
 use super::tokens::DelegationToken;
 
-/// The cluster at one moment. Cloning it costs a few counters, whatever its size.
+/// A snapshot of the cluster metadata. Cloning only increments a few reference counts, regardless of size.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Image {
     pub(super) cluster_id: Option<Arc<str>>,
@@ -28,20 +28,21 @@ pub struct Image {
     pub(super) next_broker_epoch: i64,
     pub(super) topics: SharedMap<Arc<str>, Arc<Topic>>,
     pub(super) topics_by_id: SharedMap<Uuid, Arc<Topic>>,
-    /// Names that hold a '.' or '_', keyed by the name with '_' for '.': their metrics would have one name.
+    /// Topic names that contain '.' or '_', keyed by the name with '.' replaced by '_', to detect metric name
+    /// collisions.
     pub(super) metric_names: SharedMap<Arc<str>, Arc<str>>,
     pub(super) partition_count: usize,
     pub(super) configs: SharedMap<ConfigResource, Configs>,
     pub(super) quotas: SharedMap<QuotaEntity, Quotas>,
     pub(super) acls: SharedMap<Arc<AclBinding>, ()>,
-    /// By user.
+    /// Keyed by user name.
     pub(super) scram: SharedMap<Arc<str>, ScramCredentials>,
-    /// By id.
+    /// Keyed by token ID.
     pub(super) tokens: SharedMap<Arc<str>, Arc<DelegationToken>>,
     pub(super) next_producer_id: i64,
-    /// `min.insync.replicas` where no override says it, from the controller's file.
+    /// The controller's static `min.insync.replicas`, used where there is no override.
     pub(super) min_insync_replicas: Option<i32>,
-    /// The same of `unclean.leader.election.enable`.
+    /// The controller's static `unclean.leader.election.enable`, likewise.
     pub(super) unclean_leader_election: bool,
     pub(super) applied_index: u64,
 }
@@ -65,22 +66,22 @@ impl Image {
         self.controller_id
     }
 
-    /// How many times a controller was elected; brokers fence an older one by it.
+    /// The number of controller elections so far. Brokers use it to fence a stale controller.
     pub fn controller_epoch(&self) -> i32 {
         self.controller_epoch
     }
 
-    /// The last entry of the metadata log that is in it.
+    /// The index of the last metadata log entry applied to this image.
     pub fn applied_index(&self) -> u64 {
         self.applied_index
     }
 
-    /// Entry `index` of the metadata log is in it, and all before. Whoever keeps the log says so.
+    /// Records that all entries up to `index` are applied. Called by the owner of the metadata log.
     pub fn set_applied_index(&mut self, index: u64) {
         self.applied_index = index;
     }
 
-    /// Every registered broker, ids ascending.
+    /// All registered brokers, by ascending ID.
     pub fn brokers(&self) -> impl Iterator<Item = &Arc<BrokerRegistration>> {
         self.brokers.values()
     }
@@ -90,12 +91,12 @@ impl Image {
         self.brokers.get(&broker_id)
     }
 
-    /// How many topics there are.
+    /// The number of topics.
     pub fn topic_count(&self) -> usize {
         self.topics.len()
     }
 
-    /// How many partitions all topics have together.
+    /// The total number of partitions.
     pub fn partition_count(&self) -> usize {
         self.partition_count
     }
@@ -110,12 +111,12 @@ impl Image {
         self.topics_by_id.get(&id)
     }
 
-    /// Every topic, names ascending.
+    /// All topics, in name order.
     pub fn topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
         self.topics.iter().map(|(_, topic)| topic)
     }
 
-    /// Every topic from `name` on (that one included), names ascending: for answers that come in pages (KIP-966).
+    /// The topics from `name` (inclusive) in name order, for paginated responses (KIP-966).
     pub fn topics_from(&self, name: &str) -> impl Iterator<Item = &Arc<Topic>> {
         self.topics.iter_from(name).map(|(_, topic)| topic)
     }
@@ -130,7 +131,7 @@ impl Image {
         self.configs.get(resource)?.get(key).map(String::as_str)
     }
 
-    /// The overrides of one topic. Allocates: not for the path of a record.
+    /// The overrides of one topic. Allocates, so avoid it on the produce and fetch paths.
     pub fn topic_configs(&self, name: &str) -> Option<&Configs> {
         self.configs.get(&ConfigResource::Topic(name.to_owned()))
     }
@@ -140,7 +141,7 @@ impl Image {
         self.configs.iter()
     }
 
-    /// The subscriptions to what clients measure, with their settings, names ascending (KIP-714).
+    /// The client metrics subscriptions (KIP-714) and their settings, in name order.
     pub fn client_metrics(&self) -> impl Iterator<Item = (&str, &Configs)> {
         self.configs.iter_from(&ConfigResource::ClientMetrics(String::new())).filter_map(|(resource, configs)| {
             match resource {
@@ -150,7 +151,7 @@ impl Image {
         })
     }
 
-    /// The first producer id that no block has claimed.
+    /// The first producer ID that has not been allocated.
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
     }
@@ -160,7 +161,7 @@ impl Image {
         self.brokers.get(&broker_id).is_some_and(|broker| !broker.fenced)
     }
 
-    /// Whether a broker may lead, and be in an ISR: it is alive, and means to stay.
+    /// Whether a broker may lead or be in an ISR: it is unfenced and not in controlled shutdown.
     pub fn is_active(&self, broker_id: i32) -> bool {
         self.brokers.get(&broker_id).is_some_and(|broker| !broker.fenced && !broker.in_controlled_shutdown)
     }
@@ -194,19 +195,19 @@ impl Image {
     }
 }
 
-/// The name under which metrics of a topic appear, if it differs in kind: Kafka's reporters write '_' for '.'.
+/// Returns the topic's name in metrics, where Kafka's reporters replace '.' with '_', or `None` if it cannot collide.
 fn metric_name(topic: &str) -> Option<Arc<str>> {
     topic.contains(['.', '_']).then(|| topic.replace('.', "_").into())
 }
 
-/// A topic. Immutable: a change makes a new one.
+/// A topic. Immutable: a change creates a new value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
-    /// Its id, never zero, never used again.
+    /// The topic ID; never zero and never reused.
     pub id: Uuid,
-    /// Its name.
+    /// The topic name.
     pub name: Arc<str>,
-    /// Its partitions: the one with index 0 first.
+    /// The partitions, by index.
     pub partitions: Vec<PartitionState>,
 }
 
@@ -216,38 +217,38 @@ impl Topic {
         self.partitions.get(usize::try_from(index).ok()?)
     }
 
-    /// How many partitions it has, as the wire counts.
+    /// The partition count as the protocol's `i32`.
     pub fn partition_count(&self) -> i32 {
         i32::try_from(self.partitions.len()).unwrap_or(i32::MAX)
     }
 }
 
-/// What a broker said of itself when it registered.
+/// The registration of a broker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BrokerRegistration {
-    /// node.id.
+    /// The broker's `node.id`.
     pub broker_id: i32,
-    /// Raised with each registration of any broker: tells one run of a broker from the next.
+    /// The broker epoch, from a cluster-wide counter. Distinguishes incarnations of a broker.
     pub epoch: i64,
-    /// Drawn by the broker at each start.
+    /// Generated by the broker at each startup.
     #[serde(with = "serde_form::uuid")]
     pub incarnation_id: Uuid,
-    /// The id of its data directory, from meta.properties.
+    /// The data directory ID from `meta.properties`.
     #[serde(with = "serde_form::uuid")]
     pub directory_id: Uuid,
-    /// Where clients and brokers reach it.
+    /// The advertised listeners.
     pub listeners: Vec<Listener>,
-    /// broker.rack.
+    /// The broker's `broker.rack`.
     pub rack: Option<String>,
     /// A fenced broker leads nothing and is in no ISR.
     pub fenced: bool,
-    /// It has handed over what it led, and stops. Only another run of it takes part again.
+    /// The broker has given up its leaderships and is stopping. Only a new incarnation can become active again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_controlled_shutdown: bool,
 }
 
 impl BrokerRegistration {
-    /// The listener of that name.
+    /// Returns the listener called `name`.
     pub fn listener(&self, name: &str) -> Option<&Listener> {
         self.listeners.iter().find(|listener| listener.name == name)
     }
@@ -262,25 +263,25 @@ pub struct Listener {
     pub host: String,
     /// TCP port.
     pub port: u16,
-    /// How it is secured.
+    /// The listener's security protocol.
     pub security_protocol: SecurityProtocol,
 }
 
-/// How a listener is secured.
+/// The security protocol of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum SecurityProtocol {
     /// Neither encrypted nor authenticated.
     Plaintext,
     /// TLS.
     Ssl,
-    /// SASL in the clear.
+    /// SASL without encryption.
     SaslPlaintext,
-    /// SASL inside TLS.
+    /// SASL over TLS.
     SaslSsl,
 }
 
 impl SecurityProtocol {
-    /// Kafka's number for it.
+    /// The Kafka protocol code.
     pub fn id(self) -> i16 {
         match self {
             SecurityProtocol::Plaintext => 0,
@@ -290,7 +291,7 @@ impl SecurityProtocol {
         }
     }
 
-    /// Kafka's name for it, as in `listener.security.protocol.map`.
+    /// The name used in `listener.security.protocol.map`.
     pub fn name(self) -> &'static str {
         match self {
             SecurityProtocol::Plaintext => "PLAINTEXT",
@@ -301,19 +302,18 @@ impl SecurityProtocol {
     }
 }
 
-/// Something that has configs.
+/// A resource that can have config overrides.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ConfigResource {
     /// One topic.
     Topic(String),
     /// One broker.
     Broker(i32),
-    /// What holds for every broker that does not say otherwise.
+    /// The cluster-wide defaults for all brokers.
     DefaultBroker,
     /// One group (KIP-848).
     Group(String),
-    /// One subscription to what clients measure of themselves (KIP-714). The last in order, see
-    /// [`Image::client_metrics`].
+    /// A client metrics subscription (KIP-714). Must be the last variant; see [`Image::client_metrics`].
     ClientMetrics(String),
 }
 

@@ -1,14 +1,14 @@
-//! What the cluster agrees on: brokers, topics, partitions, configs, quotas, producer ids; who may log in, and do what.
+//! The replicated cluster metadata: brokers, topics, partitions, configs, quotas, producer IDs, credentials and ACLs.
 //!
-//! An [`Image`] is the whole of it at one moment. A [`Command`] asks for a change; [`Image::apply`] checks its
-//! preconditions against the image it meets, so two proposals that were made at the same time cannot both win, and
-//! the loser learns why in a [`Refusal`]. Everything that is not a function of the image (ids, placement, time) stands
-//! in the command: every replica of the log comes to the same image.
+//! An [`Image`] is a snapshot of all of it, and a [`Command`] proposes a change. [`Image::apply`] checks the command's
+//! preconditions against the current image, so of two conflicting proposals only one succeeds and the other gets a
+//! [`Refusal`]. Every nondeterministic input (IDs, placement, time) is part of the command, so all replicas of the log
+//! compute the same image.
 //!
-//! Images share what did not change, so a clone costs a few counters and [`changes`] compares pointers first.
+//! Images share unchanged structure, so cloning is cheap and [`changes`] can compare pointers first.
 //!
-//! Start at `image.rs` and `partition.rs` for the nouns, `command.rs` for the verbs, `apply.rs` for what they do to
-//! each other, `election.rs` and `log_election.rs` for who leads.
+//! `image.rs` and `partition.rs` define the data, `command.rs` the commands and `apply.rs` their effects.
+//! `election.rs` and `log_election.rs` elect leaders.
 
 mod acls;
 mod apply;

@@ -1,40 +1,42 @@
-//! A partition as the cluster knows it.
+//! The metadata of one partition and its state transitions.
 
 use serde::{Deserialize, Serialize};
 
 use super::log_election::LogElection;
 
-/// The leader of a partition that has none.
+/// The leader ID of a leaderless partition.
 pub const NO_LEADER: i32 = -1;
 
-/// Who has a partition.
+/// The replicas, ISR and leader of a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionState {
-    /// The brokers that hold it; the first is preferred as leader. During a reassignment those that will hold it stand
-    /// before those that will not.
+    /// The assigned replicas, preferred leader first. During a reassignment, the target replicas precede those being
+    /// removed.
     pub replicas: Vec<i32>,
-    /// Those that have everything that is committed.
+    /// The in-sync replicas, which have all committed records.
     pub isr: Vec<i32>,
-    /// Who takes writes, or [`NO_LEADER`].
+    /// The leader's broker ID, or [`NO_LEADER`].
     pub leader: i32,
-    /// Raised whenever the leader changes or starts again, and when a replica is dropped.
+    /// Incremented when the leader changes or restarts, and when a replica is removed.
     pub leader_epoch: i32,
-    /// Raised with every change of this state.
+    /// Incremented on every change of this state.
     pub partition_epoch: i32,
-    /// Those that left the ISR while it had fewer members than `min.insync.replicas`. Nothing has been committed since,
-    /// so they too have everything, and may lead when the ISR is empty (KIP-966).
+    /// The eligible leader replicas (KIP-966): those that left the ISR while it was smaller than
+    /// `min.insync.replicas`. Nothing has been committed since, so they have all committed records and may be elected
+    /// when the ISR is empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elr: Vec<i32>,
     /// The last leader, while there is none. Below metadata version 2 it is elected when the ISR and the ELR are empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub last_known_elr: Vec<i32>,
-    /// Replicas that a reassignment adds, and that are not all in sync yet.
+    /// Replicas that an ongoing reassignment adds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub adding: Vec<i32>,
-    /// Replicas that go when the reassignment is complete.
+    /// Replicas that are removed when the reassignment completes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removing: Vec<i32>,
-    /// Whether the leader was elected without being known to have everything, and has not asked for an ISR since.
+    /// Whether the leader was elected without being known to have all committed records, and has not proposed an ISR
+    /// since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_recovering: bool,
     /// The leader epoch of the last unclean election. A log that ends in an earlier epoch may be truncated below its high
@@ -77,24 +79,24 @@ impl PartitionState {
         [&self.isr[..], &self.elr, &self.log_election.candidates].concat()
     }
 
-    /// How many replicas must be in sync for anything to be committed when `min.insync.replicas` says `configured`: not
-    /// more than there are. Those that are being added do not count, or a partition that gets more replicas would take
-    /// no writes until they have caught up.
+    /// The effective minimum ISR size: `configured`, capped at the replica count. Replicas being added are not
+    /// counted; otherwise the partition would reject writes until they caught up.
     pub fn min_isr(&self, configured: usize) -> usize {
         configured.min(self.replicas.len().saturating_sub(self.adding.len())).max(1)
     }
 
-    /// How many replicas it has when no reassignment is under way.
+    /// The replica count after any ongoing reassignment completes.
     pub fn replication_factor(&self) -> usize {
         self.replicas.len() - self.removing.len()
     }
 
-    /// Whether its replicas are about to be others.
+    /// Whether a reassignment is in progress.
     pub fn is_reassigning(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
-    /// A broker takes no part for now, but keeps what it has.
+    /// Handles a broker that is unavailable but has kept its log: moves it from the ISR to the ELR and revokes its
+    /// leadership.
     pub(super) fn suspend(&mut self, broker_id: i32) {
         if self.isr.contains(&broker_id) {
             self.isr.retain(|id| *id != broker_id);
@@ -103,20 +105,21 @@ impl PartitionState {
         self.depose(broker_id);
     }
 
-    /// A broker has lost the end of its log, and others may have more.
+    /// Handles a broker that may have lost the tail of its log: removes it from the ISR and ELR and revokes its
+    /// leadership.
     pub(super) fn distrust(&mut self, broker_id: i32) {
         self.isr.retain(|id| *id != broker_id);
         self.elr.retain(|id| *id != broker_id);
         self.depose(broker_id);
     }
 
-    /// A broker has lost all that it had.
+    /// Handles a broker that has lost its whole log.
     pub(super) fn forget(&mut self, broker_id: i32) {
         self.distrust(broker_id);
         self.last_known_elr.retain(|id| *id != broker_id);
     }
 
-    /// Whoever leads next does so in a new epoch, even if it is the same broker.
+    /// Revokes the broker's leadership, so that the next leader gets a new epoch even if it is the same broker.
     pub(super) fn depose(&mut self, broker_id: i32) {
         if self.leader == broker_id {
             self.leader = NO_LEADER;
@@ -124,14 +127,14 @@ impl PartitionState {
         }
     }
 
-    /// Another ISR. Those that leave it have everything up to now.
+    /// Replaces the ISR. Removed members move to the ELR, because they have all records committed so far.
     pub(super) fn set_isr(&mut self, isr: Vec<i32>) {
         let left = self.isr.iter().filter(|id| !isr.contains(id));
         self.elr.extend(left);
         self.isr = isr;
     }
 
-    /// Other replicas, now or once they are in sync.
+    /// Starts a reassignment to `target`, replacing any ongoing one.
     pub(super) fn reassign(&mut self, target: &[i32]) {
         let original: Vec<i32> = self.replicas.iter().copied().filter(|id| !self.adding.contains(id)).collect();
         self.adding = target.iter().copied().filter(|id| !original.contains(id)).collect();
@@ -140,10 +143,10 @@ impl PartitionState {
         self.drop_others();
     }
 
-    /// Drops the replicas that are to go, if those that came are in sync.
+    /// Completes a reassignment once the added replicas are in sync.
     ///
-    /// Not if too few of the others have everything: what is committed would be in fewer places than
-    /// `min.insync.replicas` promises, and one more disk would take it away.
+    /// Waits while too few of the remaining replicas have all committed records. Otherwise there would be fewer copies
+    /// than `min.insync.replicas` guarantees, and one more disk failure could lose them.
     pub(super) fn finish_reassignment(&mut self, min_isr: usize) {
         if !self.is_reassigning() {
             return;
@@ -157,7 +160,7 @@ impl PartitionState {
         if isr.len() < promised(self.isr.len()) || copies < promised(complete.len()) {
             return;
         }
-        // Fewer replicas than before: one that is behind must not be among the few that are left.
+        // When the replica set shrinks, wait until all remaining replicas are in sync, not only the added ones.
         let awaited = if self.adding.len() < self.removing.len() { &target } else { &self.adding };
         if !awaited.iter().all(|id| isr.contains(id)) {
             return;
@@ -168,7 +171,7 @@ impl PartitionState {
         self.drop_others();
     }
 
-    /// Whoever is no replica has no say.
+    /// Removes brokers that are no longer replicas from the ISR, the ELR and the election state.
     fn drop_others(&mut self) {
         let replicas = &self.replicas;
         for ids in [&mut self.isr, &mut self.elr, &mut self.last_known_elr] {

@@ -1,4 +1,4 @@
-//! Changes of single partitions: ISRs that leaders ask for, elections, reassignments.
+//! Per-partition commands: ISR changes, leader elections and reassignments.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,8 @@ impl Image {
             if next.isr.len() >= next.min_isr(rules.min_isr) {
                 next.log_election.confirm();
             }
-            // Not only if something is different: who asked twice, and heard once, must know that the other is void.
+            // Bump the epoch even if nothing changed: a leader that sent two proposals and got one response must know
+            // that the other can no longer apply.
             let partition_epoch = partition.partition_epoch + 1;
             *partition = PartitionState { partition_epoch, ..image.settle(rules, partition, next) };
             if partition.leader == leader.broker_id {
@@ -54,7 +55,7 @@ impl Image {
                 return Err(Refusal::new(error, error.sentence()));
             }
             let mut next = partition.clone();
-            // What its disk has, nobody knows.
+            // The state of the broker's log is unknown, so it must not enter the ELR.
             next.distrust(replica.broker_id);
             *partition = image.settle(rules, partition, next);
             Ok(())
@@ -62,7 +63,8 @@ impl Image {
         self.change_each(partitions, |id| *id, change)
     }
 
-    /// Partitions in which a broker is counted on, though others have everything and may lead.
+    /// Returns the partitions whose ISR contains `broker_id` and that have another live replica with all committed
+    /// records.
     pub fn spared(&self, broker_id: i32) -> Vec<PartitionId> {
         let mut spared = Vec::new();
         for topic in self.topics() {
@@ -78,7 +80,8 @@ impl Image {
         partition.isr.contains(&broker_id) && others.any(|id| self.is_active(*id))
     }
 
-    /// Whether a leader may have this ISR. Kafka's order: what is checked first says what the leader does next.
+    /// Validates a proposed ISR change. The checks follow Kafka's order, because the error code determines what the
+    /// leader does next.
     fn check_isr_change(&self, leader: i32, partition: &PartitionState, asked: &IsrChange) -> Result<(), Refusal> {
         let refused = |error, message: String| Err(Refusal::new(error, message));
         let epochs = (partition.leader_epoch, partition.partition_epoch);
@@ -194,7 +197,7 @@ impl Image {
         self.change_each(partitions, |asked| asked.partition, change)
     }
 
-    /// Changes partitions one by one. Each topic is copied once, however many of its partitions change.
+    /// Applies `change` to each item's partition. Each topic is copied once, however many of its partitions change.
     pub(super) fn change_each<T>(
         &mut self,
         items: &[T],

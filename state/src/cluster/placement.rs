@@ -1,4 +1,4 @@
-//! Which brokers get the replicas of new partitions.
+//! Assigns the replicas of new partitions to brokers.
 
 use std::collections::BTreeMap;
 
@@ -9,32 +9,32 @@ use super::image::{Image, Topic};
 use super::topic_name::is_internal;
 use super::topics::{MAX_PARTITIONS_PER_COMMAND, check_more_partitions, too_many_partitions};
 
-/// How large a topic shall be, as CreateTopics asks: counts of -1 mean the default (KIP-464), and assignments exclude
-/// counts.
+/// The topic layout in a CreateTopics request. A count of -1 selects the default (KIP-464). Manual assignments require
+/// both counts to be -1.
 #[derive(Clone, Debug)]
 pub struct TopicShape<'a> {
-    /// Partitions, or -1.
+    /// The partition count, or -1.
     pub partitions: i32,
-    /// Replicas of each, or -1.
+    /// The replication factor, or -1.
     pub replication_factor: i16,
-    /// Partition index and its replicas, if the client chose them.
+    /// Manual assignments as partition index and replicas; empty if there are none.
     pub assignments: &'a [(i32, Vec<i32>)],
 }
 
-/// num.partitions and default.replication.factor.
+/// The defaults `num.partitions` and `default.replication.factor`.
 #[derive(Clone, Copy, Debug)]
 pub struct PartitionCounts {
-    /// Partitions of a topic, at least 1.
+    /// The partition count, at least 1.
     pub partitions: i32,
-    /// Replicas of each, at least 1.
+    /// The replication factor, at least 1.
     pub replication_factor: i16,
 }
 
-/// The replicas of each partition of a new topic; `seed` says where to start among the brokers.
+/// Returns the replicas of each partition of a new topic. `seed` selects the starting broker.
 ///
-/// Errors are those of Kafka's CreateTopics: INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR,
-/// INVALID_REPLICA_ASSIGNMENT, INVALID_REQUEST when both counts and assignments are given, and POLICY_VIOLATION above
-/// [`MAX_PARTITIONS_PER_COMMAND`].
+/// The errors match Kafka's CreateTopics: `INVALID_PARTITIONS`, `INVALID_REPLICATION_FACTOR`,
+/// `INVALID_REPLICA_ASSIGNMENT`, `INVALID_REQUEST` if both counts and assignments are given, and `POLICY_VIOLATION`
+/// above [`MAX_PARTITIONS_PER_COMMAND`].
 pub fn place_topic(
     image: &Image,
     shape: &TopicShape<'_>,
@@ -58,9 +58,11 @@ pub fn place_topic(
     place(image, 0..partitions, i32::from(replication), seed)
 }
 
-/// The replicas of the partitions that a topic lacks to have `count`; `chosen` are the client's own, if it has any.
+/// Returns the replicas of the new partitions that grow `topic` to `count`. `chosen` is the client's manual
+/// assignment, if any.
 ///
-/// Errors are those of Kafka's CreatePartitions (KIP-195), and INVALID_PARTITIONS for the topics of coordinators.
+/// The errors match Kafka's CreatePartitions (KIP-195). In addition, internal topics are rejected with
+/// `INVALID_PARTITIONS`.
 pub fn place_more_partitions(
     image: &Image,
     topic: &Topic,
@@ -97,10 +99,10 @@ pub fn place_more_partitions(
     Ok(chosen.to_vec())
 }
 
-/// Whether these could be the replicas of a partition: known brokers, each once, one of them alive.
+/// Validates a replica list: distinct registered brokers, at least one of them active.
 ///
 /// # Errors
-/// INVALID_REPLICA_ASSIGNMENT, as in Kafka.
+/// `INVALID_REPLICA_ASSIGNMENT`, as in Kafka.
 pub fn check_replicas(image: &Image, replicas: &[i32]) -> Result<(), Refusal> {
     image.check_assignments(&[replicas.to_vec()], replicas.len())
 }
@@ -136,9 +138,9 @@ struct Candidate<'a> {
     is_fenced: bool,
 }
 
-/// Leaders go round the brokers that are alive, one further with each partition. Followers are the brokers after the
-/// leader, but every rack gets one before any gets two, and brokers that are fenced get theirs last. After each full
-/// round the followers keep one more step away, so that the partitions of a failed leader spread over all others.
+/// Assigns leaders round-robin over the active brokers. Followers are the brokers after the leader, except that every
+/// rack gets one replica before any gets two and fenced brokers are used last. The follower offset grows with each
+/// full round, so that a failed leader's partitions spread over all other brokers.
 fn place(
     image: &Image,
     partitions: std::ops::Range<usize>,
@@ -186,8 +188,8 @@ fn choose(candidates: &[Candidate<'_>], leader: usize, steps_away: usize, replic
     chosen
 }
 
-/// All brokers: first those that serve and mean to stay, and of each kind one from each rack in turn. The others are being
-/// restarted as a rule.
+/// Returns all brokers, active ones first, each group interleaved by rack. Inactive brokers are included because they
+/// are usually just restarting.
 fn candidates(image: &Image) -> Vec<Candidate<'_>> {
     let mut candidates = Vec::new();
     for is_fenced in [false, true] {

@@ -1,4 +1,4 @@
-//! Quotas of clients: who has which, and what may be asked of them (KIP-546).
+//! Stores and validates client quotas (KIP-546).
 
 use core::net::IpAddr;
 use std::collections::BTreeMap;
@@ -11,19 +11,19 @@ use super::command::Refusal;
 use super::image::Image;
 use super::serde_form;
 
-/// How many entities may have quotas. Each broker has all of them at hand, so there is an end.
+/// Maximum number of quota entities, because every broker keeps all of them in memory.
 pub const QUOTA_ENTITIES_MAX: usize = 10_000;
 
-/// The types of entities, as the wire names them.
+/// The protocol name of the user entity type.
 pub const USER: &str = "user";
-/// A client id.
+/// The protocol name of the client ID entity type.
 pub const CLIENT_ID: &str = "client-id";
-/// An address.
+/// The protocol name of the IP address entity type.
 pub const IP: &str = "ip";
 
-/// Whom quotas concern: a user, a client id, both together, or an address.
+/// The subject of a quota: a user, a client ID, both together, or an IP address.
 ///
-/// For each type a name, or none for all that have no quota of their own.
+/// Maps each entity type to a name, or to `None` for the default entity.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct QuotaEntity(pub BTreeMap<String, Option<String>>);
 
@@ -34,9 +34,9 @@ impl std::fmt::Display for QuotaEntity {
     }
 }
 
-/// A limit: bytes or mutations or connections per second, or percent of a processor.
+/// A quota: bytes, mutations or connections per second, or a percentage of one CPU.
 ///
-/// Compared bit by bit, as two images are.
+/// Compared bitwise, so that images can be compared exactly.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct QuotaValue(#[serde(with = "serde_form::float")] pub f64);
 
@@ -48,15 +48,15 @@ impl PartialEq for QuotaValue {
 
 impl Eq for QuotaValue {}
 
-/// The quotas of one entity: key to limit.
+/// The quotas of one entity, by quota key.
 pub type Quotas = Arc<BTreeMap<String, QuotaValue>>;
 
-/// A change of one entity's quotas: limits to set, and none for those to take away.
+/// A change to one entity's quotas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotaAlteration {
-    /// Whose.
+    /// The entity.
     pub entity: QuotaEntity,
-    /// Key by key.
+    /// The new value of each key; `None` removes the quota.
     pub changes: BTreeMap<String, Option<QuotaValue>>,
 }
 
@@ -82,15 +82,16 @@ impl Image {
         self.quotas.iter()
     }
 
-    /// Whether both have the same quotas. Costs little when one image came of the other.
+    /// Whether both images have the same quotas. Cheap if one image was derived from the other.
     pub fn has_quotas_of(&self, other: &Image) -> bool {
         self.quotas.differences(&other.quotas, Arc::ptr_eq).is_empty()
     }
 
-    /// Whether quotas may be changed so.
+    /// Validates a quota change.
     ///
     /// # Errors
-    /// `INVALID_REQUEST` for entities and limits that cannot be, in the order in which Kafka looks at them.
+    /// `INVALID_REQUEST` for invalid entities and values, checked in Kafka's order. `POLICY_VIOLATION` if there are
+    /// too many entities.
     pub fn check_quotas(&self, alteration: &QuotaAlteration) -> Result<(), Refusal> {
         let keys = keys_of(&alteration.entity)?;
         for (key, value) in &alteration.changes {
@@ -129,7 +130,7 @@ fn invalid<T>(message: impl Into<String>) -> Result<T, Refusal> {
     Err(Refusal::new(ErrorCode::INVALID_REQUEST, message))
 }
 
-/// The keys that an entity may have.
+/// Validates an entity and returns the quota keys that it supports.
 fn keys_of(entity: &QuotaEntity) -> Result<&'static [(&'static str, Kind)], Refusal> {
     if entity.0.is_empty() {
         return invalid("Invalid empty client quota entity");
@@ -156,7 +157,7 @@ fn check_limit(keys: &[(&str, Kind)], key: &str, value: f64) -> Result<(), Refus
     let Some((_, kind)) = keys.iter().find(|(known, _)| *known == key) else {
         return invalid(format!("Invalid configuration key {key}"));
     };
-    // What is not a number is not above 0 either.
+    // NaN compares false with everything, so reject it explicitly.
     if value.is_nan() || value <= 0.0 {
         return invalid(format!("Quota {key} must be greater than 0"));
     }

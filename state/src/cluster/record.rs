@@ -1,7 +1,7 @@
-//! A snapshot is a list of records, each of which says one fact of the image.
+//! The snapshot format: an image as a list of records.
 //!
-//! The form is versioned by its variants: a field is only ever added, with a default, and an old variant is read
-//! forever. So a newer program opens an older snapshot, and a dump of one can be read by a person.
+//! For compatibility, fields may only be added, with a default, and old variants must stay readable. A newer release
+//! can therefore open an older snapshot, and a dump is human-readable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,27 +18,27 @@ use super::scram::StoredScram;
 use super::serde_form;
 use super::tokens::DelegationToken;
 
-/// One fact.
+/// One record of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// What there is one of.
+    /// The cluster-wide singleton values.
     Cluster {
         /// The cluster's id.
         cluster_id: Option<String>,
         /// Feature levels.
         features: BTreeMap<String, i16>,
-        /// The controller last elected.
+        /// The most recently elected controller.
         controller_id: Option<i32>,
-        /// How many were elected.
+        /// The number of controller elections.
         controller_epoch: i32,
         /// The epoch of the next registration.
         next_broker_epoch: i64,
-        /// The first unclaimed producer id.
+        /// The first unallocated producer ID.
         next_producer_id: i64,
-        /// `min.insync.replicas` where no override says it.
+        /// The default `min.insync.replicas`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         min_insync_replicas: Option<i32>,
-        /// `unclean.leader.election.enable` where no override says it.
+        /// The default `unclean.leader.election.enable`.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         unclean_leader_election: bool,
         /// Which commands the log may contain.
@@ -49,50 +49,50 @@ pub enum Record {
     Broker(BrokerRegistration),
     /// A topic.
     Topic {
-        /// Its id.
+        /// The topic ID.
         #[serde(with = "serde_form::uuid")]
         id: Uuid,
-        /// Its name.
+        /// The topic name.
         name: String,
-        /// Its partitions, in order.
+        /// The partitions, by index.
         partitions: Vec<PartitionState>,
     },
     /// The overrides of a resource.
     Configs {
-        /// Whose.
+        /// The resource.
         resource: ConfigResource,
-        /// Key to value.
+        /// The values by config key.
         configs: BTreeMap<String, String>,
     },
     /// The quotas of an entity.
     ClientQuotas {
-        /// Whose.
+        /// The entity.
         entity: QuotaEntity,
-        /// Key to limit.
+        /// The values by quota key.
         quotas: BTreeMap<String, QuotaValue>,
     },
-    /// An access rule.
+    /// An ACL.
     Acl(AclBinding),
     /// The credentials of a user.
     ScramCredentials {
-        /// Whose.
+        /// The user name.
         user: String,
-        /// By Kafka's number for the mechanism.
+        /// Keyed by Kafka's SCRAM mechanism code.
         credentials: BTreeMap<i8, StoredScram>,
     },
     /// A delegation token.
     DelegationToken(DelegationToken),
 }
 
-/// Records that no image could have written.
+/// A snapshot record that no valid image can produce.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum InvalidRecord {
-    /// Two topics have one id or one name, or a topic has no partition.
+    /// Two topics share an ID or a name, or a topic has no partitions.
     #[error("topic {name} ({id}) contradicts another record or has no partitions")]
     Topic {
-        /// Its name.
+        /// The topic name.
         name: String,
-        /// Its id.
+        /// The topic ID.
         id: Uuid,
     },
 }
@@ -133,7 +133,7 @@ impl Image {
         std::iter::once(cluster).chain(brokers).chain(topics).chain(configs).chain(quotas).chain(who_may_do_what)
     }
 
-    /// Adds what a record says: an image is rebuilt by adding each of its records to an empty one.
+    /// Adds a record's content. An image is restored by adding all its records to an empty image.
     pub fn add(&mut self, record: Record) -> Result<(), InvalidRecord> {
         match record {
             Record::Cluster {

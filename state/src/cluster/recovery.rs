@@ -16,11 +16,12 @@ const PRODUCER_ID_GAP: i64 = 1_000_000_000;
 /// What a recovery does with one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Takeover {
-    /// The recovered node leads it, and was in sync as far as its metadata knows.
+    /// The recovered node becomes the leader and was in sync according to its metadata.
     InSync,
-    /// The recovered node leads it, although it was out of sync.
+    /// The recovered node becomes the leader although it was out of sync.
     OutOfSync,
-    /// It waits for other brokers: the recovered node has no replica, or is behind a broker that is not among the lost voters.
+    /// The partition waits for other brokers: the recovered node has no replica, or is behind a broker that is not
+    /// among the lost voters.
     Elsewhere,
 }
 

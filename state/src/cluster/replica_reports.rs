@@ -20,16 +20,16 @@ pub struct ReplicaReport {
 /// What a replica found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Finding {
-    /// It has lost records. It must have stopped fetching before it reports this.
+    /// The replica has lost records. It must stop fetching before it reports this.
     Loss(Loss),
-    /// Its log, for the election of a partition without a leader.
+    /// The replica's log, for the election in a leaderless partition.
     Log {
-        /// The epoch without a leader, in which the log cannot change.
+        /// The leaderless epoch, during which the log cannot change.
         leader_epoch: i32,
         /// The log.
         report: LogReport,
     },
-    /// It has records that the leader lacks and that are, or may be, committed.
+    /// The replica has records that the leader lacks and that are, or may be, committed.
     LeaderLacksRecords {
         /// The epoch of that leader.
         leader_epoch: i32,

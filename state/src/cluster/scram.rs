@@ -1,4 +1,4 @@
-//! Credentials for SCRAM (KIP-554): what a password is checked with, and not the password.
+//! Stores SCRAM credentials (KIP-554). Only password verifiers are stored, never passwords.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,28 +12,29 @@ use super::command::Refusal;
 use super::image::Image;
 use super::serde_form;
 
-/// How many users may have credentials. Each broker has all of them at hand, so there is an end.
+/// Maximum number of SCRAM users, because every broker keeps all of them in memory.
 pub const SCRAM_USERS_MAX: usize = 100_000;
-/// How often a password may be hashed, as in Kafka: fewer are quick to guess, more keep the broker busy.
+/// The allowed PBKDF2 iteration counts, as in Kafka. Fewer make brute force cheap; more cost too much broker CPU.
 pub const SCRAM_ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;
-/// Kafka's numbers for SCRAM-SHA-256 and SCRAM-SHA-512.
+/// Kafka's mechanism codes for SCRAM-SHA-256 and SCRAM-SHA-512.
 pub const SCRAM_MECHANISMS: [i8; 2] = [1, 2];
 const USER_MAX_BYTES: usize = 512;
 const SALT_MAX_BYTES: usize = 256;
 
-/// What a server keeps of a password (RFC 5802). Nobody can log in with it, and it is not shown either.
+/// A server-side SCRAM credential (RFC 5802). It is not sufficient to authenticate, but is still redacted in `Debug`
+/// output.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredScram {
-    /// Hashed together with the password.
+    /// The PBKDF2 salt.
     #[serde(with = "serde_form::bytes")]
     pub salt: Vec<u8>,
-    /// What a client's proof is checked with.
+    /// Verifies the client's proof.
     #[serde(with = "serde_form::bytes")]
     pub stored_key: Vec<u8>,
-    /// What the server proves itself with.
+    /// Computes the server's signature.
     #[serde(with = "serde_form::bytes")]
     pub server_key: Vec<u8>,
-    /// How often it was hashed.
+    /// The PBKDF2 iteration count.
     pub iterations: u32,
 }
 
@@ -43,44 +44,44 @@ impl fmt::Debug for StoredScram {
     }
 }
 
-/// The credentials of a user, by Kafka's number for the mechanism.
+/// A user's credentials, by mechanism code.
 pub type ScramCredentials = Arc<BTreeMap<i8, StoredScram>>;
 
-/// A change of one user's credentials, all of it or nothing.
+/// An atomic change to one user's credentials.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScramAlteration {
-    /// His name, without `User:`.
+    /// The user name, without `User:`.
     pub user: String,
-    /// By Kafka's number for the mechanism: the new ones, and none for those to take away.
+    /// The new credential for each mechanism code; `None` deletes it.
     pub changes: BTreeMap<i8, Option<StoredScram>>,
 }
 
 impl Image {
-    /// What a user's password is checked with in a mechanism, by Kafka's number for it.
+    /// Returns a user's credential for a mechanism code.
     pub fn scram_credential(&self, user: &str, mechanism: i8) -> Option<&StoredScram> {
         self.scram.get(user)?.get(&mechanism)
     }
 
-    /// All that a user has.
+    /// Returns all of a user's credentials.
     pub fn scram_credentials(&self, user: &str) -> Option<&ScramCredentials> {
         self.scram.get(user)
     }
 
-    /// Every user who has any, names ascending.
+    /// All users with credentials, in name order.
     pub fn all_scram_credentials(&self) -> impl Iterator<Item = (&str, &ScramCredentials)> {
         self.scram.iter().map(|(user, credentials)| (&**user, credentials))
     }
 
-    /// Whether both have the same credentials. Costs little when one image came of the other.
+    /// Whether both images have the same credentials. Cheap if one image was derived from the other.
     pub fn has_scram_credentials_of(&self, other: &Image) -> bool {
         self.scram.differences(&other.scram, Arc::ptr_eq).is_empty()
     }
 
-    /// Whether credentials may be changed so, with Kafka's words where it has some.
+    /// Validates a credential change, using Kafka's error messages where they exist.
     ///
     /// # Errors
-    /// `UNACCEPTABLE_CREDENTIAL`, `UNSUPPORTED_SASL_MECHANISM`, `RESOURCE_NOT_FOUND` for one that is not there to be
-    /// taken away.
+    /// `UNACCEPTABLE_CREDENTIAL`, `UNSUPPORTED_SASL_MECHANISM`, `RESOURCE_NOT_FOUND` when deleting a credential that
+    /// does not exist, or `POLICY_VIOLATION` if there are too many users.
     pub fn check_scram(&self, alteration: &ScramAlteration) -> Result<(), Refusal> {
         let user = &alteration.user;
         check_user(user)?;

@@ -1,4 +1,5 @@
-//! How the wire's own types are written in commands and snapshots: ids as Kafka's 22 characters, errors as numbers.
+//! Serde representations of protocol types in commands and snapshots: UUIDs as Kafka's 22-character strings and error
+//! codes as numbers.
 
 pub(crate) mod uuid {
     use protocol::Uuid;
@@ -28,7 +29,7 @@ pub(crate) mod uuids {
     }
 }
 
-/// As hexadecimal text.
+/// Serializes bytes as hexadecimal text.
 pub(crate) mod bytes {
     use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
@@ -45,7 +46,7 @@ pub(crate) mod bytes {
     }
 }
 
-/// As text, which is exact, and can say infinity.
+/// Serializes a float as a string, which round-trips exactly and can represent infinity.
 pub(crate) mod float {
     use serde::{Deserialize, Deserializer, Serializer, de::Error};
 

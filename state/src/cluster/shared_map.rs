@@ -1,8 +1,8 @@
-//! A sorted map whose clones share what they have in common.
+//! A copy-on-write sorted map with structural sharing between clones.
 //!
-//! Entries lie in sorted chunks, and the chunks in a sorted list. A change copies one chunk and the list of pointers
-//! to the others, never the entries themselves: inserting into a map of 10,000 entries that somebody else also holds
-//! copies about 200 pointers and 64 entries. Two versions are compared by skipping the chunks they share.
+//! Entries are stored in a sorted list of sorted chunks. A change copies one chunk and the list of chunk pointers:
+//! inserting into a shared map of 10,000 entries copies about 200 pointers and 64 entries. Comparing two versions
+//! skips the chunks that they share.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -11,14 +11,14 @@ use std::sync::Arc;
 
 /// A chunk is split when it would hold more entries than this.
 const CHUNK_ENTRIES_MAX: usize = 64;
-/// A chunk with fewer entries than this joins its neighbour, when both fit into one with room to grow.
+/// A smaller chunk is merged with a neighbor if the result leaves space to grow.
 const CHUNK_ENTRIES_MIN: usize = 16;
 
 type Chunk<K, V> = Arc<Vec<(K, V)>>;
 
-/// A sorted map; cloning it is one counter.
+/// A sorted map whose `clone` only increments a reference count.
 ///
-/// Keys and values are cloned when a shared chunk changes: make them cheap to clone.
+/// Keys and values are cloned when a shared chunk is modified, so they should be cheap to clone.
 #[derive(Clone)]
 pub(crate) struct SharedMap<K, V> {
     /// No chunk is empty; keys ascend within a chunk and from chunk to chunk.
@@ -48,7 +48,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         Some(&self.chunks[chunk][entry].1)
     }
 
-    /// Sets the value of `key`, and hands back the one it had.
+    /// Sets the value of `key` and returns the previous value.
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
         let place = self.find(&key);
         let chunks = Arc::make_mut(&mut self.chunks);
@@ -71,7 +71,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         }
     }
 
-    /// Removes `key`, and hands back the value it had.
+    /// Removes `key` and returns its value.
     pub(crate) fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
     where
         K: Borrow<Q>,
@@ -88,12 +88,12 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         Some(value)
     }
 
-    /// Every entry, keys ascending.
+    /// Iterates in key order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.chunks.iter().flat_map(|chunk| chunk.iter().map(|(key, value)| (key, value)))
     }
 
-    /// Every entry from `key` on, that one included.
+    /// Iterates in key order, starting at `key` (inclusive).
     pub(crate) fn iter_from<'a, Q: Ord + ?Sized>(
         &'a self,
         key: &Q,
@@ -112,7 +112,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
             .map(|(key, value)| (key, value))
     }
 
-    /// What differs from `self` to `after`, keys ascending. Chunks that both share are not looked into.
+    /// Returns the differences from `self` to `after` in key order, skipping shared chunks.
     pub(crate) fn differences<'a>(
         &'a self,
         after: &'a SharedMap<K, V>,
@@ -139,7 +139,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         }
     }
 
-    /// Where `key` is, or where it belongs: (chunk, entry).
+    /// Returns the (chunk, entry) position of `key`, or its insertion point as the error.
     fn find<Q: Ord + ?Sized>(&self, key: &Q) -> Result<(usize, usize), (usize, usize)>
     where
         K: Borrow<Q>,
@@ -163,7 +163,7 @@ fn join_with_neighbour<K: Clone, V: Clone>(chunks: &mut Vec<Chunk<K, V>>, chunk:
     }
 }
 
-/// A place in a map, for walking two of them side by side.
+/// A position in a map, for iterating over two maps in lockstep.
 struct Cursor<'a, K, V> {
     chunks: &'a [Chunk<K, V>],
     entry: usize,
@@ -188,7 +188,7 @@ impl<'a, K, V> Cursor<'a, K, V> {
         Some(entry)
     }
 
-    /// Steps over a chunk at whose start both stand, if it is the very same one.
+    /// Skips a chunk if both cursors are at the start of the same shared chunk.
     fn skip_shared(&mut self, other: &mut Self) -> bool {
         let (Some(mine), Some(theirs)) = (self.chunks.first(), other.chunks.first()) else { return false };
         let shared = self.entry == 0 && other.entry == 0 && Arc::ptr_eq(mine, theirs);
@@ -231,7 +231,7 @@ mod tests {
             let (mut old_map, mut old_model) = (map.clone(), model.clone());
             for step in 0..2000u32 {
                 let key = random.u32(0..600);
-                // Alternate between growing and shrinking, so that chunks split and join.
+                // Alternate between growing and shrinking, so that chunks split and merge.
                 if random.u32(0..10) < if step / 500 % 2 == 0 { 8 } else { 2 } {
                     assert_eq!(map.insert(key, step), model.insert(key, step), "seed {seed}");
                 } else {

@@ -1,5 +1,5 @@
-//! Delegation tokens (KIP-48): who may log in as whom with one, and until when. What a client needs to know to use one
-//! follows from its id and a secret that is not here.
+//! Stores delegation tokens (KIP-48): their owners, renewers and expiry times. A token's HMAC is derived from its ID
+//! and a secret key, which is not stored here.
 
 use std::sync::Arc;
 
@@ -9,42 +9,42 @@ use serde::{Deserialize, Serialize};
 use super::command::Refusal;
 use super::image::Image;
 
-/// How many tokens there may be. One is found by trying all of them, so there is an end.
+/// Maximum number of tokens, because finding a token by its HMAC is a linear scan.
 pub const TOKENS_MAX: usize = 10_000;
-/// What the texts of a token may have together, bytes.
+/// Maximum combined length of a token's ID, owner, requester and renewers.
 const TEXT_MAX_BYTES: usize = 4_096;
 
-/// A token. Times are milliseconds since 1970-01-01 UTC.
+/// A delegation token. Times are in milliseconds since the Unix epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DelegationToken {
-    /// Random, and never used again.
+    /// A random ID that is never reused.
     pub id: String,
-    /// As whom one logs in with it: `User:alice`.
+    /// The principal that the token authenticates as, such as `User:alice`.
     pub owner: String,
-    /// Who asked for it.
+    /// The principal that requested the token.
     pub requester: String,
-    /// Who may make it last longer, besides the owner.
+    /// The principals besides the owner that may renew the token.
     pub renewers: Vec<String>,
-    /// When it was made.
+    /// The creation time.
     pub issue_timestamp_ms: i64,
-    /// When it ends, unless it is renewed.
+    /// The expiry time, which a renewal can extend.
     pub expiry_timestamp_ms: i64,
-    /// When it ends, whatever anybody does.
+    /// The maximum lifetime, which no renewal can exceed.
     pub max_timestamp_ms: i64,
 }
 
 impl DelegationToken {
-    /// Whether the principal owns it, or may renew it. He may also end it.
+    /// Whether `principal` is the owner or a renewer, and may therefore renew or expire the token.
     pub fn is_of(&self, principal: &str) -> bool {
         self.owner == principal || self.renewers.iter().any(|renewer| renewer == principal)
     }
 
-    /// Whether the principal finds it among his: also who asked for it on behalf of another.
+    /// Whether `principal` is the owner, a renewer or the requester, and may therefore describe the token.
     pub fn is_seen_by(&self, principal: &str) -> bool {
         self.requester == principal || self.is_of(principal)
     }
 
-    /// Whether it is of no use any more.
+    /// Whether the token has expired.
     pub fn is_expired(&self, now_unix_ms: i64) -> bool {
         now_unix_ms > self.expiry_timestamp_ms.min(self.max_timestamp_ms)
     }
@@ -56,12 +56,12 @@ impl Image {
         self.tokens.get(id)
     }
 
-    /// Every token, ids ascending; among them some that have expired of late.
+    /// All tokens in ID order, including recently expired ones that have not been removed yet.
     pub fn tokens(&self) -> impl Iterator<Item = &Arc<DelegationToken>> {
         self.tokens.iter().map(|(_, token)| token)
     }
 
-    /// The same token again is no error.
+    /// Adds a token. Repeating an identical token succeeds.
     pub(super) fn create_token(&mut self, token: &DelegationToken) -> Result<(), Refusal> {
         match self.token(&token.id) {
             Some(old) if **old == *token => return Ok(()),
@@ -89,7 +89,7 @@ impl Image {
         Ok(())
     }
 
-    /// It ends then, and never after it may at all.
+    /// Sets the token's expiry time, capped at its maximum lifetime.
     pub(super) fn renew_token(&mut self, id: &str, expiry_timestamp_ms: i64) -> Result<(), Refusal> {
         let Some(token) = self.token(id) else {
             return Err(Refusal::new(
@@ -103,7 +103,7 @@ impl Image {
         Ok(())
     }
 
-    /// One that is gone already is no error.
+    /// Removes a token if it exists.
     pub(super) fn remove_token(&mut self, id: &str) {
         self.tokens.remove(id);
     }

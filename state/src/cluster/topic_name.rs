@@ -1,27 +1,27 @@
-//! Which names a topic may have: Kafka's rules, because tools and clients check them too.
+//! Topic name validation. The rules are Kafka's, because clients and tools enforce them too.
 
 use protocol::ErrorCode;
 
 use super::command::Refusal;
 
-/// The longest name, in bytes. A log directory appends the partition and must stay a file name.
+/// Maximum name length in bytes, which leaves space for the partition suffix in a directory name.
 pub const MAX_TOPIC_NAME_LENGTH: usize = 249;
 
-/// Where group coordinators keep groups and their offsets.
+/// The topic in which group coordinators store groups and committed offsets.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
-/// Where transaction coordinators keep transactional ids.
+/// The topic in which transaction coordinators store transaction state.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
-/// Where the Schema Registry keeps schemas. Registries of others write it too, and find it by this name.
+/// The topic in which the Schema Registry stores schemas. Third-party registries use the same name.
 pub const SCHEMAS_TOPIC: &str = "_schemas";
 /// Topics that coordinators keep their state in.
 const INTERNAL_TOPICS: [&str; 3] = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, "__share_group_state"];
 
-/// Whether the cluster keeps its own state in a topic of that name.
+/// Whether `name` is an internal topic that holds coordinator state.
 pub fn is_internal(name: &str) -> bool {
     INTERNAL_TOPICS.contains(&name)
 }
 
-/// Whether a topic may have that name: INVALID_TOPIC_EXCEPTION and a reason, in Kafka's words, if not.
+/// Validates a topic name. Fails with `INVALID_TOPIC_EXCEPTION` and Kafka's error message.
 pub fn check_topic_name(name: &str) -> Result<(), Refusal> {
     let invalid =
         |why: String| Err(Refusal::new(ErrorCode::INVALID_TOPIC_EXCEPTION, format!("Topic name is invalid: {why}")));

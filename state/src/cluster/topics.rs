@@ -10,11 +10,11 @@ use super::image::{ConfigResource, Image, Topic};
 use super::partition::{NO_LEADER, PartitionState};
 use super::topic_name::check_topic_name;
 
-/// The most partitions that one command may create, as in Kafka: more is a typing error more often than a plan.
+/// Maximum number of partitions that one command may create, as in Kafka. A larger count is most likely a typo.
 pub const MAX_PARTITIONS_PER_COMMAND: usize = 10_000;
 
 impl Image {
-    /// Whether this topic could be created now: what `validate_only` asks, and what creation itself checks.
+    /// Validates a new topic. Used both for `validate_only` and for the creation itself.
     pub fn check_new_topic(&self, new: &NewTopic) -> Result<(), Refusal> {
         check_topic_name(&new.name)?;
         if self.topic(&new.name).is_some() {
@@ -22,7 +22,7 @@ impl Image {
             return Err(Refusal::new(ErrorCode::TOPIC_ALREADY_EXISTS, message));
         }
         if let Some(other) = self.collides_with(&new.name) {
-            // '.' and '_' are one in the names of metrics.
+            // Metric names do not distinguish '.' from '_'.
             let message = format!("Topic '{}' collides with existing topic: {other}", new.name);
             return Err(Refusal::new(ErrorCode::INVALID_TOPIC_EXCEPTION, message));
         }
@@ -39,8 +39,8 @@ impl Image {
         self.check_assignments(&new.assignments, new.assignments[0].len())
     }
 
-    /// Whether these could be the replicas of new partitions: known brokers, each once, one of them active, and as
-    /// many for each partition as the topic has.
+    /// Validates the assignments of new partitions: each needs `replication` distinct registered brokers, at least one
+    /// of them active.
     pub(super) fn check_assignments(&self, assignments: &[Vec<i32>], replication: usize) -> Result<(), Refusal> {
         let invalid = |message| Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
         for replicas in assignments {
@@ -59,7 +59,7 @@ impl Image {
         Ok(())
     }
 
-    /// Whether these could hold a partition one day: known brokers, each once.
+    /// Validates a replica list: distinct registered brokers, which need not be active.
     pub(super) fn check_replicas(&self, replicas: &[i32]) -> Result<(), Refusal> {
         const WHAT: &str = "The manual partition assignment includes";
         let invalid = |message| Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
@@ -83,7 +83,7 @@ impl Image {
 
     fn create_topic(&mut self, new: &NewTopic, partitions_left: &mut usize) -> Result<(), Refusal> {
         if self.topic(&new.name).is_some_and(|existing| existing.id == new.id) {
-            // The same proposal again, after a time-out left its fate unknown.
+            // A retry of the same proposal after a timeout.
             return Ok(());
         }
         self.check_new_topic(new)?;
@@ -96,7 +96,7 @@ impl Image {
         Ok(())
     }
 
-    /// Only who is there is in sync: a broker that is away has not even an empty log.
+    /// Only active brokers start in the ISR, because an offline broker does not even have an empty log.
     fn new_partition(&self, replicas: &[i32]) -> PartitionState {
         let isr: Vec<i32> = replicas.iter().copied().filter(|id| self.is_active(*id)).collect();
         let leader = isr.first().copied().unwrap_or(NO_LEADER);
@@ -137,7 +137,7 @@ impl Image {
     }
 }
 
-/// Whether a topic may get that many partitions: more than it has, since partitions never go away.
+/// Checks that `count` exceeds the current partition count; partitions cannot be removed.
 pub(super) fn check_more_partitions(topic: &Topic, count: i32) -> Result<(), Refusal> {
     let existing = topic.partition_count();
     if count > existing {

@@ -1,4 +1,4 @@
-//! OffsetCommit, TxnOffsetCommit, OffsetDelete: what becomes a record.
+//! Turns OffsetCommit, TxnOffsetCommit, OffsetDelete and group deletion into records.
 
 use protocol::{ErrorCode, Uuid};
 
@@ -12,8 +12,8 @@ use super::{
     OffsetDeleteResponse, TxnOffsetCommitRequest,
 };
 
-/// OffsetCommit. A group that does not exist comes into being with the first record, if nobody claims to be a
-/// member of it: a "simple" group, whose consumers use the coordinator for offsets only.
+/// Handles OffsetCommit. A commit without a generation to an unknown group creates a "simple" group, whose consumers
+/// use the coordinator only to store offsets.
 pub(super) fn commit(
     groups: &mut Registry,
     request: OffsetCommitRequest,
@@ -56,7 +56,7 @@ pub(super) fn commit(
     })
 }
 
-/// TxnOffsetCommit. The offsets count once the transaction's commit marker is applied.
+/// Handles TxnOffsetCommit. The offsets take effect when the transaction's commit marker is applied.
 pub(super) fn commit_in_transaction(
     groups: &mut Registry,
     request: TxnOffsetCommitRequest,
@@ -84,7 +84,7 @@ pub(super) fn commit_in_transaction(
     let mut pending = entry.map_or(0, |entry| entry.offsets.pending_len());
     store(request.topics, turn, |topic, partition, turn| {
         let value = value_of(topic, partition, None, turn)?;
-        // Each transaction has a copy of its own, also of an offset that the group has already.
+        // Each transaction stores its own copy, even if the group already has an offset for the partition.
         let index = partition.partition_index;
         if !entry.is_some_and(|entry| entry.offsets.is_pending_of(producer_id, &topic.name, index)) {
             if pending >= turn.config.max_offsets_per_group {
@@ -99,8 +99,9 @@ pub(super) fn commit_in_transaction(
     })
 }
 
-/// Whether all of it may be committed. One partition that is another's by now fails the whole request: what is stored
-/// of the others would be taken for the answer to all. What is refused for its metadata is not looked at, as in Kafka.
+/// Checks that the committer may commit every partition. One reassigned partition fails the whole request, because a
+/// partial commit could be mistaken for a complete one. As in Kafka, partitions with oversized metadata are not
+/// checked.
 fn check_all(right: CommitRight<'_>, topics: &[CommitTopic], config: &GroupConfig) -> Result<(), ErrorCode> {
     for topic in topics {
         for partition in topic.partitions.iter().filter(|partition| !has_too_much_metadata(partition, config)) {
@@ -110,14 +111,15 @@ fn check_all(right: CommitRight<'_>, topics: &[CommitTopic], config: &GroupConfi
     Ok(())
 }
 
-/// Kafka counts as Java does: in units of UTF-16.
+/// Measures the length in UTF-16 code units, as Kafka does.
 fn has_too_much_metadata(partition: &CommitPartition, config: &GroupConfig) -> bool {
     let limit = config.offset_metadata_max_bytes;
     let metadata = partition.committed_metadata.as_deref().unwrap_or_default();
     metadata.len() > limit && metadata.encode_utf16().count() > limit
 }
 
-/// No version of TxnOffsetCommit knows STALE_MEMBER_EPOCH: a producer would give up for good, where it only has to abort.
+/// Maps `STALE_MEMBER_EPOCH`, which no TxnOffsetCommit version defines. A producer would treat it as fatal when it
+/// only has to abort.
 fn as_transactional(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::STALE_MEMBER_EPOCH => ErrorCode::ILLEGAL_GENERATION,
@@ -134,7 +136,7 @@ fn fail_all(topics: Vec<CommitTopic>, error: ErrorCode) -> Vec<CommitTopicResult
     topics.into_iter().map(fail).collect()
 }
 
-/// Each partition for itself: one that is refused does not keep the others from being committed.
+/// Logs a record for each partition. A rejected partition does not affect the others.
 fn store<F>(topics: Vec<CommitTopic>, turn: &mut Turn<'_>, mut record: F) -> Vec<CommitTopicResult>
 where
     F: FnMut(&CommitTopic, &CommitPartition, &mut Turn<'_>) -> Result<GroupRecord, ErrorCode>,
@@ -181,10 +183,10 @@ fn value_of(
     })
 }
 
-/// Kafka's limit for a topic's name. Handlers know which topics exist; this only keeps records small.
+/// Kafka's topic name limit. The request handlers check that topics exist; this only bounds the record size.
 const MAX_TOPIC_NAME_BYTES: usize = 249;
 
-/// Counts an offset that the group does not have yet against its limit.
+/// Counts a new offset against the group's offset limit.
 fn admit(
     entry: Option<&GroupEntry>,
     topic: &CommitTopic,
@@ -201,7 +203,7 @@ fn admit(
     Ok(())
 }
 
-/// OffsetDelete (KIP-496): forgets offsets of topics that the group does not read any more.
+/// Handles OffsetDelete (KIP-496): deletes offsets of topics that the group no longer subscribes to.
 pub(super) fn delete(groups: &Registry, request: OffsetDeleteRequest, turn: &mut Turn<'_>) -> OffsetDeleteResponse {
     let failed = |error| OffsetDeleteResponse { error, topics: Vec::new() };
     if request.group_id.is_empty() {
@@ -209,7 +211,7 @@ pub(super) fn delete(groups: &Registry, request: OffsetDeleteRequest, turn: &mut
     }
     let Some(entry) = groups.get(&request.group_id) else { return failed(ErrorCode::GROUP_ID_NOT_FOUND) };
     if !entry.is_empty_group() && !entry.is_of_consumers() {
-        // Only a consumer's subscription can be read, so nobody knows what the others still need.
+        // Only consumer subscriptions can be parsed, so the offsets that other members need are unknown.
         return failed(ErrorCode::NON_EMPTY_GROUP);
     }
     let subscribed = entry.subscribed_topics();
@@ -230,7 +232,7 @@ pub(super) fn delete(groups: &Registry, request: OffsetDeleteRequest, turn: &mut
     OffsetDeleteResponse { error: ErrorCode::NONE, topics }
 }
 
-/// Forgets every group's offsets of topics that no longer exist, but not those of a topic that has the name since.
+/// Deletes every group's offsets for deleted topics. Offsets of a recreated topic with the same name are kept.
 pub(super) fn delete_topics(groups: &Registry, topics: &[(String, Uuid)], turn: &mut Turn<'_>) {
     for (group_id, entry) in groups.iter() {
         for (name, id) in topics {
@@ -242,7 +244,7 @@ pub(super) fn delete_topics(groups: &Registry, topics: &[(String, Uuid)], turn: 
     }
 }
 
-/// DeleteGroups: forgets an empty group and everything it has committed.
+/// Handles DeleteGroups for one group: deletes an empty group and its offsets.
 pub(super) fn delete_group(groups: &Registry, group_id: &str, turn: &mut Turn<'_>) -> ErrorCode {
     let Some(entry) = groups.get(group_id) else { return ErrorCode::GROUP_ID_NOT_FOUND };
     if !entry.is_empty_group() {
@@ -256,7 +258,7 @@ pub(super) fn delete_group(groups: &Registry, group_id: &str, turn: &mut Turn<'_
     ErrorCode::NONE
 }
 
-/// The records that make the log forget a group, apart from its offsets.
+/// Logs the tombstones for a group's metadata, but not for its offsets.
 pub(super) fn log_end(group_id: &str, entry: &GroupEntry, turn: &mut Turn<'_>) {
     if let Some(group) = &entry.consumer {
         group.log_end(turn);
@@ -265,7 +267,7 @@ pub(super) fn log_end(group_id: &str, entry: &GroupEntry, turn: &mut Turn<'_>) {
 }
 
 impl GroupEntry {
-    /// What may be committed; see the groups of either protocol.
+    /// Validates a commit according to the group's protocol and returns the partitions that it may cover.
     fn validate_commit(
         &self,
         committer: &Committer,
@@ -279,7 +281,7 @@ impl GroupEntry {
     }
 }
 
-/// The record that makes the log forget an offset.
+/// Builds the tombstone for a committed offset.
 pub(super) fn tombstone(group_id: &str, topic: &str, partition: i32) -> GroupRecord {
     GroupRecord::OffsetCommit { key: key_of(group_id, topic, partition), value: None }
 }

@@ -1,66 +1,67 @@
-//! What an operator may set, and the limits that keep a coordinator's memory bounded.
+//! Group coordinator settings, and the limits that bound its memory.
 
 use super::consumer::Assignor;
 
-/// Settings of one group coordinator; the fields carry Kafka's config keys.
+/// The settings of one group coordinator. Each field names its Kafka config key, if it has one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupConfig {
-    /// `group.min.session.timeout.ms`: a JoinGroup that asks for less is refused.
+    /// `group.min.session.timeout.ms`: a JoinGroup with a shorter session timeout is rejected.
     pub min_session_timeout_ms: i32,
-    /// `group.max.session.timeout.ms`: a JoinGroup that asks for more is refused.
+    /// `group.max.session.timeout.ms`: a JoinGroup with a longer session timeout is rejected.
     pub max_session_timeout_ms: i32,
     /// `group.initial.rebalance.delay.ms`: how long an empty group waits for more members after its first.
     pub initial_rebalance_delay_ms: i32,
-    /// How long a member that never heard its id may stay parked in JoinGroup; Kafka fixes it at five minutes.
+    /// How long a new member's first JoinGroup may stay parked. Kafka fixes this at five minutes.
     pub new_member_join_timeout_ms: i32,
-    /// `group.max.size`: members of one group.
+    /// `group.max.size`: the maximum number of members in a classic group.
     pub max_size: usize,
-    /// `group.consumer.session.timeout.ms`: silence after which a member of a consumer group is taken for dead.
+    /// `group.consumer.session.timeout.ms`: the session timeout of consumer protocol members.
     pub consumer_session_timeout_ms: i32,
-    /// `group.consumer.heartbeat.interval.ms`: how often a member of a consumer group is to be heard of.
+    /// `group.consumer.heartbeat.interval.ms`: the heartbeat interval of consumer protocol members.
     pub consumer_heartbeat_interval_ms: i32,
-    /// `group.consumer.max.size`: members of one consumer group.
+    /// `group.consumer.max.size`: the maximum number of members in a consumer protocol group.
     pub consumer_max_size: usize,
-    /// `group.consumer.assignors`: which a member may wish for; the first is taken where nobody has a wish.
+    /// `group.consumer.assignors`: the assignors that members may request. The first is the default.
     pub consumer_assignors: Vec<Assignor>,
-    /// `group.consumer.migration.policy`: which way a group with members may go from one protocol to the other.
+    /// `group.consumer.migration.policy`: the allowed protocol migrations for non-empty groups.
     pub consumer_migration_policy: MigrationPolicy,
-    /// `offset.metadata.max.bytes`: the metadata string of one committed offset, in units of UTF-16.
+    /// `offset.metadata.max.bytes`: the maximum length of an offset's metadata, in UTF-16 code units.
     pub offset_metadata_max_bytes: usize,
     /// `offsets.retention.minutes`, in milliseconds.
     pub offsets_retention_ms: i64,
-    /// `offsets.retention.check.interval.ms`: pause between two searches for expired offsets.
+    /// `offsets.retention.check.interval.ms`: the interval between scans for expired offsets.
     pub offsets_retention_check_interval_ms: u64,
-    /// Groups in this coordinator. One more is refused with POLICY_VIOLATION.
+    /// Maximum number of groups in this coordinator. Exceeding it fails with `POLICY_VIOLATION`.
     pub max_groups: usize,
-    /// Member ids handed out and not yet used, in one group. One more is refused with GROUP_MAX_SIZE_REACHED.
+    /// Maximum number of pending members per group. Exceeding it fails with `GROUP_MAX_SIZE_REACHED`.
     pub max_pending_members: usize,
-    /// Offsets of one group, committed or pending in a transaction; and pending ones of all its transactions, each for
-    /// itself. One more is refused with POLICY_VIOLATION.
+    /// Maximum number of partitions with a committed or pending offset per group, and separately of pending offsets
+    /// summed over its transactions. Exceeding it fails with `POLICY_VIOLATION`.
     pub max_offsets_per_group: usize,
-    /// Members and pending members of all groups together. One more is refused with GROUP_MAX_SIZE_REACHED.
+    /// Maximum number of members and pending members over all groups. Exceeding it fails with
+    /// `GROUP_MAX_SIZE_REACHED`.
     pub max_members: usize,
-    /// Bytes of one record: what `max.message.bytes` of `__consumer_offsets` lets through. A JoinGroup with more
-    /// metadata is refused; so is an assignment that makes the record of the group larger.
+    /// Maximum record size, from `max.message.bytes` of `__consumer_offsets`. A JoinGroup with more metadata is
+    /// rejected, as is an assignment that makes the group's record larger.
     pub max_record_bytes: usize,
 }
 
-/// Which way a group that has members may go from one protocol to the other (KIP-848). An empty one may go either way.
+/// The allowed protocol migrations for a non-empty group (KIP-848). An empty group can always change its protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MigrationPolicy {
-    /// Both ways.
+    /// Both upgrade and downgrade.
     #[default]
     Bidirectional,
-    /// A classic group becomes one of consumers when a member of the consumer protocol joins.
+    /// A classic group is upgraded when a consumer protocol member joins.
     Upgrade,
-    /// A group of consumers becomes classic when its last member of the consumer protocol goes.
+    /// A consumer protocol group is downgraded when its last consumer protocol member leaves.
     Downgrade,
-    /// Neither, and no member of the classic protocol comes into a group of consumers.
+    /// No migration, and classic members cannot join a consumer protocol group.
     Disabled,
 }
 
 impl MigrationPolicy {
-    /// The policy of that name, in any case.
+    /// Parses a policy name, ignoring case.
     pub fn from_name(name: &str) -> Option<MigrationPolicy> {
         let all = [
             ("bidirectional", MigrationPolicy::Bidirectional),
@@ -81,14 +82,14 @@ impl MigrationPolicy {
 }
 
 impl GroupConfig {
-    /// The assignor of a group whose members have no wish.
+    /// The assignor for groups whose members request none.
     pub(crate) fn default_assignor(&self) -> Assignor {
         self.consumer_assignors.first().copied().unwrap_or(Assignor::Uniform)
     }
 }
 
 impl Default for GroupConfig {
-    /// Kafka's defaults, and limits that a 64 MB process survives.
+    /// Kafka's defaults, with limits that fit a 64 MB process.
     fn default() -> Self {
         GroupConfig {
             min_session_timeout_ms: 6_000,
@@ -113,11 +114,12 @@ impl Default for GroupConfig {
     }
 }
 
-/// Groups looked at in one step of the search for expired offsets, so that no step stalls the requests behind it.
+/// Groups scanned per step of offset expiration, so that a step does not stall queued requests.
 pub(crate) const SWEEP_GROUPS_PER_STEP: usize = 256;
 
-/// Tombstones after which a step of that search stops: its records must fit into one batch.
+/// An offset expiration step stops after this many tombstones, because its records must fit in one batch.
 pub(crate) const SWEEP_TOMBSTONES_PER_STEP: usize = 1_000;
 
-/// Topics read out of one member's subscription. A longer one counts as unreadable, which keeps its offsets.
+/// Maximum number of topics parsed from one subscription. A longer one is treated as unparsable, so the group's
+/// offsets are retained.
 pub(crate) const MAX_SUBSCRIBED_TOPICS: usize = 100_000;

@@ -1,4 +1,4 @@
-//! From a payload to what /metrics tells of it.
+//! Tests of client telemetry, from the pushed payload to the exported series.
 
 mod payload;
 
@@ -13,7 +13,7 @@ use payload::{delta, gauge, gauge_of_many, histogram, odd_gauges, payload, sum};
 
 const ID: Uuid = Uuid([7; 16]);
 const ROOM: usize = 1 << 20;
-/// What one push may take uncompressed.
+/// The maximum uncompressed size of a push.
 const PUSH_BYTES: usize = 64 << 10;
 const MAX_BYTES: usize = 1000;
 
@@ -29,7 +29,7 @@ fn subscribe(image: &mut Image, name: &str, settings: &[(&str, &str)]) {
     assert_eq!(image.apply(&Command::AlterConfigs(vec![alteration])).into_items(), [Ok(())]);
 }
 
-/// With a subscription to everything, each 1000 ms.
+/// Telemetry with a subscription to all metrics at a 1000 ms interval.
 fn subscribed(room: usize) -> (Telemetry, Image) {
     let mut image = Image::default();
     subscribe(&mut image, "all", &[("metrics", "*"), ("interval.ms", "1000")]);
@@ -42,7 +42,7 @@ fn push(id: Uuid, subscription_id: i32, codec: Codec, metrics: &[u8]) -> PushTel
     PushTelemetryRequest { client_instance_id: id, subscription_id, compression_type, metrics, ..Default::default() }
 }
 
-/// Asks and pushes in the same millisecond.
+/// Fetches the subscription and pushes in the same millisecond.
 fn pushed(telemetry: &Telemetry, id: Uuid, codec: Codec, metrics: &[u8], now_ms: u64) -> Result<(), ErrorCode> {
     let granted = telemetry.ask(&client(), id, now_ms)?;
     let push = push(id, granted.subscription_id, codec, metrics);
@@ -50,7 +50,7 @@ fn pushed(telemetry: &Telemetry, id: Uuid, codec: Codec, metrics: &[u8], now_ms:
     telemetry.keep(&admitted, "c", PUSH_BYTES, now_ms)
 }
 
-/// Every sample, as it is written.
+/// Returns every sample in its exported form.
 fn told(telemetry: &Telemetry) -> BTreeMap<String, f64> {
     let (mut told, mut last) = (BTreeMap::new(), None);
     while let Some(family) = telemetry.family_after(last.as_deref()) {
@@ -165,7 +165,7 @@ fn refusals_are_kafkas_in_kafkas_order() {
     assert_eq!(admit(&push, 2010), ErrorCode::TELEMETRY_TOO_LARGE);
     assert_eq!((telemetry.throttled.get(), telemetry.unknown_subscriptions.get()), (2, 1));
 
-    // Whoever has an old subscription asks at once and gets the new one.
+    // A client with an outdated subscription may fetch the new one immediately.
     subscribe(&mut image, "all", &[("metrics", "a"), ("interval.ms", "500")]);
     telemetry.follow(&image);
     push.metrics = Bytes::new();
@@ -197,7 +197,7 @@ fn a_payload_that_grows_too_large_or_is_none_leaves_nothing() {
     assert_eq!((told(&telemetry).len(), telemetry.usage().series_bytes), (0, 0));
 }
 
-/// Series of a client, each of another metric.
+/// A payload with `count` distinct metrics.
 fn many(count: usize, start: usize) -> Vec<u8> {
     let metrics: Vec<_> = (start..start + count).map(|number| gauge(&format!("m{number}"), 1.0, &[])).collect();
     payload(&[], &metrics)
@@ -219,7 +219,7 @@ fn there_is_never_more_than_there_is_room_for() {
     let newest = (30 - usage.clients as u8..30).map(|number| id(number).to_string());
     assert_eq!(ids, newest.collect(), "the oldest leave");
 
-    // One who wants all of it gets what there is, and no more.
+    // A greedy client gets only its share of the budget.
     let greedy = Uuid([99; 16]);
     for turn in 0..4 {
         let metrics = many(1000, turn * 1000);
@@ -272,7 +272,7 @@ fn names_and_labels_are_bounded_and_a_name_has_one_kind() {
     assert_eq!(pushed(&telemetry, ID, Codec::None, &too_many, 1000), Err(ErrorCode::INVALID_RECORD));
 }
 
-/// A few kilobytes may unpack to a million points, and each of them has the labels of all.
+/// A few kilobytes can decompress to a million points, each of which inherits the resource's labels.
 #[test]
 fn a_push_of_too_many_points_is_refused_as_a_whole() {
     let (telemetry, _) = subscribed(ROOM);
@@ -321,7 +321,7 @@ fn a_change_that_is_no_number_is_left_out() {
     assert_eq!(telemetry.usage().dropped, Dropped { kind: 1, ..Dropped::default() });
 }
 
-/// Whatever arrives is read or refused, and what is told of it can be read by Prometheus.
+/// Every payload is either decoded or rejected, and the exported text stays valid for Prometheus.
 #[test]
 fn damaged_and_random_payloads_do_no_harm() {
     let seed =

@@ -1,6 +1,6 @@
-//! Payloads as clients write them.
+//! Builders for OTLP payloads.
 
-/// A field of bytes.
+/// Encodes a length-delimited field.
 pub(super) fn bytes(number: u8, content: &[u8]) -> Vec<u8> {
     let mut field = vec![number << 3 | 2];
     let mut length = content.len();
@@ -32,7 +32,7 @@ fn point(value: f64, attributes: &[(&str, &str)]) -> Vec<u8> {
 }
 
 fn metric(name: &str, data: Vec<u8>) -> Vec<u8> {
-    // The name last: fields may stand in any order.
+    // Put the name last, because fields may appear in any order.
     bytes(2, &[data, bytes(1, name.as_bytes())].concat())
 }
 
@@ -40,7 +40,7 @@ pub(super) fn gauge(name: &str, value: f64, attributes: &[(&str, &str)]) -> Vec<
     metric(name, bytes(5, &point(value, attributes)))
 }
 
-/// So many points, all of the same series.
+/// A gauge with `points` data points in the same series.
 pub(super) fn gauge_of_many(name: &str, points: usize) -> Vec<u8> {
     metric(name, bytes(5, &point(1.0, &[]).repeat(points)))
 }
@@ -59,14 +59,14 @@ pub(super) fn histogram(name: &str) -> Vec<u8> {
     metric(name, bytes(9, &bytes(1, &double(5, 1.0))))
 }
 
-/// A gauge that says that it has no value, and one of a whole number.
+/// A gauge with one point flagged as having no value and one integer point.
 pub(super) fn odd_gauges(name: &str, number: i64) -> Vec<u8> {
     let without = bytes(1, &[double(4, 1.0), varint(8, 1)].concat());
     let whole = bytes(1, &[&[6 << 3 | 1][..], &number.to_le_bytes()].concat());
     metric(name, bytes(5, &[without, whole].concat()))
 }
 
-/// Metrics of a client with these attributes.
+/// A payload with the given resource attributes and metrics.
 pub(super) fn payload(resource: &[(&str, &str)], metrics: &[Vec<u8>]) -> Vec<u8> {
     let resource: Vec<u8> = resource.iter().flat_map(|(key, value)| attribute(1, key, value)).collect();
     let scope = [bytes(1, &bytes(1, b"scope")), metrics.concat()].concat();

@@ -1,4 +1,4 @@
-//! Which offset commits a group lets through.
+//! Validates offset commits to a classic group.
 
 use protocol::ErrorCode;
 
@@ -7,12 +7,12 @@ use crate::group::Committer;
 use crate::group::turn::Turn;
 
 impl ClassicGroup {
-    /// Whether these offsets may be committed, outside a transaction or in one.
+    /// Validates an offset commit, transactional or not.
     ///
     /// # Errors
-    /// UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION; REBALANCE_IN_PROGRESS while the generation has no
-    /// assignment yet. Transactions are not held up by the state of the group, and their oldest versions name no
-    /// member at all (KIP-447).
+    /// `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID`, `ILLEGAL_GENERATION`, or `REBALANCE_IN_PROGRESS` while the
+    /// generation awaits its assignment. Transactional commits ignore the group state, and their oldest versions carry
+    /// no member ID (KIP-447).
     pub(crate) fn validate_commit(&self, committer: &Committer, is_transactional: bool) -> Result<(), ErrorCode> {
         let is_empty = self.state == ClassicGroupState::Empty;
         if committer.generation_id < 0 && is_empty {
@@ -33,7 +33,7 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// A commit is a sign of life, except while the assignment is awaited.
+    /// Treats a commit as a heartbeat, except while the group awaits its assignment.
     pub(crate) fn heard_of_committer(&mut self, committer: &Committer, turn: &Turn<'_>) {
         if matches!(self.state, ClassicGroupState::Stable | ClassicGroupState::PreparingRebalance) {
             self.extend_session(&committer.member_id, turn);

@@ -1,4 +1,4 @@
-//! Heartbeat: I am alive; is there anything new?
+//! Handles Heartbeat requests for classic groups.
 
 use protocol::ErrorCode;
 
@@ -7,10 +7,10 @@ use crate::group::HeartbeatRequest;
 use crate::group::turn::Turn;
 
 impl ClassicGroup {
-    /// Keeps a member alive and tells it whether to join again.
+    /// Extends the member's session and reports whether it must rejoin.
     ///
-    /// During a rebalance the answer is an error, but it keeps the member alive all the same: the client may still
-    /// be finishing its work before it joins.
+    /// During a rebalance the response is an error, but the session is still extended, because the client may need
+    /// time to finish its work before it rejoins.
     pub(crate) fn heartbeat(&mut self, request: &HeartbeatRequest, turn: &Turn<'_>) -> ErrorCode {
         if let Err(error) = self.validate_member(&request.member_id, request.group_instance_id.as_deref()) {
             return error;

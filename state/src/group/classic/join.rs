@@ -1,4 +1,4 @@
-//! JoinGroup: who comes in, under which id, and whether everybody has to join again for it.
+//! Handles JoinGroup: admits members, assigns member IDs and decides whether a rebalance is needed.
 
 use protocol::ErrorCode;
 
@@ -9,7 +9,7 @@ use crate::group::{GroupResponse, JoinRequest, JoinResponse, JoinedMember, Rebal
 use crate::machine::ReplyTo;
 
 impl ClassicGroup {
-    /// Decides about a JoinGroup whose group id and timeouts are valid.
+    /// Handles a JoinGroup request whose group ID and timeouts are already validated.
     pub(crate) fn join(&mut self, from: ReplyTo, request: &JoinRequest, turn: &mut Turn<'_>) {
         if !self.has_room_for(&request.member_id, turn) {
             self.remove_member(&request.member_id, turn);
@@ -24,10 +24,10 @@ impl ClassicGroup {
         }
     }
 
-    /// Whether `group.max.size` lets this member in.
+    /// Whether `group.max.size` admits this member.
     ///
-    /// During a rebalance those who wait are counted, not those who were in before: if the limit was lowered, the
-    /// last to come back find no place.
+    /// During a rebalance only the members that have rejoined are counted, so if the limit was lowered, the last to
+    /// rejoin are rejected.
     fn has_room_for(&self, member_id: &str, turn: &Turn<'_>) -> bool {
         let max_size = turn.config.max_size;
         match self.state {
@@ -42,11 +42,11 @@ impl ClassicGroup {
         }
     }
 
-    /// A member without an id: new, or a static one that restarted.
+    /// Handles a join without a member ID: a new member or a restarted static member.
     fn join_new(&mut self, from: ReplyTo, request: &JoinRequest, turn: &mut Turn<'_>) {
         let fresh = &request.fresh_member_id;
         if fresh.is_empty() || self.members.contains_key(fresh) || self.pending_members.contains_key(fresh) {
-            // The dice fell badly: the client tries again and gets another id.
+            // The generated ID collides. The client retries and gets another one.
             return turn.refuse_join(from, ErrorCode::UNKNOWN_MEMBER_ID, "");
         }
         match request.group_instance_id.as_ref().map(|instance| self.static_member_id(instance).cloned()) {
@@ -56,10 +56,10 @@ impl ClassicGroup {
         }
     }
 
-    /// Answers a first JoinGroup with MEMBER_ID_REQUIRED and a fresh id (KIP-394).
+    /// Responds to a first JoinGroup with `MEMBER_ID_REQUIRED` and a new member ID (KIP-394).
     ///
-    /// Without this round trip, a client that times out and tries again would leave a ghost behind each time, and
-    /// the rebalance would wait for every one of them.
+    /// Without this round trip, every retry after a client timeout would leave an orphaned member that the rebalance
+    /// has to wait for.
     fn hand_out_member_id(&mut self, from: ReplyTo, request: &JoinRequest, turn: &mut Turn<'_>) {
         if self.pending_members.len() >= turn.config.max_pending_members {
             return turn.refuse_join(from, ErrorCode::GROUP_MAX_SIZE_REACHED, "");
@@ -71,7 +71,7 @@ impl ClassicGroup {
         turn.reply_now(from, GroupResponse::Join(response));
     }
 
-    /// A member with an id: one that was just handed out, or one that is in.
+    /// Handles a join with a member ID, from a pending or an existing member.
     fn join_known(&mut self, from: ReplyTo, request: &JoinRequest, turn: &mut Turn<'_>) {
         let member_id = &request.member_id;
         let instance = request.group_instance_id.as_deref();
@@ -84,8 +84,8 @@ impl ClassicGroup {
         let is_unchanged = self.members.get(member_id).is_some_and(|member| member.protocols == request.protocols);
         match self.state {
             ClassicGroupState::PreparingRebalance => self.rejoin(from, request, member_id, turn),
-            // Most likely the answer to its first JoinGroup was lost: the generation is as good as it was. A leader
-            // in a stable group, though, asks for a rebalance this way, when topics have changed.
+            // The previous JoinGroup response was probably lost, so resend the current generation. The exception is
+            // the leader of a stable group, which rejoins to trigger a rebalance after topic changes.
             ClassicGroupState::CompletingRebalance if is_unchanged => self.repeat_joined(from, member_id, turn),
             ClassicGroupState::Stable if is_unchanged && !self.is_leader(member_id) => {
                 self.repeat_joined(from, member_id, turn);
@@ -108,8 +108,8 @@ impl ClassicGroup {
         }
         self.insert_member(member_id, Member::joining(request, own_protocols(&request.protocols)));
         self.park_join(member_id, from, turn);
-        // It cannot send heartbeats before it is answered, and its death would not be noticed either, because
-        // nothing is read from its connection meanwhile. It gets a long, but not an endless time.
+        // A new member cannot heartbeat before it gets its response, and a disconnect goes unnoticed because its
+        // connection is not read meanwhile. Give it a long but finite timeout.
         self.extend_session_by(member_id, turn.config.new_member_join_timeout_ms, turn);
         self.rebalance_or_complete_join(RebalanceReason::MemberJoined, turn);
     }
@@ -128,9 +128,9 @@ impl ClassicGroup {
         self.park_join(member_id, from, turn);
     }
 
-    /// A static member came back after a restart, or somebody else uses its instance id: the newcomer takes its
-    /// place and its assignment, and the old one is fenced (KIP-345). Nobody has to join again for it, whatever it says
-    /// about itself, as long as the chosen protocol stays.
+    /// Replaces a static member that restarted or whose instance ID is used by another client. The new member inherits
+    /// the assignment and the old one is fenced (KIP-345). No rebalance is needed, even if its metadata differs, as
+    /// long as the selected protocol is unchanged.
     fn replace_static_member(&mut self, from: ReplyTo, request: &JoinRequest, old_id: &str, turn: &mut Turn<'_>) {
         let new_id = &request.fresh_member_id;
         let old_leader = self.leader.clone();
@@ -161,8 +161,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Lets a returning static member into the stable generation as it is, if the chosen protocol stays the same.
-    /// The log learns its new id, so that a new coordinator fences the old one too.
+    /// Admits a returning static member to the current stable generation if the selected protocol is unchanged. The
+    /// new member ID is logged, so that a new coordinator also fences the old one.
     fn keep_generation(&mut self, request: &JoinRequest, old_leader: Option<String>, turn: &mut Turn<'_>) -> bool {
         let member_id = &request.fresh_member_id;
         if self.select_protocol() != self.protocol {
@@ -174,8 +174,8 @@ impl ClassicGroup {
             return false;
         }
         turn.log(record);
-        // A leader that cannot be told to skip the assignment (KIP-814) is told that somebody else leads, or it
-        // would hand in a new one that nobody waits for.
+        // A leader that cannot be told to skip the assignment (KIP-814) is given the old leader ID, so that it does
+        // not compute an assignment that would be ignored.
         let mut response = if request.supports_skipping_assignment {
             self.joined(member_id, self.leader.clone().unwrap_or_default())
         } else {
@@ -193,7 +193,7 @@ impl ClassicGroup {
         turn.reply(from, GroupResponse::Join(response));
     }
 
-    /// What a member is told when it is in.
+    /// Builds a successful JoinGroup response.
     pub(super) fn joined(&self, member_id: &str, leader: String) -> JoinResponse {
         let protocol = self.protocol().unwrap_or_default();
         let everybody =
@@ -215,7 +215,7 @@ impl ClassicGroup {
     }
 }
 
-/// A refused JoinGroup.
+/// Builds a JoinGroup error response.
 pub(crate) fn join_failed(error: ErrorCode, member_id: &str) -> JoinResponse {
     JoinResponse {
         error,

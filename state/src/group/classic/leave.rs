@@ -1,4 +1,4 @@
-//! LeaveGroup: members go, or an administrator removes them (KIP-345).
+//! Handles LeaveGroup, sent by members or by an administrator who removes them (KIP-345).
 
 use protocol::ErrorCode;
 
@@ -7,7 +7,7 @@ use crate::group::turn::Turn;
 use crate::group::{LeavingMember, LeftMember, RebalanceReason};
 
 impl ClassicGroup {
-    /// Removes each member that may be removed, then rebalances once.
+    /// Removes each valid member, then rebalances once.
     pub(crate) fn leave(&mut self, members: Vec<LeavingMember>, turn: &mut Turn<'_>) -> Vec<LeftMember> {
         let members_before = self.members.len();
         let mut results = Vec::with_capacity(members.len());
@@ -28,13 +28,14 @@ impl ClassicGroup {
         if self.members.len() < members_before {
             self.rebalance_or_complete_join(RebalanceReason::MemberLeft, turn);
         } else {
-            // Pending members are no part of the generation: at most, nobody waits for them any more.
+            // Pending members are not part of the generation, but removing one may complete a join that was waiting
+            // for it.
             self.maybe_complete_join(turn);
         }
         results
     }
 
-    /// The id of the member that is to go: a pending one, a static one named by its instance alone, or any other.
+    /// Resolves the member ID to remove. A static member may be identified by its instance ID alone.
     fn who_leaves(&self, leaving: &LeavingMember) -> Result<String, ErrorCode> {
         let instance = leaving.group_instance_id.as_deref();
         if leaving.member_id.is_empty() {

@@ -6,7 +6,7 @@ use crate::group::consumer::ConsumerMemberMetadata;
 use crate::group::{JoinRequest, MemberMetadata};
 use crate::machine::ReplyTo;
 
-/// Assignment strategies of a member, in its order of preference, each with what it says about itself.
+/// A member's assignment protocols in order of preference, each with its metadata.
 pub(crate) type Protocols = Vec<(String, Bytes)>;
 
 /// A member of a classic group.
@@ -16,24 +16,24 @@ pub(crate) struct Member {
     pub(crate) client_host: String,
     pub(crate) rebalance_timeout_ms: i32,
     pub(crate) session_timeout_ms: i32,
-    /// Names are unique. Change it through the group, which counts them.
+    /// Protocol names are unique. Modify only through the group, which keeps a count per protocol.
     pub(super) protocols: Protocols,
     pub(crate) assignment: Bytes,
-    /// What the log has as its assignment: what it may still read while a rebalance is under way.
+    /// The assignment stored in the log, which the member may still be consuming during a rebalance.
     pub(super) logged_assignment: Bytes,
-    /// Its parked JoinGroup. Change it through the group, which counts them.
+    /// The member's parked JoinGroup request. Modify only through the group, which counts them.
     pub(super) awaiting_join: Option<ReplyTo>,
-    /// Its parked SyncGroup.
+    /// The member's parked SyncGroup request.
     pub(super) awaiting_sync: Option<ReplyTo>,
-    /// Whether it has not yet been told its id, so that it cannot send heartbeats.
+    /// Whether the member is still waiting for its first JoinGroup response and therefore cannot heartbeat.
     pub(super) is_new: bool,
-    /// When it is taken for dead. `None` after the deadline passed while the member was parked: whatever answers
-    /// the parked request sets it again.
+    /// When the session expires. `None` if the deadline passed while a request was parked; responding to that request
+    /// sets it again.
     pub(super) session_deadline_ms: Option<u64>,
 }
 
 impl Member {
-    /// A member on its first JoinGroup.
+    /// Creates a member from its first JoinGroup request.
     pub(super) fn joining(request: &JoinRequest, protocols: Protocols) -> Member {
         Member {
             group_instance_id: request.group_instance_id.clone(),
@@ -51,7 +51,7 @@ impl Member {
         }
     }
 
-    /// A member as it stands in the log. Only the chosen protocol is logged.
+    /// Restores a member from the log, which stores only the selected protocol.
     pub(super) fn logged(member: &MemberMetadata, protocol: &str) -> Member {
         Member {
             group_instance_id: member.group_instance_id.clone(),
@@ -69,7 +69,7 @@ impl Member {
         }
     }
 
-    /// A classic member of a group of the consumer protocol. `None` if it does not speak the classic protocol.
+    /// Converts a member of a consumer protocol group. Returns `None` if it does not use the classic protocol.
     pub(super) fn downgraded(metadata: &ConsumerMemberMetadata) -> Option<Member> {
         let classic = metadata.classic.as_ref()?;
         Some(Member {
@@ -88,23 +88,23 @@ impl Member {
         })
     }
 
-    /// Assignment strategies in its order of preference, each with what it says about itself.
+    /// The assignment protocols in order of preference, each with its metadata.
     pub(crate) fn protocols(&self) -> &Protocols {
         &self.protocols
     }
 
-    /// What it may read until it joins again.
+    /// The assignment that the member may consume until it rejoins.
     pub(crate) fn logged_assignment(&self) -> &Bytes {
         &self.logged_assignment
     }
 
-    /// Whether this is the member as the log has it, protocol and all. If not, it comes from an older generation.
+    /// Whether this member matches `logged`, including its protocol metadata. If not, it is from an older generation.
     pub(super) fn said(&self, protocol: &str, logged: &MemberMetadata) -> bool {
         self.group_instance_id == logged.group_instance_id
             && self.protocols.iter().any(|(name, metadata)| name == protocol && *metadata == logged.subscription)
     }
 
-    /// Takes over from the log what may have changed.
+    /// Updates the mutable fields from a log record.
     pub(super) fn update(&mut self, logged: &MemberMetadata) {
         self.client_id.clone_from(&logged.client_id);
         self.client_host.clone_from(&logged.client_host);
@@ -114,7 +114,7 @@ impl Member {
         self.logged_assignment = logged.assignment.clone();
     }
 
-    /// What it said about itself for one strategy; empty if it does not know it.
+    /// The member's metadata for `protocol`; empty if it does not support that protocol.
     pub(crate) fn metadata(&self, protocol: &str) -> Bytes {
         self.protocols
             .iter()
@@ -135,15 +135,15 @@ impl Member {
         self.awaiting_sync.is_some()
     }
 
-    /// Whether silence is no sign of death: a parked member waits for us. A new one does too, but it may as well
-    /// have gone away without our knowing, and would come back under another id.
+    /// Whether the member is exempt from session expiry because it is waiting for the coordinator. A new member is not
+    /// exempt: it may have disconnected unnoticed and would return with another ID.
     pub(super) fn is_excused(&self) -> bool {
         !self.is_new && (self.is_awaiting_join() || self.is_awaiting_sync())
     }
 }
 
-/// Copies what a JoinGroup brought, so that keeping it does not keep the whole request in memory. Of two
-/// protocols with one name, the first counts.
+/// Copies the protocols of a JoinGroup request, so that they do not keep the whole request buffer alive. Of duplicate
+/// names, the first is kept.
 pub(super) fn own_protocols(protocols: &[(String, Bytes)]) -> Protocols {
     let mut names = std::collections::BTreeSet::new();
     protocols

@@ -1,4 +1,4 @@
-//! A classic group that becomes one of the consumer protocol while members are in, or comes from one (KIP-848).
+//! The classic side of online migration to and from the consumer protocol (KIP-848).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use crate::group::consumer::ConsumerMemberMetadata;
 use crate::group::turn::Turn;
 
 impl ClassicGroup {
-    /// A stable generation of members that a group of the consumer protocol is left with. `None` if they have no
-    /// strategy in common, or one of them does not speak the classic protocol.
+    /// Builds a stable classic group from the remaining members of a consumer protocol group. Returns `None` if they
+    /// share no assignment protocol or a member does not use the classic protocol.
     pub(crate) fn downgraded<'a>(
         id: Arc<str>,
         generation_id: i32,
@@ -34,8 +34,8 @@ impl ClassicGroup {
         group.protocol.is_some().then_some(group)
     }
 
-    /// The record of such a generation. One that has to be followed by another has no leader: whoever reads it, from
-    /// the log or now, has the members join again.
+    /// Builds the metadata record of a downgraded group. If a rebalance must follow, the record has no leader, which
+    /// triggers the rebalance both now and after a reload.
     pub(crate) fn downgrade_record(
         &mut self,
         assignments: &BTreeMap<String, Bytes>,
@@ -48,24 +48,23 @@ impl ClassicGroup {
         self.metadata_record(assignments, turn)
     }
 
-    /// Asks the members of a group that was one of the consumer protocol to join again, before anything else is decided
-    /// about it.
+    /// Starts the rebalance that a downgraded group needs. Called before any other decision about the group.
     pub(crate) fn begin_due_rebalance(&mut self, turn: &mut Turn<'_>) {
         if self.must_rebalance() {
             self.prepare_rebalance(RebalanceReason::Downgraded, turn);
         }
     }
 
-    /// Whether the group is stable, but nobody leads it.
+    /// Whether the group is stable but has no leader, which marks a pending rebalance after a downgrade.
     pub(super) fn must_rebalance(&self) -> bool {
         self.state == ClassicGroupState::Stable && self.leader.is_none() && !self.members.is_empty()
     }
 
-    /// The group is about to become one of the consumer protocol: whoever is parked joins again there.
+    /// Fails all parked requests before an upgrade, so that their members rejoin the upgraded group.
     pub(crate) fn abandon(&mut self, turn: &mut Turn<'_>) {
         for (member_id, member) in &mut self.members {
             if let Some(to) = member.awaiting_join.take() {
-                // Who does not know its id yet joins as somebody new.
+                // A member that has not received its ID yet rejoins as a new member.
                 let known = if member.is_new { "" } else { member_id };
                 turn.refuse_join(to, ErrorCode::REBALANCE_IN_PROGRESS, known);
             }
@@ -75,8 +74,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Members with what each says for the chosen strategy. Not those who have never been told that they are in: they
-    /// have nothing, and come back.
+    /// Returns the members with their metadata for the selected protocol. New members are excluded, because they own
+    /// no partitions and will rejoin.
     pub(crate) fn upgradable_members(&self) -> impl Iterator<Item = (&String, &Member, Bytes)> {
         self.members.iter().filter(|(_, member)| !member.is_new).map(|(member_id, member)| {
             let chosen = self.protocol().map(|protocol| member.metadata(protocol)).filter(|bytes| !bytes.is_empty());

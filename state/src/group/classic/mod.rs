@@ -1,10 +1,9 @@
-//! The classic group protocol: JoinGroup, SyncGroup, Heartbeat, LeaveGroup.
+//! The classic group protocol: JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
 //!
-//! Members join; when all are there or time is up, one of them, the leader, learns who is in and what each can do,
-//! and sends back what each gets. The coordinator never looks into either: assignment is the clients' business.
+//! Once all members have joined or the rebalance timeout expires, the group leader receives the members and their
+//! metadata and returns an assignment. The coordinator treats both as opaque; assignment is done by the clients.
 //!
-//! [`state`] is the group and what may be asked of it; the other files are one request or one phase each, and add
-//! methods to [`state::ClassicGroup`].
+//! [`state`] defines the group. Each other file adds the methods for one request or phase to [`state::ClassicGroup`].
 
 mod commit;
 mod heartbeat;

@@ -1,4 +1,4 @@
-//! From one generation to the next: waiting for members to join, the next generation, and what time does to both.
+//! The rebalance of a classic group: the join phase, the start of the next generation, and their timeouts.
 
 use protocol::ErrorCode;
 
@@ -6,11 +6,12 @@ use super::state::{ClassicGroup, ClassicGroupState, InitialDelay, JoinTimer};
 use crate::group::turn::Turn;
 use crate::group::{GroupMetadata, GroupRecord, GroupResponse, RebalanceReason, RebalanceStage};
 
-/// Pause before looking again whether anybody rejoined, for groups whose own rebalance timeout is even shorter.
+/// Minimum delay before checking again whether a member has rejoined, for groups with a shorter rebalance timeout.
 const MIN_RETRY_JOIN_MS: i32 = 1_000;
 
 impl ClassicGroup {
-    /// After members came, changed or went: starts a rebalance, or completes the one that waited for nobody else.
+    /// Handles a membership change: starts a rebalance, or completes the ongoing join phase if all members have
+    /// joined.
     pub(super) fn rebalance_or_complete_join(&mut self, reason: RebalanceReason, turn: &mut Turn<'_>) {
         match self.state {
             ClassicGroupState::PreparingRebalance => self.maybe_complete_join(turn),
@@ -21,8 +22,8 @@ impl ClassicGroup {
         }
     }
 
-    /// After loading: every member gets a full session to be heard of. If `group.max.size` was lowered meanwhile,
-    /// everybody joins again, and the last find no place.
+    /// Gives every member a full session timeout after the coordinator loads. Starts a rebalance if the group exceeds
+    /// a lowered `group.max.size`; the last members to rejoin are then rejected.
     pub(crate) fn on_loaded(&mut self, turn: &mut Turn<'_>) {
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
             self.extend_session(&member_id, turn);
@@ -32,7 +33,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Asks everybody to join again.
+    /// Starts a rebalance, which requires all members to rejoin.
     pub(super) fn prepare_rebalance(&mut self, reason: RebalanceReason, turn: &mut Turn<'_>) {
         turn.report(&self.id, RebalanceStage::Started(reason), self.generation_id, self.members.len());
         if self.state == ClassicGroupState::CompletingRebalance {
@@ -58,7 +59,8 @@ impl ClassicGroup {
         self.wake_at(deadline_ms);
     }
 
-    /// Lets a starting application's members come in together, rather than one rebalance each (KIP-134).
+    /// Delays an empty group's first rebalance, so that a starting application's members join in one rebalance
+    /// (KIP-134).
     fn wait_for_more_members(&mut self, turn: &Turn<'_>) {
         let delay_ms = u64::try_from(turn.config.initial_rebalance_delay_ms).unwrap_or(0);
         let most_ms = u64::try_from(self.rebalance_timeout_ms()).unwrap_or(0);
@@ -68,14 +70,14 @@ impl ClassicGroup {
         self.wake_at(deadline_ms);
     }
 
-    /// Goes on if everybody is there, unless this is an empty group's first wait, which is always waited out.
+    /// Completes the join phase if all members have joined. The initial rebalance delay is never cut short.
     pub(super) fn maybe_complete_join(&mut self, turn: &mut Turn<'_>) {
         if self.join_timer.as_ref().is_some_and(|timer| timer.initial.is_none()) && self.have_all_joined() {
             self.complete_join(turn);
         }
     }
 
-    /// Begins the next generation with those who joined. Static members may be late; the others are removed.
+    /// Starts the next generation. Dynamic members that have not rejoined are removed; static members are kept.
     fn complete_join(&mut self, turn: &mut Turn<'_>) {
         self.join_timer = None;
         let late = self.members.iter().filter(|(_, member)| !member.is_awaiting_join() && !member.is_static());
@@ -87,7 +89,7 @@ impl ClassicGroup {
             return self.log_empty_generation(turn);
         }
         if !self.elect_leader() {
-            // Only late static members are left. Their sessions will end, or they will come back.
+            // Only static members that have not rejoined remain. Wait until they rejoin or their sessions expire.
             return self.wait_for_members(self.rebalance_timeout_ms().max(MIN_RETRY_JOIN_MS), turn);
         }
         self.generation_id = next_generation(self.generation_id);
@@ -111,7 +113,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Nobody is left. The group is empty once this is applied.
+    /// Logs a generation without members. The group becomes empty when the record is applied.
     fn log_empty_generation(&self, turn: &mut Turn<'_>) {
         let value = GroupMetadata {
             protocol_type: self.protocol_type.clone().unwrap_or_default(),
@@ -125,7 +127,7 @@ impl ClassicGroup {
         turn.log(GroupRecord::GroupMetadata { group_id: self.id.to_string(), value: Some(value) });
     }
 
-    /// Keeps the leader if it joined, else takes somebody who did.
+    /// Keeps the leader if it has rejoined, else picks a member that has. Returns false if there is none.
     fn elect_leader(&mut self) -> bool {
         let has_joined =
             |member_id: &String| self.members.get(member_id).is_some_and(|member| member.is_awaiting_join());
@@ -138,7 +140,7 @@ impl ClassicGroup {
         true
     }
 
-    /// Does what the time asks for, and finds out when to be called next.
+    /// Handles expired deadlines and computes the next wake-up time.
     pub(crate) fn expire(&mut self, turn: &mut Turn<'_>) {
         self.expire_pending_members(turn);
         self.expire_sessions(turn);
@@ -174,7 +176,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Removes members that joined and then never asked for their assignment.
+    /// Removes members that joined but did not send SyncGroup in time.
     fn expire_pending_sync(&mut self, turn: &mut Turn<'_>) {
         if self.sync_deadline_ms.is_none_or(|deadline_ms| deadline_ms > turn.now.monotonic_ms) {
             return;
@@ -208,7 +210,7 @@ impl ClassicGroup {
     }
 }
 
-/// Generations count from 1 and, after two billion rebalances, start over.
+/// Generation IDs start at 1 and wrap around to 1 on overflow.
 fn next_generation(generation_id: i32) -> i32 {
     generation_id.checked_add(1).unwrap_or(1).max(1)
 }

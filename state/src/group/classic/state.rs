@@ -1,4 +1,4 @@
-//! A classic group: its members, and how far their rebalance has come.
+//! The state of a classic group: its members and the progress of its rebalance.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -33,20 +33,20 @@ use crate::machine::ReplyTo;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ClassicGroupState {
-    /// No members; there may be offsets.
+    /// The group has no members, but may have offsets.
     Empty,
     /// Waiting for members to join.
     PreparingRebalance,
     /// Waiting for the leader's assignment.
     CompletingRebalance,
-    /// Everybody has an assignment.
+    /// Every member has an assignment.
     Stable,
-    /// There is no such group.
+    /// The group does not exist.
     Dead,
 }
 
 impl ClassicGroupState {
-    /// The name that Kafka gives it on the wire.
+    /// The state's name in the Kafka protocol.
     pub fn name(self) -> &'static str {
         match self {
             ClassicGroupState::Empty => "Empty",
@@ -64,27 +64,27 @@ impl fmt::Display for ClassicGroupState {
     }
 }
 
-/// How long the first rebalance of an empty group may still wait for more members.
+/// The state of `group.initial.rebalance.delay.ms` for an empty group's first rebalance.
 pub(super) struct InitialDelay {
-    /// The wait that is running.
+    /// The length of the current wait.
     pub(super) delay_ms: u64,
-    /// What may be added to it if members keep coming.
+    /// The remaining time by which the wait may be extended if more members join.
     pub(super) remaining_ms: u64,
-    /// Whether somebody came during the wait that is running.
+    /// Whether a member joined during the current wait.
     pub(super) member_added: bool,
 }
 
-/// When PreparingRebalance ends at the latest.
+/// The deadline of the PreparingRebalance state.
 pub(super) struct JoinTimer {
     pub(super) deadline_ms: u64,
-    /// Only when the group was empty before: then the time is waited out even if all have joined.
+    /// Set only if the group was empty. The timer then runs to its end even if all members have joined.
     pub(super) initial: Option<InitialDelay>,
 }
 
-/// The members of one group, and how far their rebalance has come.
+/// The members of a classic group and the progress of its rebalance.
 ///
-/// Of this, the log knows the latest generation that got an assignment. Everything newer lives here only and is
-/// lost with the coordinator; clients then find a generation they do not know, and join again.
+/// The log holds only the latest generation that received an assignment. Newer state is in memory and is lost on
+/// coordinator failover; clients then see a generation mismatch and rejoin.
 pub(crate) struct ClassicGroup {
     pub(super) id: Arc<str>,
     pub(super) state: ClassicGroupState,
@@ -92,31 +92,31 @@ pub(crate) struct ClassicGroup {
     pub(super) protocol_type: Option<String>,
     pub(super) protocol: Option<String>,
     pub(super) leader: Option<String>,
-    /// Wall clock at the last logged change of state.
+    /// Wall-clock time of the last logged state change.
     state_timestamp_ms: Option<i64>,
-    /// Whether the log holds metadata of this group that a tombstone must end.
+    /// Whether the log has a metadata record for this group, so that deleting the group needs a tombstone.
     is_logged: bool,
     pub(super) members: BTreeMap<String, Member>,
     /// Instance id to member id.
     static_members: BTreeMap<String, String>,
-    /// Ids handed out with MEMBER_ID_REQUIRED, and until when they may be used (KIP-394).
+    /// Member IDs issued with `MEMBER_ID_REQUIRED`, and their expiry deadlines (KIP-394).
     pub(super) pending_members: BTreeMap<String, u64>,
     /// Members of the current generation that have not sent SyncGroup.
     pub(super) pending_sync: BTreeSet<String>,
-    /// How many members know each protocol.
+    /// The number of members that support each protocol.
     supported_protocols: BTreeMap<String, usize>,
-    /// How many members are parked in JoinGroup.
+    /// The number of members with a parked JoinGroup request.
     awaiting_join: usize,
-    /// Set exactly in state PreparingRebalance.
+    /// Set if and only if the state is PreparingRebalance.
     pub(super) join_timer: Option<JoinTimer>,
-    /// Until when `pending_sync` must be empty.
+    /// The deadline for the members in `pending_sync`.
     pub(super) sync_deadline_ms: Option<u64>,
-    /// No deadline of this group is earlier. It may be too early, because a heartbeat does not move it.
+    /// A lower bound on the group's deadlines. It may be early, because heartbeats do not update it.
     wake_ms: Option<u64>,
 }
 
 impl ClassicGroup {
-    /// Ids that were handed out and have not been used yet.
+    /// Member IDs that were issued but have not been used to join yet.
     pub(crate) fn pending_member_ids(&self) -> impl Iterator<Item = &String> {
         self.pending_members.keys()
     }
@@ -179,12 +179,12 @@ impl ClassicGroup {
         self.pending_members.len()
     }
 
-    /// Members, and those to be.
+    /// The number of members, including pending members.
     pub(crate) fn member_count(&self) -> usize {
         self.members.len() + self.pending_members.len()
     }
 
-    /// Whether nobody is in, and nobody was told to come.
+    /// Whether the group has neither members nor pending members.
     pub(crate) fn is_deserted(&self) -> bool {
         self.state == ClassicGroupState::Empty && self.pending_members.is_empty()
     }
@@ -209,15 +209,15 @@ impl ClassicGroup {
         self.awaiting_join == self.members.len() && self.pending_members.is_empty()
     }
 
-    /// The longest that any member wants a rebalance to wait.
+    /// The largest rebalance timeout of any member.
     pub(super) fn rebalance_timeout_ms(&self) -> i32 {
         self.members.values().map(|member| member.rebalance_timeout_ms).max().unwrap_or(0)
     }
 
-    /// Whether a request comes from the member it names.
+    /// Validates a request's member ID and instance ID.
     ///
     /// # Errors
-    /// UNKNOWN_MEMBER_ID, or FENCED_INSTANCE_ID if another member has taken over the instance id (KIP-345).
+    /// `UNKNOWN_MEMBER_ID`, or `FENCED_INSTANCE_ID` if another member has taken over the instance ID (KIP-345).
     pub(crate) fn validate_member(&self, member_id: &str, group_instance_id: Option<&str>) -> Result<(), ErrorCode> {
         if let Some(instance) = group_instance_id {
             match self.static_members.get(instance) {
@@ -229,7 +229,7 @@ impl ClassicGroup {
         if self.members.contains_key(member_id) { Ok(()) } else { Err(ErrorCode::UNKNOWN_MEMBER_ID) }
     }
 
-    /// Whether a member with these protocols finds common ground with everybody who is in.
+    /// Whether a joining member has the group's protocol type and shares a protocol with all current members.
     pub(super) fn supports(&self, protocol_type: &str, protocols: &[(String, Bytes)]) -> bool {
         if protocol_type.is_empty() || protocols.is_empty() {
             return false;
@@ -242,8 +242,8 @@ impl ClassicGroup {
         self.supported_protocols.get(protocol) == Some(&self.members.len())
     }
 
-    /// The protocol of the next generation: each member votes for the first it likes among those that all know.
-    /// Where votes are equal, the leader's order decides.
+    /// Selects the protocol of the next generation. Each member votes for its most preferred protocol among those that
+    /// all support. The leader's preference breaks ties.
     pub(super) fn select_protocol(&self) -> Option<String> {
         let mut votes = BTreeMap::<&str, usize>::new();
         for member in self.members.values() {
@@ -275,7 +275,8 @@ impl ClassicGroup {
         self.members.insert(member_id.to_owned(), member);
     }
 
-    /// Takes a member out, with whatever request it has parked. A lost leader is replaced by anybody.
+    /// Removes and returns a member without answering its parked requests. If it was the leader, an arbitrary member
+    /// replaces it.
     pub(super) fn take_member(&mut self, member_id: &str) -> Option<Member> {
         self.pending_members.remove(member_id);
         self.pending_sync.remove(member_id);
@@ -293,7 +294,7 @@ impl ClassicGroup {
         Some(member)
     }
 
-    /// Removes a member and answers what it has parked, so that it finds out and joins again if it is alive.
+    /// Removes a member and fails its parked requests, so that the client rejoins if it is alive.
     pub(super) fn remove_member(&mut self, member_id: &str, turn: &mut Turn<'_>) {
         let Some(member) = self.take_member(member_id) else { return };
         if let Some(to) = member.awaiting_join {
@@ -324,7 +325,8 @@ impl ClassicGroup {
         self.forget_protocols(&old);
     }
 
-    /// Parks a JoinGroup. One that the same member had parked before is answered, so that no request is forgotten.
+    /// Parks a JoinGroup request. An earlier parked request of the same member is failed, so that every request gets a
+    /// response.
     pub(super) fn park_join(&mut self, member_id: &str, from: ReplyTo, turn: &mut Turn<'_>) {
         let Some(member) = self.members.get_mut(member_id) else {
             return turn.refuse_join(from, ErrorCode::UNKNOWN_MEMBER_ID, "");
@@ -335,14 +337,14 @@ impl ClassicGroup {
         }
     }
 
-    /// Takes a parked JoinGroup to be answered.
+    /// Takes the member's parked JoinGroup request, which the caller must answer.
     pub(super) fn unpark_join(&mut self, member_id: &str) -> Option<ReplyTo> {
         let to = self.members.get_mut(member_id)?.awaiting_join.take()?;
         self.awaiting_join -= 1;
         Some(to)
     }
 
-    /// Gives a member another `timeout_ms` to live.
+    /// Sets the member's session to expire `timeout_ms` from now.
     pub(super) fn extend_session_by(&mut self, member_id: &str, timeout_ms: i32, turn: &Turn<'_>) {
         let deadline_ms = turn.after_ms(timeout_ms);
         if let Some(member) = self.members.get_mut(member_id) {
@@ -351,14 +353,14 @@ impl ClassicGroup {
         }
     }
 
-    /// Gives a member another session timeout to live: it was heard of.
+    /// Restarts the member's session timeout.
     pub(crate) fn extend_session(&mut self, member_id: &str, turn: &Turn<'_>) {
         if let Some(timeout_ms) = self.members.get(member_id).map(|member| member.session_timeout_ms) {
             self.extend_session_by(member_id, timeout_ms, turn);
         }
     }
 
-    /// Makes sure that `expire` is called at that moment, or before.
+    /// Ensures that `expire` is called no later than `deadline_ms`.
     pub(super) fn wake_at(&mut self, deadline_ms: u64) {
         self.wake_ms = Some(self.wake_ms.map_or(deadline_ms, |wake_ms| wake_ms.min(deadline_ms)));
     }
@@ -367,14 +369,15 @@ impl ClassicGroup {
         self.wake_ms
     }
 
-    /// Looks at every deadline. Called when the last known earliest has passed, so once per session timeout or so.
+    /// Recomputes the earliest deadline by scanning all of them. Runs only after the previous wake-up time, so about
+    /// once per session timeout.
     pub(super) fn find_next_wake(&mut self) {
         let sessions = self.members.values().filter_map(|member| member.session_deadline_ms);
         let timers = [self.join_timer.as_ref().map(|timer| timer.deadline_ms), self.sync_deadline_ms];
         self.wake_ms = sessions.chain(self.pending_members.values().copied()).chain(timers.into_iter().flatten()).min();
     }
 
-    /// The group as the log shall know it, with these assignments.
+    /// Builds the group's metadata record with the given assignments.
     pub(super) fn metadata_record(&self, assignments: &BTreeMap<String, Bytes>, turn: &Turn<'_>) -> GroupRecord {
         let protocol = self.protocol().unwrap_or_default();
         let members = self.members.iter().map(|(member_id, member)| MemberMetadata {
@@ -398,10 +401,10 @@ impl ClassicGroup {
         GroupRecord::GroupMetadata { group_id: self.id.to_string(), value: Some(value) }
     }
 
-    /// Takes a generation from the log.
+    /// Applies a group metadata record.
     ///
-    /// When it is our own, just decided, the members are the same, and keep their timers and what is not logged:
-    /// their other protocols. When loading, they are as the log says, and have no timers yet.
+    /// If this coordinator just wrote the record, the members already exist and keep their timers and their other,
+    /// unlogged protocols. During loading, members are created from the record and have no timers yet.
     pub(crate) fn apply(&mut self, value: &GroupMetadata) {
         let logged: BTreeSet<&str> = value.members.iter().map(|member| member.member_id.as_str()).collect();
         let gone: Vec<String> = self.members.keys().filter(|id| !logged.contains(id.as_str())).cloned().collect();
@@ -431,10 +434,9 @@ impl ClassicGroup {
         }
     }
 
-    /// The topics that members subscribe to, if this is a group of consumers whose subscriptions can be read.
+    /// Returns the subscribed topics, if this is a group of consumers whose subscriptions can be parsed.
     ///
-    /// Computed when asked for, which is rare (OffsetDelete and the search for expired offsets), so that groups
-    /// with many topics do not pay for it in memory.
+    /// Computed on demand to save memory in groups with many topics. Only OffsetDelete and offset expiration need it.
     pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<String>> {
         if !self.uses_consumer_protocol() {
             return None;

@@ -1,13 +1,13 @@
-//! Reads topic names out of a consumer's subscription.
+//! Extracts topic names from a consumer's subscription.
 //!
-//! To the coordinator a member's metadata is opaque, but it must not let offsets expire under a consumer that
-//! still reads the topic. All versions begin as version 0 does (a version, then the topics), so that is all we read.
+//! Member metadata is otherwise opaque to the coordinator, but offsets must not expire while a consumer subscribes to
+//! the topic. Every version starts with a version number and the topic list, so only that prefix is parsed.
 
 use std::collections::BTreeSet;
 
 use crate::group::config::MAX_SUBSCRIBED_TOPICS;
 
-/// Adds the topics of one subscription. `None` if the bytes are something else.
+/// Adds the topics of one subscription to `topics`. Returns `None` if `metadata` is not a valid subscription.
 pub(super) fn topics_of(metadata: &[u8], topics: &mut BTreeSet<String>) -> Option<()> {
     let mut rest = metadata;
     let version = i16::from_be_bytes(take(&mut rest)?);

@@ -1,4 +1,4 @@
-//! SyncGroup: the leader hands in what everybody gets, and everybody gets it.
+//! Handles SyncGroup: the leader submits the assignment and every member receives its part.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::group::{GroupResponse, RebalanceReason, RebalanceStage, SyncRequest, 
 use crate::machine::ReplyTo;
 
 impl ClassicGroup {
-    /// Parks a follower until the leader's assignment is logged, or answers from the assignment that is.
+    /// Responds with the member's assignment, or parks the request until the leader's assignment is logged.
     pub(crate) fn sync(&mut self, from: ReplyTo, request: SyncRequest, turn: &mut Turn<'_>) {
         if let Err(error) = self.validate_sync(&request) {
             return turn.refuse_sync(from, error);
@@ -41,7 +41,7 @@ impl ClassicGroup {
         if request.generation_id != self.generation_id {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
-        // Since version 5 a client says what it thinks the group runs; what it does not say is not checked.
+        // From version 5 a client may send the protocol type and name. Absent fields are not checked.
         let differs =
             |theirs: &Option<String>, ours: Option<&str>| theirs.as_deref().is_some_and(|name| Some(name) != ours);
         if differs(&request.protocol_type, self.protocol_type()) || differs(&request.protocol_name, self.protocol()) {
@@ -50,7 +50,7 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// One member fewer to wait for.
+    /// Records that a member has sent SyncGroup.
     fn has_synced(&mut self, member_id: &str) {
         self.pending_sync.remove(member_id);
         if self.pending_sync.is_empty() {
@@ -65,8 +65,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Logs what the leader decided. The group is stable once the record is applied; the answers leave once it is
-    /// committed, so that no member works on an assignment that a new coordinator would not know.
+    /// Logs the leader's assignment. The group becomes stable when the record is applied. Responses are sent only
+    /// after it is committed, so that no member uses an assignment that a new coordinator would not know.
     fn assign(&mut self, from_leader: &[(String, Bytes)], turn: &mut Turn<'_>) {
         let assignments: BTreeMap<String, Bytes> = from_leader
             .iter()
@@ -75,7 +75,7 @@ impl ClassicGroup {
             .collect();
         let record = self.metadata_record(&assignments, turn);
         if record.size_bytes() > turn.config.max_record_bytes {
-            // The log would refuse it. Kafka answers this error then, and lets everybody try again.
+            // The log would reject the record. As in Kafka, fail with this error and rebalance again.
             self.abandon_syncs(ErrorCode::UNKNOWN_SERVER_ERROR, turn);
             return self.prepare_rebalance(RebalanceReason::AssignmentTooLarge, turn);
         }
@@ -89,7 +89,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Answers every parked SyncGroup with an error.
+    /// Fails every parked SyncGroup request with `error`.
     pub(super) fn abandon_syncs(&mut self, error: ErrorCode, turn: &mut Turn<'_>) {
         for member in self.members.values_mut() {
             member.assignment = Bytes::new();
@@ -117,7 +117,7 @@ impl ClassicGroup {
     }
 }
 
-/// A refused SyncGroup.
+/// Builds a SyncGroup error response.
 pub(crate) fn sync_failed(error: ErrorCode) -> SyncResponse {
     SyncResponse { error, protocol_type: None, protocol_name: None, assignment: Bytes::new() }
 }

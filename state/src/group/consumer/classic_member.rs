@@ -1,8 +1,9 @@
-//! Members of a consumer group that speak the classic protocol: JoinGroup, SyncGroup, Heartbeat and LeaveGroup while a
-//! group is on its way from one protocol to the other (KIP-848).
+//! Classic protocol members of a consumer protocol group: JoinGroup, SyncGroup, Heartbeat and LeaveGroup during an
+//! online migration (KIP-848).
 //!
-//! To such a member its epoch is the generation. It is told that a rebalance is in progress when it has to take a step
-//! on its way to its target; JoinGroup takes the step, and SyncGroup says what the member has then. Nobody leads.
+//! The member epoch serves as the generation ID. A member gets `REBALANCE_IN_PROGRESS` when it has to take a
+//! reconciliation step toward its target assignment. JoinGroup takes the step and SyncGroup returns the resulting
+//! assignment. There is no group leader.
 
 use std::sync::Arc;
 
@@ -22,12 +23,12 @@ use crate::group::{
 };
 
 impl ConsumerGroup {
-    /// JoinGroup. If a static member thereby takes the place of the last member of the consumer protocol, the group
-    /// becomes a classic one, which is returned.
+    /// Handles JoinGroup. If a static member replaces the last consumer protocol member, the group is downgraded and
+    /// the new classic group is returned.
     ///
     /// # Errors
-    /// INCONSISTENT_GROUP_PROTOCOL, also where no group may change its protocol; GROUP_MAX_SIZE_REACHED,
-    /// MEMBER_ID_REQUIRED, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID; INVALID_REQUEST if a record of the group would be too
+    /// `INCONSISTENT_GROUP_PROTOCOL` (also when migration is disabled), `GROUP_MAX_SIZE_REACHED`,
+    /// `MEMBER_ID_REQUIRED`, `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID`, or `INVALID_REQUEST` if a record would be too
     /// large for the log.
     pub(crate) fn join(
         &mut self,
@@ -69,7 +70,8 @@ impl ConsumerGroup {
         Ok((response, downgraded))
     }
 
-    /// What the member wants, if it can be read and it has a strategy in common with the other classic members.
+    /// Returns the member's subscription, if it can be parsed and the member shares a protocol with all other classic
+    /// members.
     fn understood(&self, request: &JoinRequest) -> Option<Subscription> {
         let others = || self.members.values().filter_map(|member| member.metadata.classic.as_ref());
         let is_known_to_all =
@@ -82,7 +84,8 @@ impl ConsumerGroup {
         read_subscription(&request.protocols.first()?.1)
     }
 
-    /// Finds the member, or makes room for a new one. An id that nobody has is taken for one that was handed out.
+    /// Finds the member or prepares a new one. An unknown member ID is assumed to have been issued with
+    /// `MEMBER_ID_REQUIRED`.
     fn admit_classic(&self, request: &JoinRequest) -> Result<Known, ErrorCode> {
         let has_no_id = request.member_id.is_empty();
         let member_id = if has_no_id { &request.fresh_member_id } else { &request.member_id };
@@ -106,7 +109,7 @@ impl ConsumerGroup {
         if let Some(predecessor) = &known.replaces
             && self.is_last_consumer(predecessor)
         {
-            // The step is taken here already, because what follows builds on it; once it is logged it is taken again.
+            // Apply the step now, because the downgrade builds on it. It is applied again once it is logged.
             step.records.iter().for_each(|record| self.apply(record));
             self.log_step(step.records, &request.topics, turn);
             if let Some(classic) = self.downgrade(&[], true, turn) {
@@ -124,11 +127,11 @@ impl ConsumerGroup {
         None
     }
 
-    /// SyncGroup: what the member has now.
+    /// Handles SyncGroup: returns the member's current assignment.
     ///
     /// # Errors
-    /// UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION, INCONSISTENT_GROUP_PROTOCOL; REBALANCE_IN_PROGRESS if
-    /// the group has moved on since the member joined.
+    /// `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID`, `ILLEGAL_GENERATION`, `INCONSISTENT_GROUP_PROTOCOL`, or
+    /// `REBALANCE_IN_PROGRESS` if the group epoch has advanced since the member joined.
     pub(crate) fn sync(&mut self, request: &SyncRequest, turn: &Turn<'_>) -> Result<SyncResponse, ErrorCode> {
         let instance_id = request.group_instance_id.as_deref();
         let (id, member, classic) = self.classic_member(&request.member_id, instance_id)?;
@@ -140,7 +143,8 @@ impl ConsumerGroup {
         if differs(&request.protocol_type, CONSUMER_PROTOCOL_TYPE) || differs(&request.protocol_name, protocol) {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         }
-        // Who has to give something back first is told what it keeps; it joins again when that is done.
+        // A member with partitions to revoke first receives the partitions that it keeps, and rejoins after revoking
+        // the rest.
         let is_behind = self.epoch > member.current.member_epoch;
         if is_behind && member.current.state != MemberState::UnrevokedPartitions {
             let timeout_ms = member.metadata.rebalance_timeout_ms;
@@ -162,10 +166,11 @@ impl ConsumerGroup {
         })
     }
 
-    /// Heartbeat: keeps a member alive and tells it whether to join again.
+    /// Handles Heartbeat: extends the member's session.
     ///
     /// # Errors
-    /// UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION; REBALANCE_IN_PROGRESS if the member is to join again.
+    /// `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID`, `ILLEGAL_GENERATION`, or `REBALANCE_IN_PROGRESS` if the member must
+    /// rejoin.
     pub(crate) fn classic_heartbeat(&mut self, request: &HeartbeatRequest, turn: &Turn<'_>) -> Result<(), ErrorCode> {
         let instance_id = request.group_instance_id.as_deref();
         let (id, member, classic) = self.classic_member(&request.member_id, instance_id)?;
@@ -189,8 +194,8 @@ impl ConsumerGroup {
         Ok(())
     }
 
-    /// LeaveGroup: removes each member that is named, whichever protocol it speaks: administrators remove members by it.
-    /// If only members of the classic protocol are left, the group becomes one of theirs, which is returned.
+    /// Handles LeaveGroup for members of either protocol, because administrators use it to remove members. If only
+    /// classic members remain, the group is downgraded and the new classic group is returned.
     pub(crate) fn leave_classic(
         &mut self,
         leaving: Vec<LeavingMember>,
@@ -217,7 +222,7 @@ impl ConsumerGroup {
         (results, downgraded)
     }
 
-    /// The member that a request of the classic protocol names, if it speaks that.
+    /// Looks up the member named in a classic request. Fails unless it uses the classic protocol.
     fn classic_member(
         &self,
         member_id: &str,
@@ -239,7 +244,7 @@ impl ConsumerGroup {
         Ok((Arc::clone(id), member))
     }
 
-    /// Whether others still have a partition that the member shall have.
+    /// Whether another member still owns a partition in this member's target assignment.
     fn waits_for_others(&self, member: &Member) -> bool {
         member.target.iter().any(|(topic, partitions)| {
             let assigned = member.current.assigned.get(topic);
@@ -248,7 +253,7 @@ impl ConsumerGroup {
         })
     }
 
-    /// The member was told to join again, now or before.
+    /// Starts the member's rejoin deadline, unless it is already running.
     fn expect_join(&mut self, member_id: &Arc<str>, rebalance_timeout_ms: i32, turn: &Turn<'_>) {
         let deadline_ms = turn.after_ms(rebalance_timeout_ms);
         self.timers.entry(Arc::clone(member_id)).or_default().join_deadline_ms.get_or_insert(deadline_ms);
@@ -262,7 +267,7 @@ impl ConsumerGroup {
     }
 }
 
-/// What is known of the member, with what JoinGroup says anew.
+/// Merges a JoinGroup request into the member's known metadata.
 fn joined(known: &ConsumerMemberMetadata, request: &JoinRequest, subscription: Subscription) -> ConsumerMemberMetadata {
     let own = |(name, metadata): &(String, bytes::Bytes)| (name.clone(), bytes::Bytes::copy_from_slice(metadata));
     ConsumerMemberMetadata {

@@ -1,4 +1,4 @@
-//! Which offset commits and fetches a consumer group lets through.
+//! Validates offset commits and offset fetches for a consumer protocol group.
 
 use std::cmp::Ordering;
 
@@ -10,17 +10,18 @@ use crate::group::Committer;
 /// Which partitions a committer may commit.
 #[derive(Clone, Copy)]
 pub(crate) enum CommitRight<'a> {
-    /// All.
+    /// Any partition.
     All,
-    /// Those that the member has had since it was at this epoch, at the latest: its answers may be on their way.
+    /// Only partitions that the member has owned since this epoch or earlier. The member may not have received its
+    /// newer epoch yet.
     AssignedBefore(i32, &'a Member),
 }
 
 impl CommitRight<'_> {
-    /// Whether an offset of this partition may be committed.
+    /// Checks that an offset of this partition may be committed.
     ///
     /// # Errors
-    /// STALE_MEMBER_EPOCH; ILLEGAL_GENERATION for a member that speaks the classic protocol.
+    /// `STALE_MEMBER_EPOCH`, or `ILLEGAL_GENERATION` for a classic member.
     pub(crate) fn check(self, topic_id: Uuid, partition: i32) -> Result<(), ErrorCode> {
         let CommitRight::AssignedBefore(epoch, member) = self else { return Ok(()) };
         let current = &member.current;
@@ -30,17 +31,17 @@ impl CommitRight<'_> {
     }
 }
 
-/// What a member is told whose epoch is not the group's, in the words of its protocol.
+/// The error for a mismatched member epoch in the member's protocol.
 fn stale_epoch(member: &Member) -> ErrorCode {
     if member.metadata.classic.is_some() { ErrorCode::ILLEGAL_GENERATION } else { ErrorCode::STALE_MEMBER_EPOCH }
 }
 
 impl ConsumerGroup {
-    /// Whether these offsets may be committed, outside a transaction or in one (KIP-848, KIP-1251).
+    /// Validates an offset commit, transactional or not (KIP-848, KIP-1251).
     ///
     /// # Errors
-    /// UNKNOWN_MEMBER_ID; STALE_MEMBER_EPOCH, or ILLEGAL_GENERATION for a member that speaks the classic protocol;
-    /// UNSUPPORTED_VERSION for a member whose request is older than its protocol.
+    /// `UNKNOWN_MEMBER_ID`; `STALE_MEMBER_EPOCH`, or `ILLEGAL_GENERATION` for a classic member; `UNSUPPORTED_VERSION`
+    /// if a consumer protocol member uses a request version that predates that protocol.
     pub(crate) fn validate_commit(
         &self,
         committer: &Committer,
@@ -63,10 +64,10 @@ impl ConsumerGroup {
         }
     }
 
-    /// Whether this member may fetch offsets. No member means an administrator.
+    /// Validates an offset fetch. A request without a member ID and epoch comes from an admin client and is allowed.
     ///
     /// # Errors
-    /// UNKNOWN_MEMBER_ID; STALE_MEMBER_EPOCH, or ILLEGAL_GENERATION for a member that speaks the classic protocol.
+    /// `UNKNOWN_MEMBER_ID`; `STALE_MEMBER_EPOCH`, or `ILLEGAL_GENERATION` for a classic member.
     pub(crate) fn validate_fetch(&self, member_id: Option<&str>, member_epoch: i32) -> Result<(), ErrorCode> {
         if member_id.is_none() && member_epoch < 0 {
             return Ok(());

@@ -1,7 +1,7 @@
-//! The uniform assignor for members that subscribe to different topics.
+//! The uniform assignor for heterogeneous subscriptions.
 //!
-//! What is free goes to the subscriber with the least; then partitions move, one at a time, from whoever has two more
-//! than another who could take them. Each move makes the assignment more even, so it ends.
+//! Unassigned partitions go to the least loaded subscriber. Partitions then move one at a time from any member that
+//! has at least two more than another subscriber. Every move improves the balance, so the algorithm terminates.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
@@ -10,15 +10,15 @@ use super::Input;
 use super::table::Table;
 use crate::group::consumer::record::Assignment;
 
-/// How often all topics are gone through for moves. The first rounds do nearly everything; the limit keeps an odd set
-/// of subscriptions from holding up the coordinator.
+/// Maximum number of balancing rounds over all topics. The first rounds do nearly all the work; the limit keeps
+/// pathological subscriptions from stalling the coordinator.
 const ROUNDS_MAX: usize = 32;
 
 pub(super) fn assign(input: &Input<'_>) -> Vec<Assignment> {
     let mut table = Table::retaining(input);
     let subscribers = input.subscribers();
     let mut order: Vec<usize> = (0..input.topics.len()).filter(|&topic| !subscribers[topic].is_empty()).collect();
-    // Where there is the least choice first.
+    // Assign the topics with the fewest subscribers first.
     order.sort_by_key(|&topic| subscribers[topic].len());
     for &topic in &order {
         hand_out(topic, &subscribers[topic], &mut table);
@@ -35,7 +35,7 @@ pub(super) fn assign(input: &Input<'_>) -> Vec<Assignment> {
     table.into_assignments(input)
 }
 
-/// Gives the free partitions of a topic to the subscribers who have the least.
+/// Assigns a topic's unassigned partitions to its least loaded subscribers.
 fn hand_out(topic: usize, subscribers: &[usize], table: &mut Table) {
     let mut least: BinaryHeap<_> = subscribers.iter().map(|&member| Reverse((table.counts[member], member))).collect();
     for owner in table.owners[topic].iter_mut().filter(|owner| owner.is_none()) {
@@ -46,7 +46,7 @@ fn hand_out(topic: usize, subscribers: &[usize], table: &mut Table) {
     }
 }
 
-/// Moves partitions of a topic as long as that makes the numbers of two members more even; returns whether any moved.
+/// Moves a topic's partitions between subscribers while that improves the balance. Returns whether any moved.
 fn level(topic: usize, subscribers: &[usize], table: &mut Table) -> bool {
     let mut by_count: BTreeSet<(usize, usize)> =
         subscribers.iter().map(|&member| (table.counts[member], member)).collect();

@@ -1,6 +1,6 @@
-//! Who gets which partition: the assignors that run in the coordinator.
+//! The server-side partition assignors.
 //!
-//! [`Assignor::assign`] is a function of its input, and of nothing else: members in their order, topics in theirs.
+//! [`Assignor::assign`] is deterministic: it depends only on its input, including the order of members and topics.
 
 mod general;
 mod range;
@@ -15,17 +15,18 @@ use protocol::Uuid;
 
 use super::record::Assignment;
 
-/// A way to divide partitions among members (`group.consumer.assignors`).
+/// A server-side assignment strategy (`group.consumer.assignors`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Assignor {
-    /// All members have the same number of partitions, give or take one, and keep what they have.
+    /// Balanced and sticky: partition counts differ by at most one, and members keep their partitions where possible.
     Uniform,
-    /// Each member has a range of every topic, the same one where topics have as many partitions: for joins.
+    /// Each member gets a contiguous range of each topic. Topics with equal partition counts are co-partitioned, as
+    /// joins require.
     Range,
 }
 
 impl Assignor {
-    /// All there are.
+    /// All assignors.
     pub const ALL: [Assignor; 2] = [Assignor::Uniform, Assignor::Range];
 
     /// The name that clients and config files use.
@@ -36,13 +37,13 @@ impl Assignor {
         }
     }
 
-    /// The assignor of that name.
+    /// Looks up an assignor by name.
     pub fn from_name(name: &str) -> Option<Assignor> {
         Assignor::ALL.into_iter().find(|assignor| assignor.name() == name)
     }
 
-    /// What each member gets, in the order of the members. Every partition of a topic that anybody subscribes to goes
-    /// to exactly one of its subscribers.
+    /// Returns each member's assignment, in member order. Every partition of a subscribed topic goes to exactly one of
+    /// its subscribers.
     pub(crate) fn assign(self, input: &Input<'_>) -> Vec<Assignment> {
         match self {
             _ if input.members.is_empty() => Vec::new(),
@@ -53,20 +54,20 @@ impl Assignor {
     }
 }
 
-/// A member that wants partitions.
+/// A member as input to an assignor.
 pub(crate) struct Candidate<'a> {
     pub(crate) member_id: &'a str,
     pub(crate) instance_id: Option<&'a str>,
-    /// What it subscribes to, ascending: places in [`Input::topics`].
+    /// The subscribed topics, as ascending indexes into [`Input::topics`].
     pub(crate) topics: Arc<[usize]>,
-    /// What it was meant to have so far.
+    /// The member's previous target assignment.
     pub(crate) previous: &'a Assignment,
 }
 
-/// What an assignment is computed from.
+/// The input of an assignor.
 pub(crate) struct Input<'a> {
     pub(crate) members: Vec<Candidate<'a>>,
-    /// Topics and how many partitions they have, ascending by id.
+    /// Topic IDs and partition counts, sorted by ID.
     pub(crate) topics: Vec<(Uuid, usize)>,
 }
 
@@ -78,7 +79,7 @@ impl Input<'_> {
         self.members.windows(2).all(same)
     }
 
-    /// Who subscribes to each topic, in the order of the members.
+    /// Returns each topic's subscribers, in member order.
     fn subscribers(&self) -> Vec<Vec<usize>> {
         let mut subscribers = vec![Vec::new(); self.topics.len()];
         for (member, candidate) in self.members.iter().enumerate() {

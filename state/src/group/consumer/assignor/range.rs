@@ -1,5 +1,5 @@
-//! The range assignor: each member gets a range of every topic, and the same range of topics of the same size. Whoever
-//! joins two topics by key finds both sides in one member.
+//! The range assignor. Each member gets a contiguous range of each topic, and the same range of equally sized topics,
+//! so that one member sees both sides of a join by key.
 
 use super::table::Table;
 use super::{Candidate, Input};
@@ -25,7 +25,7 @@ pub(super) fn assign(input: &Input<'_>) -> Vec<Assignment> {
     table.into_assignments(input)
 }
 
-/// Static members first, by their instance ids: they keep their ranges when they come back under other member ids.
+/// Sorts static members first, by instance ID, so that they keep their ranges when they rejoin with new member IDs.
 fn rank<'a>(member: &Candidate<'a>) -> (bool, &'a str) {
     (member.instance_id.is_none(), member.instance_id.unwrap_or(member.member_id))
 }

@@ -1,19 +1,19 @@
-//! Who has each partition, while an assignment is being made.
+//! The working state of an assignor.
 
 use super::Input;
 use crate::group::consumer::record::Assignment;
 
-/// Who has each partition, by topic and index.
+/// The owner of each partition, by topic index and partition index.
 pub(super) struct Table {
-    /// `None` for a partition that is free.
+    /// `None` for an unassigned partition.
     pub(super) owners: Vec<Vec<Option<usize>>>,
-    /// How many partitions each member has.
+    /// The number of partitions of each member.
     pub(super) counts: Vec<usize>,
 }
 
 impl Table {
-    /// Everybody has what they had, as far as it exists and they still subscribe to it. Where two had the same
-    /// partition, the first has it.
+    /// Starts from the previous assignment, keeping the partitions that still exist and are still subscribed. If two
+    /// members had the same partition, the first keeps it.
     pub(super) fn retaining(input: &Input<'_>) -> Table {
         let owners = input.topics.iter().map(|(_, partitions)| vec![None; *partitions]).collect();
         let mut table = Table { owners, counts: vec![0; input.members.len()] };
@@ -35,7 +35,7 @@ impl Table {
         table
     }
 
-    /// What each member has.
+    /// Converts the table into one assignment per member.
     pub(super) fn into_assignments(self, input: &Input<'_>) -> Vec<Assignment> {
         let mut assignments = vec![Assignment::new(); input.members.len()];
         for ((topic_id, _), owners) in input.topics.iter().zip(&self.owners) {

@@ -1,4 +1,4 @@
-//! What assignments must be, whatever the input, and how long they may take.
+//! Tests of the assignors' invariants and running time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ fn id(topic: usize) -> Uuid {
     Uuid((topic as u128 + 1).to_be_bytes())
 }
 
-/// Members by id with what they subscribe to, and what they had.
+/// A test group: each member's subscription and previous assignment, by member ID.
 #[derive(Clone, Default)]
 struct Group {
     topics: Vec<usize>,
@@ -58,7 +58,7 @@ impl Group {
         self.members[member_id].1.values().map(Vec::len).sum()
     }
 
-    /// Every partition that somebody wants belongs to one who wants it.
+    /// Checks that every subscribed partition is assigned to a subscriber.
     fn check_complete(&self) {
         let wanted: BTreeSet<usize> = self.members.values().flat_map(|(topics, _)| topics.iter().copied()).collect();
         let owners = self.owners();
@@ -69,7 +69,7 @@ impl Group {
         }
     }
 
-    /// Nobody has two more than another who could take one of them.
+    /// Checks that no member has two more partitions than another member that could take one of them.
     fn check_even(&self) {
         for ((topic, _), owner) in self.owners() {
             for (other, (topics, _)) in &self.members {
@@ -112,7 +112,8 @@ fn uniform_is_even_and_sticky_whatever_happens() {
     }
 }
 
-/// Only as much moves as must: what those who stay have above the new share, and what those had who are gone.
+/// Checks that only the minimum moves: the partitions of departed members and those above a remaining member's new
+/// share.
 fn check_sticky(before: &Group, after: &Group) {
     let (old, new) = (before.owners(), after.owners());
     let moved =
@@ -180,10 +181,10 @@ fn static_members_come_first_in_a_range_and_by_their_own_names() {
     assert_eq!(first, [2, 1, 0]);
 }
 
-/// How often it is tried where it counts: whoever else uses the machine can only make it look slower than it is.
+/// Timed attempts in release builds. Other load on the machine can only make an attempt slower.
 const ATTEMPTS: usize = if cfg!(debug_assertions) { 1 } else { 5 };
 
-/// How long an assignment takes, from the same start each time; the fastest counts.
+/// Times an assignment from the same starting state and uses the fastest attempt.
 #[allow(clippy::disallowed_methods, reason = "the one place that measures")]
 fn timed(group: &mut Group, assignor: Assignor, what: &str) {
     let attempt = || {
@@ -199,7 +200,7 @@ fn timed(group: &mut Group, assignor: Assignor, what: &str) {
     assert!(cfg!(debug_assertions) || took.as_millis() <= 100, "{what}: {took:?}");
 }
 
-/// The time counts where the code is compiled to be fast; elsewhere it counts that it ends.
+/// The time limit applies to release builds only; debug builds just check termination.
 #[test]
 fn a_thousand_members_and_ten_thousand_partitions_take_no_time() {
     let mut group = Group { topics: vec![1_000; 10], ..Group::default() };

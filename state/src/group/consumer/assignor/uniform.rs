@@ -1,4 +1,4 @@
-//! The uniform assignor for members that all subscribe to the same topics: in one pass over the partitions.
+//! The uniform assignor for homogeneous subscriptions, in a single pass over the partitions.
 
 use std::collections::VecDeque;
 
@@ -6,7 +6,7 @@ use super::Input;
 use super::table::Table;
 use crate::group::consumer::record::Assignment;
 
-/// Everybody gets the same number, give or take one, and keeps as much as that allows.
+/// Gives all members the same number of partitions, within one, while moving as few as possible.
 pub(super) fn assign(input: &Input<'_>) -> Vec<Assignment> {
     let mut table = Table::retaining(input);
     let wanted = &input.members[0].topics;
@@ -16,7 +16,7 @@ pub(super) fn assign(input: &Input<'_>) -> Vec<Assignment> {
         (0..quotas.len()).filter(|&member| table.counts[member] < quotas[member]).collect();
     for &topic in wanted.iter() {
         for owner in table.owners[topic].iter_mut().filter(|owner| owner.is_none()) {
-            // The quotas add up to the partitions, so nobody is left over and nothing either.
+            // The quotas sum to the partition count, so every partition is assigned and every quota is met.
             let Some(member) = needy.pop_front() else { continue };
             *owner = Some(member);
             table.counts[member] += 1;
@@ -28,7 +28,8 @@ pub(super) fn assign(input: &Input<'_>) -> Vec<Assignment> {
     table.into_assignments(input)
 }
 
-/// How many partitions each member gets. One more goes first to those who have more already, so that they keep it.
+/// Returns each member's partition quota. The remainder goes first to members that already have more than the minimum,
+/// so that they keep a partition.
 fn quotas(counts: &[usize], partitions: usize) -> Vec<usize> {
     let (least, mut more) = (partitions / counts.len(), partitions % counts.len());
     let mut quotas = vec![least; counts.len()];
@@ -43,7 +44,7 @@ fn quotas(counts: &[usize], partitions: usize) -> Vec<usize> {
     quotas
 }
 
-/// Takes away what is above the quotas, the last partitions first.
+/// Unassigns the partitions above each member's quota, last partitions first.
 fn shed(table: &mut Table, quotas: &[usize]) {
     for owner in table.owners.iter_mut().rev().flat_map(|owners| owners.iter_mut().rev()) {
         if let Some(member) = *owner
