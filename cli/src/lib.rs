@@ -166,7 +166,7 @@ async fn dispatch(verb: &Verb, cluster: &Cluster, target: &Target, properties: &
         }
         Verb::Consume(args) => {
             let registry = match Registry::find(args.registry.registry.as_deref(), properties, &target.bootstrap) {
-                // Records can be printed without it.
+                // Records can still be printed without a registry.
                 Err(why) if args.registry.registry.is_none() => {
                     eprintln!("ottla: warning: records are printed without decoding: {why}");
                     None
@@ -186,7 +186,7 @@ async fn dispatch(verb: &Verb, cluster: &Cluster, target: &Target, properties: &
     }
 }
 
-/// Prints the script that completes our command lines in a shell.
+/// Prints the completion script for a shell.
 pub fn print_completion(shell: Shell) -> ExitCode {
     match output::say(&String::from_utf8_lossy(&arguments::completion(shell))) {
         Err(failure) if !failure.is_closed_pipe() => ExitCode::FAILURE,
@@ -194,7 +194,7 @@ pub fn print_completion(shell: Shell) -> ExitCode {
     }
 }
 
-/// Prints lines, as everything that somebody asked for, to standard output.
+/// Prints lines to standard output. A closed pipe is not an error.
 pub fn print_lines(lines: &[&str]) -> ExitCode {
     let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
     match output::say(&text) {

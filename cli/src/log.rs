@@ -1,4 +1,4 @@
-//! `ottla log`: what is in the directory of a partition, without a broker.
+//! `ottla log`: inspects a partition's segment files offline.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use protocol::records::{Batch, BatchError};
 use crate::faces::{BATCH_MAX_BYTES, Batches};
 use crate::failure::{Failure, Outcome};
 
-/// Keys and values are shown up to so many bytes.
+/// Longer keys and values are truncated in the output.
 const SHOWN_BYTES: usize = 120;
 
 #[derive(Debug, Subcommand)]
@@ -27,7 +27,7 @@ pub(crate) struct LogDumpArgs {
     pub(crate) records: bool,
 }
 
-/// Shows the segments of a directory, or one of them.
+/// Dumps one segment, or all the segments in a partition directory.
 pub(crate) fn dump(args: &LogDumpArgs) -> Outcome {
     let segments = segments(&args.path)?;
     let mut out = crate::output::data();
@@ -42,7 +42,7 @@ pub(crate) fn dump(args: &LogDumpArgs) -> Outcome {
     }
 }
 
-/// The segments at a path, by their first offsets.
+/// Returns the segment files at `path`, sorted by base offset.
 fn segments(path: &Path) -> Result<Vec<PathBuf>, Failure> {
     let about = |error: io::Error| Failure::Input(format!("{}: {error}", path.display()));
     if !path.metadata().map_err(about)?.is_dir() {
@@ -66,7 +66,7 @@ fn segments(path: &Path) -> Result<Vec<PathBuf>, Failure> {
     Ok(found)
 }
 
-/// Shows one segment; answers whether all of it could be read.
+/// Dumps one segment and returns whether it is free of corruption.
 fn show(out: &mut impl Write, path: &Path, with_records: bool) -> Result<bool, Failure> {
     let about = |error: io::Error| Failure::Input(format!("{}: {error}", path.display()));
     let size = path.metadata().map_err(about)?.len();
@@ -120,7 +120,7 @@ fn write_batch(out: &mut impl Write, batch: &Batch<'_>, position: u64) -> io::Re
     writeln!(out)
 }
 
-/// The records of a batch; the inner error is about the batch.
+/// Writes the records of a batch. The inner error reports a corrupt batch.
 fn write_records(out: &mut impl Write, batch: &Batch<'_>) -> io::Result<Result<(), BatchError>> {
     let set = match batch.records(BATCH_MAX_BYTES) {
         Ok(set) => set,
@@ -141,7 +141,7 @@ fn write_records(out: &mut impl Write, batch: &Batch<'_>) -> io::Result<Result<(
     Ok(Ok(()))
 }
 
-/// Text as it is, other bytes escaped; what is long is cut, and says how long it is.
+/// Quotes text and escapes binary data. A long value is truncated and followed by its length.
 fn shown(bytes: Option<&[u8]>) -> String {
     let Some(bytes) = bytes else { return "null".into() };
     let head = &bytes[..bytes.len().min(SHOWN_BYTES)];
@@ -158,7 +158,7 @@ mod tests {
 
     use super::*;
 
-    /// What is shown of a segment with these bytes, and whether it is sound.
+    /// Dumps a segment with these bytes. Returns the output and whether the segment is intact.
     fn shown_of(bytes: &[u8], with_records: bool) -> (String, bool) {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("00000000000000000000.log");

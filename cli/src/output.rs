@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::arguments::{Format, OutputArgs};
 use crate::failure::Outcome;
 
-/// Prints `items` in the form that was asked for.
+/// Prints `items` as a table or as JSON, according to `--output`.
 pub(crate) fn print_as<T: Serialize>(args: OutputArgs, items: &T, table: impl FnOnce(&T) -> String) -> Outcome {
     let text = match args.output {
         Format::Table => table(items),
@@ -21,19 +21,20 @@ pub(crate) fn print_as<T: Serialize>(args: OutputArgs, items: &T, table: impl Fn
     say(&text)
 }
 
-/// Prints text with its control characters escaped. Unlike `print!`, a closed pipe is an error and no panic.
+/// Prints text with its control characters escaped. Unlike `print!`, returns an error on a closed pipe instead of
+/// panicking.
 pub(crate) fn say(text: &str) -> Outcome {
     let mut stdout = io::stdout().lock();
     stdout.write_all(escape::lines(text).as_bytes())?;
     Ok(stdout.flush()?)
 }
 
-/// Prints one line, whatever line breaks the names in it have.
+/// Prints exactly one line, escaping any line breaks in `text`.
 pub(crate) fn say_line(text: &str) -> Outcome {
     say(&format!("{}\n", escape::line(text)))
 }
 
-/// Prints text that programs read back, through [`data`].
+/// Prints machine-readable text through [`data`].
 pub(crate) fn say_data(text: &str) -> Outcome {
     let mut out = data();
     out.write_all(text.as_bytes())?;
@@ -67,12 +68,12 @@ impl<W: Write> Write for Escaped<W> {
     }
 }
 
-/// Numbers with commas between them.
+/// Joins numbers with commas.
 pub(crate) fn commas(numbers: &[i32]) -> String {
     numbers.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
 }
 
-/// A number or nothing.
+/// Formats a value, or returns an empty string for `None`.
 pub(crate) fn or_nothing<T: ToString>(number: Option<T>) -> String {
     number.map(|number| number.to_string()).unwrap_or_default()
 }

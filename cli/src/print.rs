@@ -1,4 +1,4 @@
-//! Records as lines of text.
+//! Formats consumed records as text, JSON or CSV.
 
 use std::io::{self, Write};
 
@@ -73,8 +73,8 @@ struct JsonHeader<'a> {
     value: Option<String>,
 }
 
-/// Writes one record as one line: what was asked for, in the order and form of Kafka's console consumer, and last the
-/// value. Bytes are written as they are; in JSON, those that are not UTF-8 become replacement characters.
+/// Writes one record as a line: the selected fields in the order and format of Kafka's console consumer, then the
+/// value. Bytes are written unchanged, except that JSON output replaces invalid UTF-8.
 pub(crate) fn write_record(
     out: &mut (impl Write + ?Sized),
     args: &PrintArgs,
@@ -105,7 +105,7 @@ pub(crate) fn write_record(
     out.write_all(b"\n")
 }
 
-/// Writes one record as a row for spreadsheets. `decoded` is what its schema makes of it.
+/// Writes one record as a CSV row. `decoded` is the record as decoded by its schema.
 pub(crate) fn write_row(
     out: &mut (impl Write + ?Sized),
     record: &FetchedRecord,

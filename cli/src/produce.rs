@@ -1,4 +1,4 @@
-//! Writing topics: lines of standard input become records.
+//! Produces each line of standard input as a record.
 
 use std::collections::BTreeMap;
 
@@ -44,21 +44,21 @@ pub(crate) struct ProduceArgs {
     pub(crate) registry: RegistryArgs,
 }
 
-/// How lines are written.
+/// The settings for producing lines.
 pub(crate) struct Writing<'a> {
     pub(crate) topic: &'a str,
     pub(crate) acks: Acks,
     pub(crate) compression: Codec,
-    /// Where all go; without it, by key as Java's producer does, or spread.
+    /// A fixed partition. If `None`, keys are hashed as in the Java producer, and records without a key are spread.
     pub(crate) partition: Option<i32>,
     pub(crate) idempotent: bool,
-    /// Whether a record that is too large is told of and left out, instead of being the end.
+    /// Whether to report and skip oversized records instead of failing.
     pub(crate) goes_on: bool,
-    /// What the person at the terminal sees before each line.
+    /// The prompt shown before each line on a terminal.
     pub(crate) prompt: Option<&'a str>,
 }
 
-/// What a line says: key, value and headers.
+/// A parsed input line.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Line {
     pub(crate) key: Option<Bytes>,
@@ -66,10 +66,10 @@ pub(crate) struct Line {
     pub(crate) headers: Vec<(String, Option<Bytes>)>,
 }
 
-/// How a line is read. It is given its number, from 1.
+/// A callback that parses a line, given its 1-based line number.
 pub(crate) type ReadLine<'a> = &'a dyn Fn(Bytes, usize) -> Result<Line, Failure>;
 
-/// `ottla produce`.
+/// Runs `ottla produce`.
 pub(crate) async fn run(cluster: &Cluster, args: &ProduceArgs, registry: Option<Registry>) -> Outcome {
     let encoder = match (&args.schema, registry) {
         (None, _) => None,
@@ -110,7 +110,7 @@ pub(crate) async fn run(cluster: &Cluster, args: &ProduceArgs, registry: Option<
     write(cluster, &writing, &read).await
 }
 
-/// Writes every line of standard input.
+/// Produces every line of standard input.
 pub(crate) async fn write(cluster: &Cluster, writing: &Writing<'_>, read: ReadLine<'_>) -> Outcome {
     let topic = cluster.topic_or_create(writing.topic).await?;
     let mut producer = if writing.idempotent {
@@ -133,7 +133,7 @@ pub(crate) async fn write(cluster: &Cluster, writing: &Writing<'_>, read: ReadLi
         let count = bundle.len();
         let (by_partition, outcome) = spread.place(writing.partition, read, bundle, lines_before);
         let slices: Vec<_> = by_partition.iter().map(|(partition, records)| (*partition, records.as_slice())).collect();
-        // What came before a line that cannot be read is written.
+        // The lines before an invalid line are still produced.
         match producer.send_all(writing.topic, &slices).await {
             Err(error) if writing.goes_on && error.code() == Some(ErrorCode::MESSAGE_TOO_LARGE) => {
                 for error in std::iter::once(error).chain(producer.further_refusals()) {
@@ -149,22 +149,22 @@ pub(crate) async fn write(cluster: &Cluster, writing: &Writing<'_>, read: ReadLi
     Ok(())
 }
 
-/// Decides which partition a record goes to.
+/// The partitioner.
 struct Spread {
     partitions: i32,
-    /// Where the next bundle's records without a key go: together, since one large batch is cheaper than many small ones
-    /// (KIP-480).
+    /// The partition for the next bundle's keyless records. They share a partition because one large batch is cheaper
+    /// than many small ones (KIP-480).
     next: i32,
 }
 
 impl Spread {
     fn new(partitions: i32) -> Spread {
-        // Several producers that start at once should not all begin with the same partition.
+        // Vary the first partition, so that producers that start together do not all pick the same one.
         let start = (now_ms() % i64::from(partitions.max(1))) as i32;
         Spread { partitions, next: start }
     }
 
-    /// The records of a bundle of lines, up to the first that cannot be read.
+    /// Parses a bundle of lines and groups the records by partition, stopping at the first invalid line.
     fn place(
         &mut self,
         fixed: Option<i32>,
@@ -191,7 +191,7 @@ impl Spread {
     }
 }
 
-/// What is before and after the first separator.
+/// Splits a line at the first occurrence of `separator`.
 pub(crate) fn split(line: &Bytes, separator: &str) -> Option<(Bytes, Bytes)> {
     let separator = separator.as_bytes();
     let place = match separator {

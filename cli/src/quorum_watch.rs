@@ -17,7 +17,8 @@ pub(crate) const RESIGN_TIME: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Whether the broker reports that it knows no active controller. False if it does not say.
+/// Returns whether the broker reports that there is no active controller. Returns false if the broker does not report
+/// the quorum state.
 async fn lacks_controller(cluster: &Cluster) -> bool {
     let describe = async { quorum::describe_at(&*cluster.any().await?).await };
     match timeout(REQUEST_TIMEOUT, describe).await {
@@ -66,9 +67,9 @@ fn suggests_outage(error: &ClientError) -> bool {
 
 /// Completes when the cluster has been without a controller for [`LOST_AFTER`].
 async fn until_lost(target: &Target) {
-    // Most commands are done by then, and cause no extra request.
+    // Most commands finish within this delay, and so cause no extra request.
     sleep(2 * POLL_INTERVAL).await;
-    // A separate connection: on the command's own, the response would wait behind the blocked request.
+    // Use a separate connection. On the command's connection, the response would queue behind the blocked request.
     let Ok(cluster) = target.connect(CLIENT_ID).await else { return std::future::pending().await };
     let mut last_seen = Instant::now();
     while last_seen.elapsed() < LOST_AFTER {

@@ -1,4 +1,4 @@
-//! `ottla quota`: how much users, client ids and addresses may use.
+//! `ottla quota`: manages the quotas of users, client IDs and IP addresses.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::failure::Outcome;
 use crate::output::{print_as, say};
 use crate::table::Table;
 
-/// Whoever has none of his own.
+/// The name that selects the default quota.
 const OTHERS: &str = "*";
 
 #[derive(Debug, Subcommand)]
@@ -69,7 +69,7 @@ impl WhoseArgs {
     }
 }
 
-/// For clap.
+/// The clap value parser for `LIMIT=NUMBER`.
 fn limit(text: &str) -> Result<(String, f64), String> {
     let wrong = || "expected NAME=NUMBER, such as producer-byte-rate=1000000 or producer-byte-rate=1MiB".to_owned();
     let (key, limit) = text.split_once('=').ok_or_else(wrong)?;
@@ -78,7 +78,7 @@ fn limit(text: &str) -> Result<(String, f64), String> {
     Ok((key, limit.trim().parse().map_err(|_| wrong())?))
 }
 
-/// The same with underscores.
+/// Converts a quota name to Kafka's spelling, with underscores.
 fn kafkas(key: &str) -> String {
     key.trim().replace('-', "_")
 }
@@ -101,7 +101,7 @@ pub(crate) async fn run(cluster: &Cluster, verb: &QuotaVerb) -> Outcome {
 
 #[derive(Serialize)]
 struct ListedQuota {
-    /// No name is whoever has none of his own.
+    /// Entity names by type. `None` is the default entity.
     entity: BTreeMap<String, Option<String>>,
     limits: BTreeMap<String, f64>,
 }

@@ -1,4 +1,4 @@
-//! `ottla cluster recover`: shows what restarting a cluster from one data directory may lose, and does it.
+//! `ottla cluster recover`: recovers a cluster from one data directory, and shows what the recovery may lose.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;

@@ -1,6 +1,7 @@
-//! What can be typed, as text: a line for each verb, option, tool and flag, out of their declarations.
+//! Generates a text listing of the command-line interface from its declarations, with one line per subcommand, option,
+//! tool and flag.
 //!
-//! `NAME: WORD WORD`, as `tests/released/programs.rs` compares one release with the next.
+//! Each line has the form `NAME: WORD WORD`. `tests/released/programs.rs` compares these lines between releases.
 
 use clap::builder::ValueRange;
 use clap::{Arg, ArgAction, Command};
@@ -8,7 +9,7 @@ use clap::{Arg, ArgAction, Command};
 use crate::arguments;
 use crate::faces::{FACES, Face, Flag, Takes, Work};
 
-/// Every command line: our own verbs, and Kafka's tools.
+/// Returns the listing for the native subcommands and the Kafka-compatible tools.
 pub fn command_lines() -> Vec<String> {
     let mut declaration = arguments::declaration();
     declaration.build();
@@ -20,7 +21,7 @@ pub fn command_lines() -> Vec<String> {
 
 fn describe_verb(path: &str, command: &Command, lines: &mut Vec<String>) {
     let is_top = !path.contains(' ');
-    // What holds everywhere is told once.
+    // Global options are listed only once, at the top level.
     let own = |argument: &&Arg| argument.get_id() != "help" && (is_top || !argument.is_global_set());
     let arguments: Vec<&Arg> = command.get_arguments().filter(own).collect();
     let needs: Vec<String> =
@@ -34,7 +35,7 @@ fn describe_verb(path: &str, command: &Command, lines: &mut Vec<String>) {
     }
 }
 
-/// As it is typed; what has no name is known by its place.
+/// Returns an option's name as typed, or a positional argument's index.
 fn name(argument: &Arg) -> String {
     match (argument.get_long(), argument.get_index()) {
         (Some(long), _) => format!("--{long}"),

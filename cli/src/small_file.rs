@@ -1,4 +1,4 @@
-//! Files that people write for a tool: settings, lists of partitions, workloads.
+//! Reads small user-written files, such as settings, partition lists and workloads.
 
 use std::fs::File;
 use std::io::Read;
@@ -6,13 +6,10 @@ use std::path::Path;
 
 use crate::failure::Failure;
 
-/// What they may have; more is something else.
+/// The size limit. A larger file is assumed to be the wrong file.
 const BYTES_MAX: u64 = 1 << 20;
 
-/// All of a file.
-///
-/// # Errors
-/// When it is not there, or is larger than 1 MiB.
+/// Reads a whole file. Fails if it is unreadable or larger than 1 MiB.
 pub(crate) fn read(path: impl AsRef<Path>) -> Result<Vec<u8>, Failure> {
     let path = path.as_ref();
     let problem = |what: &dyn std::fmt::Display| Failure::Input(format!("{}: {what}", path.display()));
@@ -25,10 +22,7 @@ pub(crate) fn read(path: impl AsRef<Path>) -> Result<Vec<u8>, Failure> {
     }
 }
 
-/// All of a file as text, whichever encoding of Unicode it was saved in.
-///
-/// # Errors
-/// As [`read`]; when it is no text.
+/// Like [`read`], but decodes the file as text, detecting its Unicode encoding.
 pub(crate) fn read_text(path: impl AsRef<Path>) -> Result<String, Failure> {
     let path = path.as_ref();
     declared::decode(&read(path)?).map_err(|reason| Failure::Input(format!("{}: {reason}", path.display())))

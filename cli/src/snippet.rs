@@ -1,4 +1,4 @@
-//! `ottla snippet`: what to write into a program so that it connects as this tool would. It asks no broker.
+//! `ottla snippet`: prints client code or configuration that connects with this tool's settings. Works offline.
 
 use std::path::Path;
 
@@ -46,13 +46,13 @@ pub(crate) fn run(args: &SnippetArgs, properties: &Properties, target: &Target) 
     say(&text)?;
     let left = left_to_do(&text, properties, access.authority.is_some());
     if !left.is_empty() {
-        // Not among what goes into a file.
+        // Use standard error, so that redirected output contains only the snippet.
         eprintln!("\nottla: next steps: {}", left.join("; "));
     }
     Ok(())
 }
 
-/// What an example needs besides its text.
+/// Lists the manual steps that the snippet requires.
 fn left_to_do(text: &str, properties: &Properties, is_authority_pem: bool) -> Vec<String> {
     let has = |word: &str| text.contains(word);
     let named = properties.get("ssl.truststore.location").or_else(|| properties.get("ssl.ca.location"));
@@ -72,7 +72,7 @@ fn has_certificate(properties: &Properties) -> bool {
         .any(|key| properties.get(key).is_some())
 }
 
-/// The authority that the properties name, if that is a text.
+/// Returns the CA certificate named by the properties, if it is in PEM format.
 fn authority(properties: &Properties) -> Option<String> {
     let given = properties.get("ssl.truststore.certificates").or_else(|| properties.get("ssl.ca.pem"));
     let file = || properties.get("ssl.truststore.location").or_else(|| properties.get("ssl.ca.location"));

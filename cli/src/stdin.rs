@@ -1,29 +1,29 @@
-//! Standard input as bundles of lines.
+//! Reads standard input as bundles of lines.
 //!
-//! A line is any bytes. What only says how a file was saved is removed: line endings, a byte-order mark, UTF-16, and
-//! blank lines at the end.
+//! A line may contain arbitrary bytes. Artifacts of how a file was saved are removed: line endings, a byte-order mark,
+//! UTF-16 encoding and trailing blank lines.
 
 use std::io::{self, BufRead, BufReader, Cursor, IsTerminal, Read};
 
 use tokio::sync::mpsc;
 
-/// A line may have this many bytes; a broker would refuse a larger record anyway.
+/// The maximum line length. A broker would reject a larger record anyway.
 const LINE_MAX_BYTES: u64 = 64 << 20;
-/// A bundle ends with the line that makes it this large.
+/// A bundle ends with the line that brings it to this size.
 const BUNDLE_BYTES: usize = 512 << 10;
 const BUNDLE_LINES: usize = 10_000;
-/// Bundles that are read ahead.
+/// The number of bundles to read ahead.
 const BUNDLES_AHEAD: usize = 2;
 const READ_BYTES: usize = 64 << 10;
-/// A longer line of spaces is a record wherever it stands. This bounds what is held back.
+/// A longer line of spaces is never treated as blank. This bounds the memory for lines that are held back.
 const BLANK_MAX_BYTES: usize = 256;
 const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// Lines without their ends.
+/// Lines without their line endings.
 pub(crate) type Bundle = io::Result<Vec<Vec<u8>>>;
 
-/// Reads standard input in a thread of its own, since it cannot be waited for in any other way. A bundle holds the lines
-/// that are there, so that somebody who types sees each line sent.
+/// Reads standard input on a dedicated thread, because it cannot be read asynchronously. A bundle holds the lines that
+/// are already available, so interactive input is sent line by line.
 pub(crate) fn bundles() -> mpsc::Receiver<Bundle> {
     let (sender, receiver) = mpsc::channel(BUNDLES_AHEAD);
     std::thread::spawn(move || {
@@ -41,7 +41,7 @@ pub(crate) fn bundles() -> mpsc::Receiver<Bundle> {
 
 struct Lines {
     input: BufReader<Box<dyn Read>>,
-    /// A person who types an empty line means it.
+    /// On a terminal, an empty line is intentional and is sent immediately.
     is_interactive: bool,
     has_begun: bool,
     has_content: bool,
@@ -55,7 +55,7 @@ impl Lines {
         Lines { input, is_interactive, has_begun: false, has_content: false, held: Vec::new() }
     }
 
-    /// The lines that can be had without waiting once more; none at the end of the input.
+    /// Returns the lines available without blocking a second time. An empty bundle means the end of the input.
     fn next_bundle(&mut self) -> Bundle {
         let (mut lines, mut bytes) = (Vec::new(), 0);
         while let Some(line) = self.next_line()? {
@@ -72,7 +72,7 @@ impl Lines {
                 return Ok(lines);
             }
         }
-        // Input of nothing but blank lines, as from `echo`, asks for such records.
+        // If the input has only blank lines, as from `echo`, they are the intended records.
         Ok(if self.has_content { lines } else { std::mem::take(&mut self.held) })
     }
 
@@ -93,7 +93,7 @@ impl Lines {
             line.drain(..UTF8_MARK.len());
         }
         if !has_line_feed && is_first && line.contains(&b'\r') && is_text(&line) {
-            // A text without any line feed ends its lines with CR, as old Macs and their spreadsheets do.
+            // Text without any LF uses CR line endings, as classic Mac OS and its spreadsheets do.
             line.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
             self.replace_input(line);
             return self.next_line();
@@ -104,7 +104,8 @@ impl Lines {
         Ok((has_line_feed || !line.is_empty()).then_some(line))
     }
 
-    /// Binary data can resemble UTF-16, so a line ending in that encoding, or a mark and a first ASCII letter, is required.
+    /// Converts UTF-16 input to UTF-8. Binary data can resemble UTF-16, so detection requires a UTF-16 line ending, or
+    /// a byte-order mark followed by an ASCII character.
     fn decode_utf16(&mut self) -> io::Result<()> {
         let start = self.input.fill_buf()?;
         let is_marked = matches!(start, [0xff, 0xfe, b' '..=b'~', 0, ..] | [0xfe, 0xff, 0, b' '..=b'~', ..]);

@@ -1,4 +1,4 @@
-//! Which partitions a reader reads, while topics come and grow.
+//! Tracks the partitions that a consumer reads as topics are created and partitions are added.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,39 +11,37 @@ use crate::admin::topics;
 use crate::consume::ReadArgs;
 use crate::faces::Pattern;
 
-/// How often to look for topics and partitions that are new, as Kafka's clients do (metadata.max.age.ms).
+/// The default metadata refresh interval, as in Kafka's clients (`metadata.max.age.ms`).
 const LOOK_INTERVAL: Duration = Duration::from_secs(300);
-/// The same after a look that failed.
+/// The retry backoff after a failed refresh.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
-/// What the face of a tool can say about reading, beyond `ottla consume`.
+/// Consumer settings that the Kafka-compatible tools need in addition to the options of `ottla consume`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReadSettings {
-    /// Read the topics of these names, also those that are made later.
+    /// Subscribes to all matching topics, including those created later.
     pub(crate) include: Option<Pattern>,
-    /// Also those that the cluster keeps for itself.
+    /// Whether `include` also matches internal topics.
     pub(crate) include_internal: bool,
-    /// How often to look for what is new.
+    /// The metadata refresh interval.
     pub(crate) look_interval: Option<Duration>,
     pub(crate) isolation: Isolation,
-    /// Who deals partitions, where it reads in a group.
+    /// The group protocol, if the consumer joins a group.
     pub(crate) protocol: GroupProtocol,
 }
 
-/// What is read, by name or by pattern.
+/// A subscription by topic names or by pattern.
 pub(crate) struct Subscription {
     args: ReadArgs,
-    /// The topics there are of those that are wanted.
+    /// The subscribed topics, as of the last refresh.
     pub(crate) topics: Vec<String>,
     known: BTreeSet<TopicPartition>,
     next_look: Option<Instant>,
 }
 
 impl Subscription {
-    /// Finds the partitions that are to be read.
-    ///
-    /// # Errors
-    /// [`ClientError`]; when a topic or partition that was named is not there.
+    /// Creates the subscription and returns its initial partitions. Fails if a named topic or partition does not
+    /// exist.
     pub(crate) async fn open(
         cluster: &Cluster,
         args: &ReadArgs,
@@ -66,25 +64,23 @@ impl Subscription {
         Ok((subscription, found))
     }
 
-    /// Whether to go on when a broker does not answer for long.
+    /// Returns whether to keep waiting while a broker is unavailable.
     pub(crate) fn is_patient(&self) -> bool {
         self.args.is_patient
     }
 
-    /// When to look again; never, if exactly these partitions or offsets are wanted.
+    /// Returns the time of the next refresh, or `None` if explicit partitions or offsets were requested.
     pub(crate) fn next_look(&self) -> Option<Instant> {
         self.next_look
     }
 
-    /// Looks again a little later, since nobody answered.
+    /// Schedules a retry after a failed refresh.
     pub(crate) fn postpone(&mut self) {
         self.next_look = Some(Instant::now() + LOOK_AGAIN);
     }
 
-    /// The partitions that were not there the last time. A topic that is gone keeps its place, in case it comes back.
-    ///
-    /// # Errors
-    /// [`ClientError`].
+    /// Refreshes the metadata and returns the new partitions. The partitions of a deleted topic stay known, in case it
+    /// is recreated.
     pub(crate) async fn look(&mut self, cluster: &Cluster) -> Result<Vec<TopicPartition>, ClientError> {
         if let Some(pattern) = &self.args.settings.include {
             let is_wanted = |topic: &topics::TopicName| {
@@ -96,7 +92,7 @@ impl Subscription {
         let names: Vec<&str> = self.topics.iter().map(String::as_str).collect();
         let mut fresh = Vec::new();
         if !names.is_empty() {
-            // What cannot be seen now may be seen at the next look.
+            // Skip topics with errors. The next refresh tries them again.
             for topic in cluster.topics(Some(&names)).await?.into_iter().flatten() {
                 let is_wanted = |index| self.args.partition.is_empty() || self.args.partition.contains(&index);
                 fresh.extend(topic.all_partitions().filter(|place| is_wanted(place.partition)));

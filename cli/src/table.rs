@@ -1,4 +1,4 @@
-//! Plain aligned columns.
+//! Plain-text tables with aligned columns.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use security::escape;
 
 const GAP: &str = "  ";
 
-/// Rows under headings. Numbers stand to the right, text to the left.
+/// A table with headings. Numbers are right-aligned and text is left-aligned.
 pub(crate) struct Table {
     headings: Vec<&'static str>,
     rows: Vec<Vec<String>>,
@@ -17,8 +17,7 @@ impl Table {
         Table { headings: headings.to_vec(), rows: Vec::new() }
     }
 
-    /// Adds a row; what is missing at its end is empty. An empty cell is printed as a dash, so that columns can be cut
-    /// at blanks.
+    /// Adds a row. Empty and missing cells are printed as a dash, so that the output can be split on whitespace.
     pub(crate) fn row<const N: usize>(&mut self, cells: [String; N]) {
         self.rows.push(cells.iter().map(|cell| escape::line(cell).into_owned()).collect());
     }
@@ -41,7 +40,7 @@ impl Table {
 }
 
 struct Column {
-    /// Characters.
+    /// In characters.
     width: usize,
     is_number: bool,
 }

@@ -1,5 +1,5 @@
-//! Which cluster a tool talks to, and how it is let in: from the command line, the environment, or a file of properties as
-//! Kafka's clients have them.
+//! Resolves a command's bootstrap servers and security settings from the command line, the environment and a Kafka
+//! client properties file.
 
 use client::Target;
 
@@ -7,19 +7,18 @@ use crate::arguments::Tool;
 use crate::faces::Properties;
 use crate::failure::Failure;
 
-/// Where the tools look for a broker when they are not told.
 pub(crate) const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 
-/// What our own verbs were told: the cluster, and all properties, which may say where else to go.
+/// Returns the target cluster of a native subcommand, and all client properties, which may configure other services.
 ///
 /// # Errors
-/// When the file cannot be read, or does not say how to connect.
+/// Fails if the properties file is unreadable or its security settings are invalid.
 pub(crate) fn of_tool(tool: &Tool) -> Result<(Target, Properties), Failure> {
     let path = tool.config.as_ref().map(|path| path.to_string_lossy());
     let mut properties = Properties::of_client(path.as_deref())?;
     let all = properties.clone();
     let security = properties.take_security()?;
-    // As Java has it, and as librdkafka.
+    // The Java client's key, then librdkafka's.
     let of_file = properties.take("bootstrap.servers").or_else(|| properties.take("metadata.broker.list"));
     let bootstrap = tool.bootstrap.clone().or(of_file).unwrap_or_else(|| DEFAULT_BOOTSTRAP.into());
     Ok((Target { bootstrap, security }, all))

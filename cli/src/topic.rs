@@ -22,7 +22,7 @@ use crate::table::Table;
 use crate::topic_apply::{self, TopicApplyArgs};
 use crate::units::config_entry;
 
-/// Topics that `topic list` warns about by name.
+/// The maximum number of topics that `topic list` warns about by name.
 const WARNINGS_MAX: usize = 10;
 
 #[derive(Debug, Subcommand)]
@@ -187,7 +187,7 @@ struct ListedTopic {
     internal: bool,
     offline_partitions: usize,
     under_replicated_partitions: usize,
-    /// The cluster has no active controller, so the two counts are only the last known ones.
+    /// True if the cluster has no active controller, so the two counts may be out of date.
     stale: bool,
 }
 
@@ -219,7 +219,7 @@ async fn list(cluster: &Cluster, args: &TopicListArgs) -> Outcome {
         }
     }
     topics.sort_by(|a, b| a.name.cmp(&b.name));
-    // Scripts read three columns, so a pipe gets the fourth only on request.
+    // Scripts expect three columns, so piped output has the STATUS column only on request.
     let has_status = args.status || std::io::stdout().is_terminal();
     print_as(args.output, &topics, |topics| {
         let headings = ["NAME", "PARTITIONS", "REPLICAS", "STATUS"];
@@ -253,7 +253,7 @@ struct DescribedTopic {
     topic_id: Option<String>,
     internal: bool,
     replication_factor: usize,
-    /// What was set for this topic alone.
+    /// The topic's config overrides.
     configs: BTreeMap<String, Option<String>>,
     partitions: Vec<DescribedPartition>,
 }
@@ -265,7 +265,8 @@ struct DescribedPartition {
     leader_epoch: i32,
     replicas: Vec<i32>,
     isr: Vec<i32>,
-    /// Out of sync, and known to have everything all the same: they may lead when nobody is in sync (KIP-966).
+    /// The eligible leader replicas: not in the ISR, but known to have all committed records, so they can be elected
+    /// when the ISR is empty (KIP-966).
     elr: Vec<i32>,
     first_offset: Option<i64>,
     next_offset: Option<i64>,
@@ -311,7 +312,7 @@ async fn describe_one(cluster: &Cluster, name: &str) -> Result<DescribedTopic, C
         internal: topic.is_internal,
         replication_factor: replication_factor(&topic),
         configs: match configs(cluster, name).await {
-            // Who may see a topic need not be allowed to see its settings.
+            // Describe on a topic does not imply DescribeConfigs.
             Err(error) if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => BTreeMap::new(),
             configs => configs?,
         },
@@ -319,7 +320,7 @@ async fn describe_one(cluster: &Cluster, name: &str) -> Result<DescribedTopic, C
     })
 }
 
-/// By partition, where the cluster knows of any.
+/// Returns the eligible leader replicas by partition, where the cluster reports them.
 async fn elrs(cluster: &Cluster, name: &str) -> Result<BTreeMap<i32, Vec<i32>>, ClientError> {
     let topics = match topics::describe(cluster, &[name.to_owned()]).await {
         Err(ClientError::Unsupported { .. }) => return Ok(BTreeMap::new()),
@@ -329,7 +330,7 @@ async fn elrs(cluster: &Cluster, name: &str) -> Result<BTreeMap<i32, Vec<i32>>, 
     Ok(partitions.filter_map(|one| Some((one.partition_index, one.eligible_leader_replicas?))).collect())
 }
 
-/// The settings made for this topic alone.
+/// Returns the topic's config overrides.
 pub(crate) async fn configs(cluster: &Cluster, name: &str) -> Result<BTreeMap<String, Option<String>>, ClientError> {
     let described = admin::configs::describe(cluster, Kind::Topic, name).await?;
     let set = described.configs.into_iter().filter(|config| config.config_source == source::TOPIC);
@@ -372,7 +373,7 @@ async fn alter(cluster: &Cluster, args: &TopicAlterArgs) -> Outcome {
     let set = args.config.iter().filter_map(|entry| entry.split_once('='));
     let set = set.map(|(key, value)| (key.trim().to_owned(), Some(value.trim().to_owned())));
     let changes: Vec<_> = set.chain(args.delete_config.iter().map(|key| (key.clone(), None))).collect();
-    // Added partitions cannot be removed, so the configuration, which may be rejected, goes first.
+    // Alter the configuration first, because it may be rejected and added partitions cannot be removed.
     if !changes.is_empty() {
         admin::configs::alter(cluster, Kind::Topic, &args.name, changes, false).await?;
         say(&format!("updated the configuration of topic {}\n", args.name))?;

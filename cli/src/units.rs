@@ -2,8 +2,8 @@
 
 use crate::clock::{now_ms, read_moment};
 
-/// A configuration value as the broker takes it: `7d` becomes milliseconds and `1GiB` bytes. Anything else is passed on
-/// unchanged, for the broker to validate.
+/// Converts a config value to the broker's units: `7d` to milliseconds and `1GiB` to bytes. Any other value is passed
+/// on unchanged for the broker to validate.
 fn config_value(name: &str, text: &str) -> Result<String, String> {
     let is_byte_rate = name.ends_with(".throttled.rate") || name.ends_with(".bytes.per.second");
     match name.rsplit('.').next() {

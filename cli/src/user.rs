@@ -1,4 +1,4 @@
-//! `ottla user`: who can log in with a password. Only credentials of SCRAM are kept in the cluster, never a password.
+//! `ottla user`: manages SCRAM users. The cluster stores only SCRAM credentials, never passwords.
 
 use std::path::PathBuf;
 
@@ -17,11 +17,11 @@ use crate::static_users;
 use crate::table::Table;
 use crate::user_apply::{self, UserApplyArgs};
 
-/// Letters and digits of a password that is made here: more than 140 bits.
+/// The length of a generated password, which gives about 139 bits of entropy.
 const PASSWORD_LENGTH: usize = 24;
-/// Limits a password that is read from standard input.
+/// The maximum size of a password read from standard input.
 const PASSWORD_MAX_BYTES: u64 = 64 << 10;
-/// Without those that look alike.
+/// The alphabet of generated passwords, without look-alike characters.
 const LETTERS: &[u8; 56] = b"abcdefghijkmnopqrstuvwxyzABCDEFGHJKLMNPQRSTUVWXYZ2345678";
 
 #[derive(Debug, Subcommand)]
@@ -112,7 +112,7 @@ pub(crate) async fn run(cluster: &Cluster, verb: &UserVerb) -> Outcome {
 #[derive(Serialize)]
 struct ListedUser {
     name: String,
-    /// How often the password went through the hash; none where there is no credential.
+    /// The PBKDF2 iteration count; `None` if the user has no credential for the mechanism.
     scram_sha_256: Option<i32>,
     scram_sha_512: Option<i32>,
 }
@@ -140,12 +140,12 @@ async fn list(cluster: &Cluster, output: OutputArgs) -> Outcome {
 
 type Described = (String, Result<scram::Credentials, client::ClientError>);
 
-/// Whether a user has a password.
+/// Returns whether the user has a SCRAM credential.
 pub(crate) async fn exists(cluster: &Cluster, name: &str) -> Result<bool, Failure> {
     Ok(matches!(described(cluster, name).await?, Some((_, Ok(_)))))
 }
 
-/// What the cluster says of one user.
+/// Describes one user's credentials.
 async fn described(cluster: &Cluster, name: &str) -> Result<Option<Described>, Failure> {
     let found = scram::describe(&*cluster.any().await?, Some(&[name])).await?.into_iter().next();
     match found {
@@ -164,7 +164,7 @@ async fn unknown(cluster: &Cluster, name: &str, action: &str) -> Failure {
 struct GivenPassword<'a> {
     name: &'a str,
     mechanisms: Vec<&'static str>,
-    /// Only one that was made here.
+    /// Set only if the password was generated.
     password: Option<&'a str>,
 }
 
@@ -190,7 +190,7 @@ async fn give_password(cluster: &Cluster, args: &PasswordArgs, done: &str) -> Ou
     })
 }
 
-/// Gives a user this password for each mechanism.
+/// Sets the user's password for each mechanism.
 pub(crate) async fn set(
     cluster: &Cluster,
     name: &str,
@@ -200,7 +200,7 @@ pub(crate) async fn set(
 ) -> Outcome {
     let connection = cluster.any().await?;
     for mechanism in mechanisms {
-        // Kafka takes one change of a user at a time.
+        // Kafka accepts only one change per user in a request.
         let password = Password { mechanism: *mechanism, password: password.clone(), iterations };
         scram::alter(&connection, name, &[password], &[]).await?;
     }
@@ -235,7 +235,7 @@ pub(crate) fn make_password() -> Result<Secret, Failure> {
         let mut random = [0; PASSWORD_LENGTH];
         getrandom::fill(&mut random)
             .map_err(|error| Failure::Input(format!("cannot generate a random password: {error}")))?;
-        // What is beyond the last whole round of letters would make some of them likelier.
+        // Rejection sampling avoids modulo bias.
         let fair = random.iter().filter(|byte| usize::from(**byte) < 256 / LETTERS.len() * LETTERS.len());
         let letters = fair.map(|byte| char::from(LETTERS[usize::from(*byte) % LETTERS.len()]));
         password.extend(letters.take(PASSWORD_LENGTH - password.len()));

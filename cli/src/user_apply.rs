@@ -1,7 +1,7 @@
-//! `ottla user apply`: make users what files declare, as often as one likes.
+//! `ottla user apply`: idempotently creates and updates users to match their declarations.
 //!
-//! The `declared` crate reads the files. What a file does not say stays as it is; where it names access rules or quotas,
-//! the user has those and no others. What fails does not keep the others from being done.
+//! The `declared` crate reads the files. Anything that a declaration omits is left unchanged. If it lists ACLs or
+//! quotas, they replace all of the user's existing ones. A failure for one user does not stop the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -21,7 +21,7 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{print_as, say};
 use crate::{topic_apply, user};
 
-/// How quotas call it.
+/// The quota entity type of users.
 const USER: &str = "user";
 
 #[derive(Debug, Args)]
@@ -36,15 +36,15 @@ pub(crate) struct UserApplyArgs {
     output: OutputArgs,
 }
 
-/// What became of one user.
+/// The result for one user.
 #[derive(Serialize)]
 struct Applied {
-    /// As access rules call it.
+    /// The principal, as used in ACLs.
     user: String,
-    /// `FILE:LINE`.
+    /// The location of the declaration, as `FILE:LINE`.
     source: String,
     changes: Vec<String>,
-    /// One that was made here.
+    /// Set only if the password was generated.
     password: Option<String>,
     error: Option<String>,
 }
@@ -97,7 +97,7 @@ fn report(done: &Applied, dry_run: bool) -> Outcome {
 }
 
 async fn apply(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool) -> Applied {
-    // Who shows a certificate is known by all of its subject.
+    // The principal of a TLS client is its certificate's full subject.
     let name = match declared.login {
         DeclaredLogin::Certificate => format!("CN={}", declared.name),
         _ => declared.name.clone(),
@@ -130,7 +130,7 @@ async fn log_in(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool, done:
     let name = &declared.name;
     match &declared.login {
         DeclaredLogin::Certificate | DeclaredLogin::Elsewhere => Ok(()),
-        // Nobody can ask whether it is the one that the user has.
+        // The current password cannot be compared, so it is always set.
         DeclaredLogin::PasswordOfSecret { secret, password: Some(password) } => {
             let password = plain(secret, password)?;
             done.changes.push(format!("set the SCRAM-SHA-512 password from secret {secret}"));
@@ -160,7 +160,7 @@ async fn log_in(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool, done:
 fn plain(secret: &str, password: &SecretText) -> Result<Secret, Failure> {
     let text = match password {
         SecretText::Plain(text) => Some(text.clone()),
-        // `base64` breaks its lines.
+        // The `base64` command wraps its output.
         SecretText::Base64(text) => {
             base64::decode(&text.split_whitespace().collect::<String>()).and_then(|bytes| String::from_utf8(bytes).ok())
         }
@@ -201,10 +201,10 @@ async fn rule(connection: &Connection, declared: &[DeclaredRule], dry_run: bool,
     Ok(())
 }
 
-/// What one declaration says, operation by operation.
+/// Expands a declared rule into one ACL per operation.
 fn rules(declared: &DeclaredRule, principal: &str) -> Result<Vec<Rule>, Failure> {
     let wrong = |reason: String| Failure::Input(format!("{}: {reason}", declared.place));
-    // As Strimzi writes it, transactionalId.
+    // The parser also accepts Strimzi's spelling, such as `transactionalId`.
     let resource =
         Resource::parse(&declared.kind).ok_or_else(|| wrong(format!("unknown resource type {}", declared.kind)))?;
     let name = if resource == Resource::CLUSTER { CLUSTER_NAME.into() } else { declared.name.clone() };

@@ -1,4 +1,4 @@
-//! The time of a run: nanoseconds since it was set up, and a timer as fine as they are.
+//! The clock of a benchmark run, and a high-resolution timer.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -14,10 +14,10 @@ use crate::workload::LoadError;
 
 pub(crate) const NANOS: u64 = 1_000_000_000;
 
-/// Since when, and what counts. Times are in nanoseconds since the clock was made.
+/// The time base of a run and the end of its warm-up. Times are in nanoseconds since the clock was created.
 pub(crate) struct Clock {
     epoch: Instant,
-    /// From when on records count; nothing does until it is known.
+    /// The start of the measurement. Until it is set, no records are measured.
     measure_from: AtomicU64,
 }
 
@@ -34,7 +34,7 @@ impl Clock {
         self.measure_from.store(at, Ordering::Release);
     }
 
-    /// Whether what was due at this time is past the warm-up.
+    /// Returns whether a record scheduled at `at` is past the warm-up.
     pub(crate) fn counts(&self, at: u64) -> bool {
         at >= self.measure_from.load(Ordering::Acquire)
     }
@@ -44,8 +44,8 @@ pub(crate) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// Waits for a moment to within some microseconds; the runtime's own timer ticks in milliseconds, which is as long as a
-/// whole produce takes.
+/// A timer with microsecond precision. Tokio's timer has millisecond resolution, which is as long as a whole produce
+/// request takes.
 pub(crate) struct Timer {
     descriptor: AsyncFd<OwnedFd>,
     armed_for: u64,
@@ -61,7 +61,7 @@ impl Timer {
         Ok(Timer { descriptor: AsyncFd::new(descriptor).map_err(machine)?, armed_for: u64::MAX })
     }
 
-    /// Returns at this time of the clock or a little later; never for `u64::MAX`. May be cancelled.
+    /// Waits until the clock reaches `at`, or forever for `u64::MAX`. Cancel safe.
     pub(crate) async fn until(&mut self, clock: &Clock, at: u64) {
         if at == u64::MAX {
             return std::future::pending().await;
@@ -83,7 +83,7 @@ impl Timer {
                         self.armed_for = u64::MAX;
                     }
                 }
-                // A timer that the runtime cannot watch: its own, coarser one does.
+                // Fall back to Tokio's coarser timer if the descriptor cannot be polled.
                 Err(_) => tokio::time::sleep(Duration::from_nanos(at - now)).await,
             }
         }

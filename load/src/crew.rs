@@ -1,4 +1,4 @@
-//! The connections of a run, opened before it begins.
+//! Opens the producer and consumer connections before a run starts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,15 +26,15 @@ use crate::tally::Tally;
 use crate::topics::by_leader;
 use crate::workload::{Consume, Length, LoadError, Produce, Start, Workload};
 
-/// The last version of either request that names topics instead of giving their ids (KIP-516).
+/// The last Produce and Fetch version that identifies topics by name instead of ID (KIP-516).
 const LAST_NAME_VERSION: i16 = 12;
-/// What a batch takes besides keys and values: its header, and what stands before each record.
+/// The bytes in a batch other than keys and values: the batch header and the overhead per record.
 const BATCH_OVERHEAD: usize = 61;
 const RECORD_OVERHEAD: usize = 12;
-/// What every key takes.
+/// The size of every key.
 const KEY_BYTES: usize = 12;
 
-/// What all connections of a run share.
+/// The state shared by all connections of a run.
 pub(crate) struct Site<'a> {
     pub(crate) target: &'a Target,
     pub(crate) cluster: Cluster,
@@ -42,11 +42,11 @@ pub(crate) struct Site<'a> {
     pub(crate) clock: Arc<Clock>,
     pub(crate) produced: Arc<Tally>,
     pub(crate) consumed: Arc<Tally>,
-    /// What the records of this run begin with, if they are timed end to end.
+    /// The prefix that identifies this run's records, if end-to-end latency is measured.
     pub(crate) mark: Option<[u8; 8]>,
 }
 
-/// A producer's connection and its part of the whole, from 0 to 1.
+/// A producer connection and its share of the load, from 0 to 1.
 pub(crate) struct Post {
     pub(crate) sender: Sender,
     share: f64,
@@ -77,7 +77,7 @@ impl Site<'_> {
         (mut partitions, number): (Vec<i32>, usize),
     ) -> Result<Sender, LoadError> {
         let keys = Keys::deal(produce, &mut partitions, topic.partition_count())?;
-        // Connections do not all begin with the same partition.
+        // Stagger the connections so that they start with different partitions.
         let first = number % partitions.len();
         let keys = keys.map(|keys| keys.beginning_with(first));
         partitions.rotate_left(first);
@@ -106,7 +106,7 @@ impl Site<'_> {
         Ok(sender)
     }
 
-    /// Opens the connections of consumers whose partitions are dealt out here.
+    /// Opens the connections of consumers with manually assigned partitions.
     pub(crate) async fn readers(
         &self,
         consume: &Consume,
@@ -167,7 +167,8 @@ impl Site<'_> {
         })
     }
 
-    /// Members of groups, each with connections of its own as in an application; and how many partitions each has.
+    /// Creates the group members, each with its own connections as in a real application. Also returns a receiver for
+    /// each member's number of assigned partitions.
     pub(crate) async fn members(
         &self,
         consume: &Consume,
@@ -199,7 +200,7 @@ impl Site<'_> {
         Ok((members, assigned))
     }
 
-    /// How many records there are now.
+    /// Returns the number of records currently in the topics.
     pub(crate) async fn records_there(&self) -> Result<u64, LoadError> {
         let mut count = 0;
         for topic in &self.topics {
@@ -219,8 +220,8 @@ impl Site<'_> {
     }
 }
 
-/// What each connection has to do, when the first record is due at `start`.
-/// They follow `tempo`, if there is one.
+/// Builds each connection's send schedule, with the first record due at `start`. The schedules follow `tempo`, if
+/// given.
 pub(crate) fn schedules(
     workload: &Workload,
     produce: &Produce,
@@ -232,7 +233,7 @@ pub(crate) fn schedules(
     let mut before = 0.0;
     let schedule = |post: &Post| {
         let interval_ns = produce.rate.map(|rate| 1e9 / (rate * post.share));
-        // Their records are not all due at the same moment.
+        // Stagger the connections so that their records are not due at the same time.
         let offset_ns = interval_ns.map_or(0.0, |interval_ns| interval_ns * before);
         let after = before + post.share;
         let quota = match workload.length {
@@ -261,12 +262,12 @@ pub(crate) fn schedules(
     posts.iter().map(schedule).collect()
 }
 
-/// So much of a count belongs to a share; all of it to a share of 1, although shares add up to a little less or more.
+/// Returns `share` of `count`, rounded so that the shares cover the whole count even if they do not sum to exactly 1.
 fn part(count: u64, share: f64) -> u64 {
     (count as f64 * share).round() as u64
 }
 
-/// Records of a full batch.
+/// Returns the number of records in a full batch.
 fn records_of_batch(produce: &Produce) -> u32 {
     let records = produce.batch_bytes.saturating_sub(BATCH_OVERHEAD) / (record_bytes(produce) + RECORD_OVERHEAD);
     u32::try_from(records).unwrap_or(u32::MAX).max(1)

@@ -1,4 +1,4 @@
-//! Produce requests as bytes: made from records each time, or once and patched.
+//! Encodes Produce requests, either from scratch or by patching a pre-encoded frame.
 
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -14,19 +14,19 @@ use crate::CLIENT_ID;
 use crate::payload::{Keys, Payloads};
 use crate::schedule::Due;
 
-/// How long a broker may take to make records durable, ms; as in Kafka's producer.
+/// The broker-side timeout of a Produce request, as in Kafka's producer.
 const TIMEOUT_MS: i32 = 30_000;
-/// Where a frame says its correlation id: after its length, the API and the version.
+/// The position of the correlation ID in a frame, after the length, API key and API version.
 const CORRELATION_AT: usize = 8;
 
-/// Who a producer is to the broker (KIP-98).
+/// The producer ID and epoch of an idempotent producer (KIP-98).
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Identity {
     pub(crate) producer_id: i64,
     pub(crate) epoch: i16,
 }
 
-/// What all requests of a connection have in common.
+/// The settings shared by all requests on a connection.
 pub(crate) struct Form {
     pub(crate) topic: Arc<TopicMetadata>,
     pub(crate) version: i16,
@@ -35,21 +35,22 @@ pub(crate) struct Form {
     pub(crate) is_pre_encoded: bool,
 }
 
-/// The request that a connection is writing. There is one buffer, because the next one is made when this is written.
+/// A connection's request encoder. One buffer is enough, because the next request is encoded only after the previous
+/// one has been written.
 pub(crate) struct Frames {
     form: Form,
     partitions: Vec<i32>,
     payloads: Payloads,
     keys: Option<Keys>,
     identity: Option<Identity>,
-    /// What comes next in each partition.
+    /// The next sequence number of each partition.
     sequences: Vec<i32>,
     frame: Vec<u8>,
-    /// How the frame was made, if another can be made of it.
+    /// The layout of `frame`, if it can be patched for the next request.
     template: Option<Template>,
 }
 
-/// Where the bytes are that differ from one request to the next.
+/// The positions of the fields that change between requests.
 struct Template {
     count: u32,
     partition_at: usize,
@@ -63,12 +64,10 @@ impl Frames {
         Frames { form, partitions, payloads, keys, identity: None, sequences, frame: Vec::new(), template: None }
     }
 
-    /// The topic that it writes to.
     pub(crate) fn topic(&self) -> &str {
         &self.form.topic.name
     }
 
-    /// The partitions it writes to.
     pub(crate) fn partitions(&self) -> &[i32] {
         &self.partitions
     }
@@ -77,19 +76,19 @@ impl Frames {
         self.form.version
     }
 
-    /// Whether requests have answers.
+    /// Returns whether requests get responses, which is the case unless `acks=0`.
     pub(crate) fn is_answered(&self) -> bool {
         self.form.acks != 0
     }
 
-    /// Begins to number batches under this identity.
+    /// Sets the producer ID and epoch, and restarts the sequence numbers at 0.
     pub(crate) fn identify(&mut self, identity: Identity) {
         self.identity = Some(identity);
         self.sequences.fill(0);
         self.template = None;
     }
 
-    /// Makes the request with these records, for the partition at this place of the list.
+    /// Encodes a request with the `due` records for the partition at index `place`.
     pub(crate) fn make(&mut self, place: usize, due: &Due, correlation_id: i32) {
         let sequence = self.sequences[place];
         if self.template.as_ref().is_none_or(|template| template.count != due.count) {
@@ -143,7 +142,7 @@ impl Frames {
     }
 
     fn template(&self, count: u32, batch: &[u8]) -> Template {
-        // The batch is the last thing in the request but for the three marks of flexible versions that nothing follows.
+        // The batch ends the request, except that flexible versions add three empty tagged-field sections.
         let ends = [0, 3].map(|tail| self.frame.len() - tail);
         let end = ends.into_iter().find(|end| self.frame[..*end].ends_with(batch)).expect("the batch is in its frame");
         let batch_at = end - batch.len();
@@ -174,12 +173,12 @@ impl Frames {
     }
 }
 
-/// Sequence numbers wrap from the largest int32 to 0.
+/// Sequence numbers wrap from `i32::MAX` to 0.
 fn sequence_after(sequence: i32, count: u32) -> i32 {
     ((i64::from(sequence) + i64::from(count)) % (i64::from(i32::MAX) + 1)) as i32
 }
 
-/// How many bytes an unsigned number takes, seven bits to a byte.
+/// Returns the encoded size of an unsigned varint.
 fn uvarint_bytes(number: usize) -> usize {
     let bits = usize::BITS - number.leading_zeros();
     (bits.max(1) as usize).div_ceil(7)
@@ -210,7 +209,7 @@ mod tests {
         Due { first_ns, step_ns: 10.0, count, counts: true }
     }
 
-    /// Correlation id, partition, sequence, values.
+    /// Decodes a frame into its correlation ID, partition, base sequence and values.
     fn read(bytes: &[u8], version: i16) -> (i32, i32, i32, Vec<Vec<u8>>) {
         assert_eq!(bytes[..4], (bytes.len() as u32 - 4).to_be_bytes());
         let (header, body) = RequestHeader::decode(Bytes::copy_from_slice(&bytes[4..])).unwrap();
@@ -232,7 +231,7 @@ mod tests {
             for is_pre_encoded in [false, true] {
                 let mut frames = frames(version, Codec::None, is_pre_encoded, Some(MARK));
                 frames.identify(Identity { producer_id: 5, epoch: 1 });
-                // Another count, and the first one again.
+                // Change the record count, then return to the original count.
                 let wanted = [(0, 3), (2, 3), (1, 3), (2, 1), (2, 1), (0, 3)];
                 let mut next = [0; 3];
                 for (correlation_id, (place, count)) in (40..).zip(wanted) {

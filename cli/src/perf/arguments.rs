@@ -1,4 +1,4 @@
-//! What `ottla perf` can be told.
+//! The command-line arguments of `ottla perf`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use protocol::records::Codec;
 use super::quantity::{bytes, duration};
 use crate::arguments::{OutputArgs, acks, codec, key_value};
 
-/// How long it takes and warms up when nobody says.
+/// The default measurement and warm-up durations.
 const DURATION: Duration = Duration::from_secs(10);
 const WARMUP: Duration = Duration::from_secs(2);
 
@@ -341,7 +341,7 @@ impl PerfVerb {
 }
 
 impl TopicArgs {
-    /// The topic, under this name if it has none; made if it is not there and may be.
+    /// Describes the topic `name`. If `may_make` is set, the topic is created when it does not exist.
     pub(crate) fn topics(&self, name: &str, may_make: bool) -> Topics {
         let setting = |text: &String| {
             let (key, value) = text.split_once('=').unwrap_or((text, ""));
@@ -357,7 +357,7 @@ impl TopicArgs {
 }
 
 impl BatchArgs {
-    /// Producers that behave as told and write `values`, on one connection.
+    /// Returns the settings for one producer connection that writes `values`.
     pub(crate) fn produce(&self, values: Values) -> Produce {
         Produce {
             connections: 1,
@@ -377,8 +377,7 @@ impl BatchArgs {
 }
 
 impl RecordArgs {
-    /// # Errors
-    /// When the payload's file cannot be read.
+    /// Returns the producer settings. Fails if the payload file cannot be read.
     pub(crate) fn produce(&self, batches: &BatchArgs) -> Result<Produce, std::io::Error> {
         let values = match &self.payload_file {
             Some(path) => Values::Fixed(Bytes::from(std::fs::read(path)?)),

@@ -1,6 +1,6 @@
-//! `ottla perf`: what a broker can do, this one or any other that speaks the protocol.
+//! `ottla perf`: benchmarks any Kafka-compatible cluster.
 //!
-//! The load itself is the crate `load`; here are its flags, its progress and its report.
+//! The `load` crate generates the load. This module handles the options, the progress output and the report.
 
 mod arguments;
 mod progress;
@@ -21,7 +21,7 @@ use crate::failure::{Failure, Outcome};
 use crate::interrupts::Interrupts;
 use crate::small_file::read_text;
 
-/// What is filled before it is read, is filled by batches of this size.
+/// The batch size used to fill the topic before a consume test.
 const FILL_BATCH_BYTES: usize = 256 << 10;
 
 impl From<LoadError> for Failure {
@@ -34,7 +34,7 @@ impl From<LoadError> for Failure {
     }
 }
 
-/// How many threads the client is to have.
+/// Returns the number of runtime worker threads.
 pub(crate) fn threads(verb: &PerfVerb) -> usize {
     let processors = || std::thread::available_parallelism().map_or(1, usize::from);
     verb.common().threads.map_or_else(processors, usize::from)
@@ -57,7 +57,7 @@ pub(crate) async fn run(target: &Target, verb: &PerfVerb) -> Outcome {
     report::verdict(&summary)
 }
 
-/// Writes as told, beside whoever reads.
+/// Builds a produce workload, optionally with consumers.
 fn writing(args: &PerfProduceArgs, consume: Option<Consume>) -> Result<Workload, Failure> {
     Ok(Workload {
         topics: args.topic.topics(&name(args.topic.topic.as_deref())?, true),
@@ -81,7 +81,7 @@ async fn consume(target: &Target, args: &PerfConsumeArgs) -> Result<Summary, Fai
     let is_ours = args.topic.topic.is_none();
     let start = if args.tail { Start::Latest } else { Start::Earliest };
     let mut topics = args.topic.topics(&topic, is_ours);
-    // What is made here is read by the second of two runs, so neither of them deletes it.
+    // The fill run and the consume run share the topic, so it is deleted only after both.
     topics.keep = true;
     let fill = Workload {
         topics: topics.clone(),
@@ -112,14 +112,14 @@ async fn consume(target: &Target, args: &PerfConsumeArgs) -> Result<Summary, Fai
     result
 }
 
-/// Of two failures the run's is told: the other often only follows from it.
+/// Prefers the run's error to the cleanup's, which is often just a consequence of it.
 fn first_failure<T>(result: Result<T, Failure>, deleted: Outcome) -> Result<T, Failure> {
     let value = result?;
     deleted?;
     Ok(value)
 }
 
-/// Writes as fast as the broker takes it, at next to no cost for the client.
+/// Returns producer settings for maximum throughput at minimal client CPU cost.
 fn filling(args: &PerfConsumeArgs) -> Produce {
     Produce {
         connections: 2,
@@ -158,7 +158,7 @@ async fn run_file(target: &Target, args: &PerfRunArgs) -> Result<Summary, Failur
 
 async fn carry_out(target: &Target, workload: &Workload, label: &str, is_quiet: bool) -> Result<Summary, Failure> {
     let mut watch = Watch::new(label, is_quiet);
-    // Before there is a topic: whoever ends the program from then on ends a run that cleans up.
+    // Install the signal handlers before the topic is created, so that an interrupted run always cleans up.
     let mut interrupts = Interrupts::new()?;
     let result = load::run(target, workload, &mut |progress| watch.say(progress), interrupts.next()).await;
     watch.end();

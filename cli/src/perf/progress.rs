@@ -1,4 +1,4 @@
-//! How it goes, on standard error: one line that changes on a terminal, a line a second elsewhere.
+//! Progress output on standard error: a single updating line on a terminal, otherwise one line per second.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -6,11 +6,11 @@ use load::{Pace, Phase, Progress};
 
 use super::report::grouped;
 
-/// Goes to the beginning of the line and clears it.
+/// Moves the cursor to the start of the line and clears the line.
 const AGAIN: &str = "\r\x1b[2K";
 
 pub(super) struct Watch {
-    /// What stands before each line.
+    /// The prefix of each line.
     label: String,
     is_quiet: bool,
     is_terminal: bool,
@@ -27,7 +27,7 @@ impl Watch {
             return;
         }
         let text = format!("{}{}", self.label, line(progress));
-        // Whoever closed standard error does not want to know.
+        // Progress output is best effort, because standard error may be closed.
         let _ = match self.is_terminal {
             true => write!(io::stderr(), "{AGAIN}{text}").and_then(|()| io::stderr().flush()),
             false => writeln!(io::stderr(), "{text}"),
@@ -35,7 +35,7 @@ impl Watch {
         self.has_line = self.is_terminal;
     }
 
-    /// Leaves the terminal as it was.
+    /// Clears the progress line from the terminal.
     pub(super) fn end(&mut self) {
         if self.has_line {
             let _ = write!(io::stderr(), "{AGAIN}");

@@ -1,4 +1,4 @@
-//! Sizes and times with their units.
+//! Parses sizes and durations with units.
 
 use std::time::Duration;
 
@@ -12,17 +12,17 @@ const SIZES: [(&str, f64); 7] = [
     ("B", 1.0),
 ];
 const TIMES: [(&str, f64); 5] = [("ms", 1e-3), ("us", 1e-6), ("s", 1.0), ("m", 60.0), ("h", 3600.0)];
-/// A year; nobody waits longer.
+/// The maximum duration: one year.
 const SECONDS_MAX: f64 = 31_536_000.0;
 
-/// Bytes: 65536, 64KiB, 1.5MB.
+/// Parses a size such as 65536, 64KiB or 1.5MB.
 pub(super) fn bytes(text: &str) -> Result<usize, String> {
     let bytes = read(text, &SIZES).or_else(|| text.parse().ok());
     let bytes = bytes.filter(|bytes| (0.0..=(1_u64 << 53) as f64).contains(bytes));
     bytes.map(|bytes| bytes as usize).ok_or_else(|| "expected a size such as 65536, 64KiB or 1.5MB".into())
 }
 
-/// A time: 500ms, 10s, 5m.
+/// Parses a duration such as 500ms, 10s or 5m.
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
     let seconds = read(text, &TIMES).filter(|seconds| (0.0..=SECONDS_MAX).contains(seconds));
     seconds.map(Duration::from_secs_f64).ok_or_else(|| "expected a duration such as 500ms, 10s or 5m".into())

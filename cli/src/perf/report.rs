@@ -1,4 +1,4 @@
-//! What came of it.
+//! Formats benchmark results.
 
 use std::fmt::Write as _;
 
@@ -12,7 +12,7 @@ pub(super) fn print(output: OutputArgs, summary: &Summary) -> Outcome {
     print_as(output, summary, text)
 }
 
-/// Records that were refused or lost are no success, and the exit code says so.
+/// Fails if any records were rejected or lost, so that the exit code reflects it.
 pub(super) fn verdict(summary: &Summary) -> Outcome {
     let sides = [("produced", &summary.produced), ("consumed", &summary.consumed)];
     for (name, side) in sides {
@@ -87,7 +87,7 @@ fn errors(side: &Side) -> String {
     side.errors.iter().map(one).collect::<Vec<_>>().join(", ")
 }
 
-/// A number with commas between thousands.
+/// Formats a number with thousands separators.
 pub(super) fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();

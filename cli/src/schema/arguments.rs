@@ -1,4 +1,4 @@
-//! `ottla schema` as it is typed.
+//! The command-line arguments of `ottla schema`.
 
 use std::path::{Path, PathBuf};
 
@@ -170,7 +170,7 @@ pub(crate) enum SchemaType {
 }
 
 impl SchemaFileArgs {
-    /// What was said, or what the file's name says.
+    /// Returns the schema type from `--type`, or else from the file extension.
     pub(crate) fn kind(&self) -> Result<Kind, Failure> {
         match self.schema_type {
             Some(SchemaType::Avro) => Ok(Kind::Avro),
@@ -187,7 +187,7 @@ impl SchemaFileArgs {
     }
 }
 
-/// Which kind of schema files with such a name have.
+/// Infers the schema type from a file extension.
 pub(crate) fn kind_of(file: &Path) -> Option<Kind> {
     match file.extension()?.to_str()?.to_ascii_lowercase().as_str() {
         "avsc" | "avro" => Some(Kind::Avro),
@@ -197,7 +197,7 @@ pub(crate) fn kind_of(file: &Path) -> Option<Kind> {
     }
 }
 
-/// Names may have an `=`, and subjects a colon.
+/// Parses `NAME=SUBJECT:VERSION` from the right, because a name may contain `=` and a subject may contain `:`.
 fn reference(text: &str) -> Result<Reference, String> {
     let parts = text.rsplit_once('=').and_then(|(name, target)| {
         let (subject, version) = target.rsplit_once(':')?;

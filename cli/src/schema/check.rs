@@ -1,4 +1,4 @@
-//! Whether a schema may become the next version of a subject, and what stands against it, in words.
+//! `ottla schema check`: tests whether a schema is compatible with a subject, and explains any conflicts.
 
 use std::fmt;
 
@@ -13,30 +13,30 @@ use super::submission;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_as;
 
-/// What the registry thinks of a schema.
+/// The result of a compatibility check.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Verdict {
     subject: String,
     pub(crate) compatible: bool,
     /// Whether this would be the first version.
     first: bool,
-    /// Which level the subject has, if that matters.
+    /// The subject's compatibility level, if the registry reported it.
     level: Option<String>,
-    /// The version that it cannot follow.
+    /// The version that the schema is incompatible with.
     version: Option<u32>,
     problems: Vec<Problem>,
-    /// Which change would pass.
+    /// A suggested change that would make the schema compatible.
     advice: Option<String>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
 struct Problem {
-    /// The library's name of it.
+    /// The error type reported by the registry.
     rule: Option<String>,
     what: String,
 }
 
-/// As the registry answers.
+/// The registry's response to a compatibility check.
 #[derive(Deserialize)]
 struct Answer {
     is_compatible: bool,
@@ -46,20 +46,17 @@ struct Answer {
 
 pub(super) fn run(registry: &Registry, args: &SchemaCheckArgs) -> Outcome {
     let mut verdict = ask(registry, &args.subject, &submission(&args.file)?)?;
-    // Who mistypes the name hears that there is nothing to compare with.
+    // Report a subject without versions, so that a mistyped name is noticed.
     verdict.first = verdict.compatible && registry.numbers(&args.subject)?.is_empty();
     print_as(args.output, &verdict, |verdict| format!("{verdict}\n"))?;
     if verdict.compatible { Ok(()) } else { Err(Failure::Said) }
 }
 
-/// Asks what stands against a schema.
-///
-/// # Errors
-/// The registry's.
+/// Runs a verbose compatibility check against the registry.
 pub(super) fn ask(registry: &Registry, subject: &str, submission: &Value) -> Result<Verdict, Refusal> {
     let target = format!("/compatibility/subjects/{}/versions?verbose=true", percent_encoded(subject));
     let answer = match registry.send("POST", &target, Some(submission)) {
-        // Some registries have no answer for the first schema of a subject.
+        // Some registries return a not-found error for a subject without versions.
         Err(refusal) if refusal.is_unknown() => Answer { is_compatible: true, messages: Vec::new() },
         answer => answer?,
     };
@@ -69,7 +66,7 @@ pub(super) fn ask(registry: &Registry, subject: &str, submission: &Value) -> Res
 }
 
 impl Verdict {
-    /// Takes one of the registry's messages, which look like `{errorType:'NAME', description:'Words', additionalInfo:'…'}`.
+    /// Parses one of the registry's messages, such as `{errorType:'NAME', description:'Words', additionalInfo:'…'}`.
     fn read(&mut self, message: &str) {
         let inside = message.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or(message);
         let quoted = |text: &str| {
@@ -93,7 +90,7 @@ impl Verdict {
     }
 }
 
-/// What a level asks for.
+/// Explains what a compatibility level requires.
 fn meaning(level: &str) -> &'static str {
     match level {
         "BACKWARD" | "BACKWARD_TRANSITIVE" => "the new schema must be able to read data written with earlier schemas",

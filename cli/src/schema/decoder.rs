@@ -1,4 +1,4 @@
-//! Records that name their schema, as JSON.
+//! Decodes records that carry a schema ID into JSON.
 
 use std::collections::HashMap;
 use std::io;
@@ -15,24 +15,24 @@ use super::versions::Version;
 use crate::faces::Properties;
 use crate::failure::Failure;
 
-/// After so many ids in a row that the registry does not know, the records are something else that begins with a zero.
+/// After this many consecutive unknown schema IDs, the records are assumed to be other data that starts with a zero
+/// byte.
 const STRANGERS_MAX: usize = 32;
 
-/// Keys or values.
+/// The key or the value of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
     Key,
     Value,
 }
 
-/// Knows the schemas that records have named. It waits for the registry when a record names another, so there is one request
-/// for each schema.
+/// Decodes records and caches their schemas. Each new schema ID causes one blocking lookup in the registry.
 pub(crate) struct Decoder {
-    /// Where to look for the registry when the first record needs it.
+    /// The cluster whose registry is discovered when the first record needs it.
     discovery: Option<(Target, Properties)>,
-    /// None when there is none, or it was given up.
+    /// `None` if there is no registry or decoding has been abandoned.
     registry: Option<Registry>,
-    /// None where the registry does not know the id.
+    /// The schema cache. `None` marks an ID that is unknown or could not be loaded.
     schemas: HashMap<SchemaId, Option<Schema>>,
     strangers: usize,
     has_complained: bool,
@@ -56,10 +56,10 @@ impl Decoder {
         self
     }
 
-    /// The record with key and value as JSON where they name a schema; nothing if neither does.
+    /// Returns the record with its schema-encoded key and value replaced by JSON, or `None` if neither was decoded.
     ///
     /// # Errors
-    /// When a registry that somebody has named does not answer.
+    /// Fails if a request to an explicitly configured registry fails.
     pub(crate) fn decoded(&mut self, record: &FetchedRecord, scope: LogicalScope) -> io::Result<Option<FetchedRecord>> {
         let mut decoded = None;
         for part in [Part::Key, Part::Value] {
@@ -71,10 +71,10 @@ impl Decoder {
         Ok(decoded)
     }
 
-    /// The key or the value as JSON, and the schema that it names; nothing if it names none that can be had.
+    /// Returns the schema ID and JSON of the key or value, or `None` if it has no usable schema.
     ///
     /// # Errors
-    /// When a registry that somebody has named does not answer.
+    /// Fails if a request to an explicitly configured registry fails.
     pub(crate) fn part(&mut self, record: &FetchedRecord, part: Part) -> io::Result<Option<(SchemaId, String)>> {
         self.decode(record, part, None)
     }
@@ -110,7 +110,7 @@ impl Decoder {
         }
     }
 
-    /// Asks for a schema. Answers whether the registry knows anything of it.
+    /// Fetches a schema into the cache and returns whether it was loaded.
     fn learn(&mut self, id: SchemaId) -> io::Result<bool> {
         if let Some((target, properties)) = self.discovery.take() {
             match discover(&properties, &target) {
@@ -141,7 +141,7 @@ impl Decoder {
                 if registry.is_named {
                     return Err(io::Error::other(failure.with_cure()));
                 }
-                // Nobody said that there is one; if there is, it is told why records are not read.
+                // The registry was not configured explicitly, so warn only if one is known to exist.
                 if !is_silent || !self.schemas.is_empty() {
                     self.complain(&failure.with_cure());
                 }
@@ -156,7 +156,7 @@ impl Decoder {
         }
     }
 
-    /// Once: the same would be said of many records.
+    /// Prints only the first warning, because the same problem usually affects many records.
     fn complain(&mut self, what: &str) {
         if !std::mem::replace(&mut self.has_complained, true) {
             eprintln!("ottla: {what}");
@@ -165,12 +165,11 @@ impl Decoder {
 }
 
 impl Part {
-    /// The bytes of it.
     pub(crate) fn of(self, record: &FetchedRecord) -> Option<&Bytes> {
         if self == Part::Key { record.key.as_ref() } else { record.value.as_ref() }
     }
 
-    /// Where its schema is named if not before the payload.
+    /// Returns the name of the record header that carries the schema ID when the payload has no prefix.
     fn header(self) -> &'static str {
         if self == Part::Key { KEY_HEADER } else { VALUE_HEADER }
     }

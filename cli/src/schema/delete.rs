@@ -9,7 +9,7 @@ use super::registry::Registry;
 use crate::failure::Outcome;
 use crate::output::say;
 
-/// Which versions are gone.
+/// The deleted version numbers in the registry's response.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Deleted {
@@ -22,7 +22,7 @@ pub(super) fn run(registry: &Registry, args: &SchemaDeleteArgs) -> Outcome {
     let target = format!("/subjects/{}{version}", percent_encoded(&args.subject));
     let mut deleted: Result<Deleted, _> = registry.send("DELETE", &target, None);
     if args.permanent {
-        // Only what is deleted can be taken away for good.
+        // A permanent delete requires a soft delete first.
         match deleted {
             Err(refusal) if !refusal.is_deleted() => return Err(refusal.into()),
             _ => deleted = registry.send("DELETE", &format!("{target}?permanent=true"), None),

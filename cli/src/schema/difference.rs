@@ -1,4 +1,4 @@
-//! `ottla schema diff`: what has changed between two schemas, and whether they understand each other.
+//! `ottla schema diff`: shows the differences between two schemas, and whether each can read the other's data.
 
 use schemas::{Difference, Schema};
 
@@ -10,9 +10,9 @@ use crate::failure::{Failure, Outcome};
 use crate::output::say;
 use crate::small_file;
 
-/// Lines around a change.
+/// The number of context lines around a change.
 const AROUND: usize = 3;
-/// Pairs of lines that are compared at most; where more differ, all are shown as changed.
+/// The maximum number of line pairs to compare. Beyond it, the whole differing range is shown as changed.
 const PAIRS_MAX: usize = 4_000_000;
 const DIFFERENCES_SHOWN: usize = 20;
 
@@ -48,7 +48,7 @@ pub(super) fn run(registry: &Registry, args: &SchemaDiffArgs) -> Outcome {
     say(&format!("--- {}\n+++ {}\n{changed}\n{verdicts}", old.0, new.0))
 }
 
-/// Whether one reads what the other has written.
+/// Describes whether `reader` can read data written with `writer`.
 fn verdict(reader_name: &str, reader: &Schema, writer_name: &str, writer: &Schema) -> String {
     let differences = reader.differences(writer);
     if differences.is_empty() {
@@ -63,7 +63,7 @@ fn verdict(reader_name: &str, reader: &Schema, writer_name: &str, writer: &Schem
     text
 }
 
-/// Lines that were taken away begin with `-`, new ones with `+`; nothing if there are none.
+/// Formats a diff with `-` for removed lines and `+` for added lines. Returns an empty string if the texts are equal.
 fn changed(old: &str, new: &str) -> String {
     let (old, new): (Vec<&str>, Vec<&str>) = (old.lines().collect(), new.lines().collect());
     let lines = compared(&old, &new);
@@ -93,7 +93,7 @@ fn changed(old: &str, new: &str) -> String {
     text
 }
 
-/// All lines, each with `-`, `+` or a space.
+/// Returns all lines, each tagged with `-`, `+` or a space.
 fn compared<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
     let same_first = old.iter().zip(new).take_while(|(old, new)| old == new).count();
     let (old_rest, new_rest) = (&old[same_first..], &new[same_first..]);
@@ -105,7 +105,7 @@ fn compared<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
     lines
 }
 
-/// By the longest list of lines that both have.
+/// Diffs the lines using their longest common subsequence (LCS).
 fn compare_middle<'a>(old: &[&'a str], new: &[&'a str], lines: &mut Vec<(char, &'a str)>) {
     if old.len().saturating_mul(new.len()) > PAIRS_MAX {
         lines.extend(old.iter().map(|line| ('-', *line)));
@@ -113,7 +113,7 @@ fn compare_middle<'a>(old: &[&'a str], new: &[&'a str], lines: &mut Vec<(char, &
         return;
     }
     let width = new.len() + 1;
-    // How many lines are common to what begins at each pair.
+    // The LCS length for each pair of suffixes.
     let mut common = vec![0_u32; (old.len() + 1) * width];
     for at in (0..old.len()).rev() {
         for to in (0..new.len()).rev() {

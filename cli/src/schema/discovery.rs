@@ -1,8 +1,8 @@
-//! Finds the Schema Registry of the cluster that a command talks to.
+//! Finds the Schema Registry of the cluster that a command connects to.
 //!
-//! Schema ids mean something only within one registry, so another cluster's registry would decode records with the wrong
-//! schema. The broker's configuration gives the port, and the registry's Kafka cluster id confirms the match: a port
-//! mapping or a second broker on the host can put a different registry at that address.
+//! Schema IDs are meaningful only within one registry, so another cluster's registry would decode records with the
+//! wrong schema. The broker's configuration gives the port. The registry's Kafka cluster ID confirms the match,
+//! because a port mapping or a second broker on the host can put a different registry at that address.
 
 use std::net::IpAddr;
 
@@ -19,19 +19,19 @@ use crate::target::DEFAULT_BOOTSTRAP;
 const LISTENER_KEY: &str = "ottla.registry.listener";
 const REMEDY: &str = "set --registry URL or $OTTLA_REGISTRY_URL";
 
-/// What the cluster says about its registry.
+/// The information from the cluster that locates its registry.
 struct Hint {
     cluster_id: String,
     /// The host at which the broker was reached.
     host: String,
-    /// `None` if it is not set, or this user may not read it.
+    /// The value of `ottla.registry.listener`; `None` if it is unset or the user may not read it.
     listener: Option<String>,
 }
 
-/// The configured registry, or else the cluster's own. `None` if it is configured as `none`.
+/// Returns the configured registry, or else discovers the cluster's own. Returns `None` if it is configured as `none`.
 ///
 /// # Errors
-/// When the configuration is invalid, or no registry of this cluster is found.
+/// Fails if the configuration is invalid or the cluster's registry is not found.
 pub(crate) fn locate(
     option: Option<&str>,
     properties: &Properties,
@@ -39,7 +39,8 @@ pub(crate) fn locate(
 ) -> Result<Option<Registry>, Failure> {
     match Registry::find(option, properties, &target.bootstrap)? {
         Some(guess) if !guess.is_named => match discover(properties, target) {
-            // No cluster was chosen and none can be asked, so there is none to confuse with another.
+            // No cluster was specified and the default one is unreachable, so the default registry cannot be a
+            // mismatch.
             Err(Failure::Client(_)) if target.bootstrap == DEFAULT_BOOTSTRAP => Ok(Some(guess)),
             discovered => discovered.map(Some),
         },
@@ -67,7 +68,8 @@ pub(super) fn discover(properties: &Properties, target: &Target) -> Result<Regis
     }
 }
 
-/// The registry client blocks, and may be called from inside a runtime, so the broker is asked on another thread.
+/// Queries the broker on a separate thread, because the registry client is blocking and may be called from inside a
+/// runtime.
 fn ask_blocking(target: &Target) -> Result<Hint, Failure> {
     let ask = || -> Result<Hint, Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

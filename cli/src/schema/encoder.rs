@@ -1,4 +1,4 @@
-//! Lines of JSON as records that name their schema.
+//! Encodes JSON lines as payloads with a schema ID.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ use super::versions::{Reference, Version};
 use crate::failure::Failure;
 use crate::small_file;
 
-/// Writes payloads of one schema.
+/// An encoder for one schema.
 #[derive(Debug)]
 pub(crate) struct Encoder {
     id: u32,
@@ -22,11 +22,8 @@ pub(crate) struct Encoder {
 }
 
 impl Encoder {
-    /// The schema that is meant: `SUBJECT`, `SUBJECT:VERSION`, or a file, whose schema becomes one of the topic's values as
-    /// serializers do it.
-    ///
-    /// # Errors
-    /// The registry's; when the file holds no schema.
+    /// Creates an encoder for `SUBJECT`, `SUBJECT:VERSION` or a schema file. A file is registered under `TOPIC-value`,
+    /// as serializers do.
     pub(crate) fn find(registry: &Registry, topic: &str, wanted: &str) -> Result<Encoder, Failure> {
         let path = Path::new(wanted);
         if kind_of(path).is_some() || path.is_file() {
@@ -42,19 +39,13 @@ impl Encoder {
         Ok(Encoder { id: version.id, schema: version.understood(registry)? })
     }
 
-    /// The schema of an id.
-    ///
-    /// # Errors
-    /// The registry's.
+    /// Creates an encoder for the schema with this ID.
     pub(crate) fn of_id(registry: &Registry, id: u32) -> Result<Encoder, Failure> {
         let version: Version = registry.get(&format!("/schemas/ids/{id}"))?;
         Ok(Encoder { id, schema: version.understood(registry)? })
     }
 
-    /// Registers a schema, if the subject does not have it already.
-    ///
-    /// # Errors
-    /// The registry's; when the text is no schema.
+    /// Creates an encoder for a schema, registering it unless the subject already has it.
     pub(crate) fn of_text(
         registry: &Registry,
         subject: &str,
@@ -71,10 +62,8 @@ impl Encoder {
         Ok(Encoder { id: registered.id, schema: version.understood(registry)? })
     }
 
-    /// A payload with the schema's id before it.
-    ///
-    /// # Errors
-    /// A sentence with what does not fit, and where.
+    /// Encodes JSON as a payload prefixed with the schema ID. The error describes what does not match the schema, and
+    /// where.
     pub(crate) fn encode(&self, json: &[u8]) -> Result<Bytes, String> {
         let json = std::str::from_utf8(json).map_err(|_| "invalid JSON: the input is not UTF-8".to_owned())?;
         encode_within(self.id, &self.schema, json, &Budget::for_tool(json.len()))

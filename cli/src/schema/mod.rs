@@ -1,4 +1,4 @@
-//! `ottla schema`: what the Schema Registry has, and whether something may change.
+//! `ottla schema`: manages the subjects, schemas and settings of a Schema Registry.
 
 mod arguments;
 mod check;
@@ -41,7 +41,7 @@ use crate::output::{print_as, say};
 use crate::small_file;
 use crate::table::Table;
 
-/// Does what was asked for. It waits for the registry.
+/// Runs a subcommand. Requests to the registry are blocking.
 pub(crate) fn run(args: &SchemaArgs, properties: &Properties, target: &Target) -> Outcome {
     let registry = locate(args.registry.as_deref(), properties, target)?;
     let registry = registry
@@ -65,7 +65,7 @@ pub(crate) fn run(args: &SchemaArgs, properties: &Properties, target: &Target) -
 struct Subject {
     name: String,
     versions: Vec<u32>,
-    /// Of the latest version, as the id is.
+    /// `schema_type` and `id` are those of the latest version.
     #[serde(rename = "type")]
     schema_type: String,
     id: u32,
@@ -100,7 +100,7 @@ fn list(registry: &Registry, args: &SchemaListArgs) -> Outcome {
     })
 }
 
-/// `1-3,5` for 1, 2, 3 and 5.
+/// Formats 1, 2, 3 and 5 as `1-3,5`.
 fn ranges(numbers: &[u32]) -> String {
     let mut ranges: Vec<(u32, u32)> = Vec::new();
     for number in numbers {
@@ -149,11 +149,12 @@ fn described(version: &Version) -> String {
     text + &readable(&version.schema).replace("\r\n", "\n")
 }
 
-/// What the registry is sent of a schema in a file.
+/// Builds the request body for a schema file.
 fn submission(file: &SchemaFileArgs) -> Result<Value, Failure> {
     let text = small_file::read_text(&file.file)?;
     if text.trim().is_empty() {
-        // To the registry that means the latest version once more, and a deployment would go on without its schema.
+        // The registry treats an empty schema as the latest version, so a deployment would continue without its new
+        // schema.
         return Err(Failure::Input(format!("{}: the file is empty", file.file.display())));
     }
     let kind: Kind = file.kind()?;
@@ -165,7 +166,7 @@ fn register(registry: &Registry, args: &SchemaRegisterArgs) -> Outcome {
     let target = format!("/subjects/{}/versions?normalize={}", percent_encoded(subject), args.normalize);
     let registered: Registered = match registry.send("POST", &target, Some(&submission)) {
         Err(refusal) if refusal.is_incompatible() => {
-            // The same in words for people.
+            // Run a verbose check to get a readable explanation.
             let verdict = check::ask(registry, subject, &submission)?;
             return Err(if verdict.compatible { refusal.into() } else { Failure::Input(verdict.to_string()) });
         }

@@ -1,13 +1,14 @@
-//! Schemas for people: short things stand in one line, and each field in its own, so that a difference names what has changed.
+//! Pretty-prints JSON schemas. Short values stay on one line and each field gets its own line, so that a diff shows
+//! which field changed.
 
 use schemas::document::{Quoted, Value};
 
 const WIDTH: usize = 100;
 const INDENT: usize = 2;
-/// Deeper levels are not indented further: nobody sees it, and it would be most of the text.
+/// The maximum indentation depth. Deeper indentation would not be readable and would make up most of the output.
 const INDENTED_MAX: usize = 40;
 
-/// A JSON text with lines and spaces; whatever else it is, as it came. It ends with a line's end.
+/// Pretty-prints JSON and leaves any other text unchanged. The result ends with a newline.
 pub(crate) fn readable(text: &str) -> String {
     let Ok(document) = Value::parse(text) else { return format!("{}\n", text.trim_end()) };
     let mut out = String::with_capacity(text.len() * 2);
@@ -16,7 +17,7 @@ pub(crate) fn readable(text: &str) -> String {
     out
 }
 
-/// `taken` is what the line has already after its indentation.
+/// `taken` is the width already used on the current line after its indentation.
 fn write(value: &Value, depth: usize, taken: usize, out: &mut String) {
     let start = out.len();
     if write_flat(value, start + WIDTH.saturating_sub(depth * INDENT + taken), out) {
@@ -54,7 +55,8 @@ fn write(value: &Value, depth: usize, taken: usize, out: &mut String) {
     }
 }
 
-/// Writes a value in one line unless that gets longer than to `end`; what it has written then is of no use.
+/// Tries to write a value on one line without growing `out` beyond `end`. If this returns false, the caller must
+/// discard the partial output.
 fn write_flat(value: &Value, end: usize, out: &mut String) -> bool {
     match value {
         Value::Array(items) => {

@@ -1,4 +1,4 @@
-//! What a schema refers to, fetched from the registry.
+//! Resolves schema references through the registry.
 
 use std::collections::HashSet;
 
@@ -8,13 +8,13 @@ use super::registry::Registry;
 use super::versions::{Reference, Version};
 use crate::failure::Failure;
 
-/// A schema refers to fewer, all in all.
+/// The maximum number of direct and transitive references of a schema.
 const REFERENCES_MAX: usize = 1000;
 
-/// All that a schema of `subject` refers to, and what those refer to in turn; whoever is referred to comes first.
+/// Fetches all direct and transitive references of a schema in `subject`, dependencies first.
 ///
 /// # Errors
-/// The registry's; when they are too many.
+/// Fails if a registry request fails or the references exceed the limits.
 pub(crate) fn imports(registry: &Registry, subject: &str, references: &[Reference]) -> Result<Vec<Import>, Failure> {
     let (mut imports, mut names, mut bytes) = (Vec::new(), HashSet::new(), 0);
     let rest = |references: &[Reference]| references.iter().rev().cloned().collect::<Vec<_>>();
@@ -40,8 +40,8 @@ pub(crate) fn imports(registry: &Registry, subject: &str, references: &[Referenc
     Ok(imports)
 }
 
-/// A subject without a context, or in the default one, is in that of whoever names it: `:.team:order` means `:.team:id` by
-/// `id`.
+/// Resolves `other` relative to the context of `subject`. A name with no context or the default context inherits that
+/// of the referrer: from `:.team:order`, `id` means `:.team:id`.
 pub(super) fn as_seen_from(subject: &str, other: &str) -> String {
     let context = subject.strip_prefix(":.").and_then(|rest| rest.find(':')).map_or("", |end| &subject[..end + 3]);
     let other = other.strip_prefix(":.:").unwrap_or(other);

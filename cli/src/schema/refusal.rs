@@ -1,4 +1,4 @@
-//! What the registry refuses, with the cure.
+//! Schema Registry errors and their remedies.
 
 use std::fmt;
 
@@ -7,13 +7,13 @@ use serde::de::DeserializeOwned;
 
 use crate::failure::Failure;
 
-/// Longer answers of somebody else are cut.
+/// Longer response bodies from a server that is not a registry are truncated.
 const SHOWN_MAX_CHARS: usize = 200;
 
-/// Why there is no answer.
+/// A failed registry request.
 #[derive(Clone, Debug)]
 pub(crate) struct Refusal {
-    /// The registry's; 0 if nobody answers, or somebody who is no registry.
+    /// The registry's error code, or 0 if the server is unreachable or is not a registry.
     pub(crate) code: u32,
     what: String,
 }
@@ -25,14 +25,14 @@ struct Told {
 }
 
 impl Refusal {
-    /// Nobody answers.
+    /// Builds the error for an unreachable registry.
     pub(crate) fn silent(why: String) -> Refusal {
         Refusal { code: 0, what: format!("cannot reach the Schema Registry: {why}") }
     }
 
-    /// Reads an answer.
+    /// Parses a response into a value or an error.
     pub(crate) fn check<T: DeserializeOwned>(url: &str, status: u16, body: &[u8]) -> Result<T, Refusal> {
-        // Done, and nothing to say.
+        // 204 No Content has no body.
         let body = if status == 204 { b"null".as_slice() } else { body };
         let stranger = |why: String| Refusal::silent(format!("{url}: {why}"));
         if (200..300).contains(&status) {
@@ -53,22 +53,22 @@ impl Refusal {
         }
     }
 
-    /// Whether a subject, a version or a schema is not there.
+    /// Returns whether the subject, version or schema was not found.
     pub(crate) fn is_unknown(&self) -> bool {
         (40401..=40409).contains(&self.code)
     }
 
-    /// Whether it is deleted already, so that only `permanent` can follow.
+    /// Returns whether the subject or version is already soft-deleted.
     pub(crate) fn is_deleted(&self) -> bool {
         matches!(self.code, 40404 | 40406)
     }
 
-    /// Whether a schema may not follow those that there are.
+    /// Returns whether the schema is incompatible with the existing versions.
     pub(crate) fn is_incompatible(&self) -> bool {
         matches!(self.code, 409 | 40901)
     }
 
-    /// What to do about it, if there is something.
+    /// Returns the remedy, if one is known.
     pub(crate) fn cure(&self) -> Option<&'static str> {
         Some(match self.code {
             0 => {

@@ -1,4 +1,4 @@
-//! The Schema Registry as its clients know it: where it is, how it lets us in, and what it can be asked.
+//! A blocking Schema Registry client: URL configuration, authentication and requests.
 
 use std::time::Duration;
 
@@ -16,38 +16,38 @@ use crate::faces::Properties;
 use crate::failure::Failure;
 
 const URL: &str = "schema.registry.url";
-/// Where else it is looked for.
+/// The environment variables that supply the URL.
 const URL_VARIABLES: [&str; 2] = ["OTTLA_REGISTRY_URL", "SCHEMA_REGISTRY_URL"];
-/// Where a broker serves it.
+/// The default port of a broker's built-in registry.
 pub(super) const PORT: u16 = 8081;
-/// Says that there is none.
+/// The URL value that disables the registry.
 const NONE: &str = "none";
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
-/// For one answer; many schemas take long to compare.
+/// The request timeout. It is long because comparing many schemas is slow.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// For one where nobody said that there is a registry.
+/// The request timeout for a registry that was not configured explicitly.
 const GUESS_TIMEOUT: Duration = Duration::from_secs(2);
-/// Schemas that are asked for at a time: brokers answer 64 MB at most. Other registries may write more around them.
+/// The number of schemas per page. An Ottla response is at most 64 MB, but other registries may add more overhead.
 const PAGE: usize = 50;
 const ANSWER_MAX_BYTES: u64 = 256 << 20;
 
-/// Where it is.
+/// A Schema Registry client.
 #[derive(Debug)]
 pub(crate) struct Registry {
-    /// Several answer the same.
+    /// Equivalent URLs, tried in order.
     places: Vec<HttpPlace>,
     tls: Option<ClientTls>,
     authorization: Option<Secret>,
-    /// Whether somebody said where it is, and so that there is one.
+    /// Whether the registry was configured explicitly, and is therefore expected to exist.
     pub(crate) is_named: bool,
 }
 
 impl Registry {
-    /// The one that an option, the environment or the client's properties name, or else that beside the broker. None if
-    /// somebody says so.
+    /// Returns the registry named by the option, the environment or the client properties, in that order. Defaults to
+    /// port 8081 on the bootstrap host. Returns `None` if the URL is `none`.
     ///
     /// # Errors
-    /// When what was said makes no sense.
+    /// Fails if the settings are invalid.
     pub(crate) fn find(
         option: Option<&str>,
         properties: &Properties,
@@ -84,23 +84,17 @@ impl Registry {
         Ok(Registry { places, tls, authorization, is_named: false })
     }
 
-    /// Asks for something.
-    ///
-    /// # Errors
-    /// [`Refusal`].
+    /// Sends a GET request.
     pub(crate) fn get<T: DeserializeOwned>(&self, target: &str) -> Result<T, Refusal> {
         self.send("GET", target, None)
     }
 
-    /// For whoever cannot do without it: it has its time, and its silence is told.
+    /// Marks the registry as required, so that requests get the full timeout and a missing response is reported.
     pub(crate) fn needed(self) -> Registry {
         Registry { is_named: true, ..self }
     }
 
-    /// Sends a request. The next place is asked if one does not answer.
-    ///
-    /// # Errors
-    /// [`Refusal`].
+    /// Sends a request, failing over to the next URL if one does not respond.
     pub(crate) fn send<T: DeserializeOwned>(
         &self,
         method: &str,
@@ -127,19 +121,14 @@ impl Registry {
         Err(Refusal::silent(silence))
     }
 
-    /// One version of a subject, deleted ones too; `latest` is the last that is not deleted.
-    ///
-    /// # Errors
-    /// [`Refusal`].
+    /// Fetches a version of a subject, even if it is soft-deleted. `latest` selects the newest version that is not
+    /// deleted.
     pub(crate) fn version(&self, subject: &str, version: &str) -> Result<Version, Refusal> {
         let deleted = if version == "latest" { "" } else { "?deleted=true" };
         self.get(&format!("/subjects/{}/versions/{version}{deleted}", percent_encoded(subject)))
     }
 
-    /// All versions of all subjects, or only those that are not deleted.
-    ///
-    /// # Errors
-    /// [`Refusal`].
+    /// Fetches all versions of all subjects, optionally including soft-deleted ones.
     pub(crate) fn versions(&self, with_deleted: bool) -> Result<Vec<Version>, Refusal> {
         let mut versions: Vec<Version> = Vec::new();
         loop {
@@ -147,7 +136,7 @@ impl Registry {
             let offset = versions.len();
             let page: Vec<Version> =
                 self.get(&format!("{target}&deleted={with_deleted}&offset={offset}&limit={PAGE}"))?;
-            // A registry that knows no pages answers everything again.
+            // A registry without pagination returns the full list every time.
             let is_last = page.len() != PAGE || page.first() == versions.first();
             if page.first() != versions.first() || versions.is_empty() {
                 versions.extend(page);
@@ -158,10 +147,7 @@ impl Registry {
         }
     }
 
-    /// A subject's versions that are not deleted; none if it does not exist.
-    ///
-    /// # Errors
-    /// [`Refusal`].
+    /// Returns a subject's version numbers, excluding deleted ones. The list is empty if the subject does not exist.
     pub(crate) fn numbers(&self, subject: &str) -> Result<Vec<u32>, Refusal> {
         match self.get(&format!("/subjects/{}/versions", percent_encoded(subject))) {
             Err(refusal) if refusal.is_unknown() => Ok(Vec::new()),
@@ -170,15 +156,15 @@ impl Registry {
     }
 }
 
-/// What a registration answers. Old registries tell nothing but the id.
+/// The response to a registration. Older registries return only the ID.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Registered {
     pub(crate) id: u32,
     pub(crate) version: Option<u32>,
 }
 
-/// `name:password`, if there is a login: of its own, or that for the broker where somebody says so. Else the broker's password
-/// would go to whoever listens beside it.
+/// Returns the `name:password` for basic authentication, if configured. The SASL credentials are used only with
+/// `SASL_INHERIT`. Otherwise the broker password would be sent to any service listening on the registry port.
 fn user_info(get: Get<'_>) -> Result<Option<Secret>, String> {
     let is_inherited = get("basic.auth.credentials.source").is_some_and(|source| source.trim() == "SASL_INHERIT");
     if !is_inherited {
@@ -197,7 +183,7 @@ fn user_info(get: Get<'_>) -> Result<Option<Secret>, String> {
     }
 }
 
-/// The place where a broker serves the registry.
+/// Returns the default registry URL on the first bootstrap host.
 fn beside(bootstrap: &str) -> String {
     let first = bootstrap.split(',').next().unwrap_or_default().trim();
     let host = match first.rsplit_once(':') {

@@ -1,4 +1,4 @@
-//! `ottla schema config` and `ottla schema mode`: what may follow a schema, and what may be done at all.
+//! `ottla schema config` and `ottla schema mode`: show and set the compatibility level and the mode.
 
 use security::percent_encoded;
 use serde::Serialize;
@@ -10,7 +10,7 @@ use super::registry::Registry;
 use crate::failure::Outcome;
 use crate::output::{print_as, say};
 
-/// What can be set, for all subjects or for one.
+/// A registry setting, which is either global or set for one subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Setting {
     Level,
@@ -19,24 +19,21 @@ pub(super) enum Setting {
 
 #[derive(Serialize)]
 struct Shown {
-    /// None: of all subjects.
+    /// `None` for the global setting.
     subject: Option<String>,
     value: String,
-    /// Whether it was set for the subject itself.
+    /// Whether the value is set on the subject itself rather than inherited.
     own: bool,
 }
 
 impl Setting {
-    /// Where it is, of one scope or of all subjects.
+    /// Returns the request path for a scope. An empty scope is the global one.
     fn target(self, scope: &str) -> String {
         let name = if self == Setting::Level { "config" } else { "mode" };
         if scope.is_empty() { format!("/{name}") } else { format!("/{name}/{}", percent_encoded(scope)) }
     }
 
-    /// All that was set for a scope; nothing if nothing was.
-    ///
-    /// # Errors
-    /// [`Refusal`].
+    /// Fetches the settings made directly on a scope, or `None` if there are none.
     pub(super) fn of_scope(self, registry: &Registry, scope: &str) -> Result<Option<Value>, Refusal> {
         match registry.get(&self.target(scope)) {
             Err(refusal) if refusal.is_unknown() => Ok(None),
@@ -44,27 +41,23 @@ impl Setting {
         }
     }
 
-    /// What a scope has, in one word.
+    /// Extracts the compatibility level or the mode from a response.
     pub(super) fn value(self, found: &Value) -> &str {
         let names: &[&str] = if self == Setting::Level { &["compatibilityLevel", "compatibility"] } else { &["mode"] };
         names.iter().find_map(|name| found.get(name)?.as_str()).unwrap_or_default()
     }
 
-    /// # Errors
-    /// [`Refusal`].
     pub(super) fn set(self, registry: &Registry, scope: &str, value: &str) -> Result<(), Refusal> {
         let (target, body) = match self {
             Setting::Level => (self.target(scope), json!({"compatibility": value})),
-            // Without force, what is deleted would have to go before an import.
+            // Without `force`, soft-deleted schemas would have to be removed before an import.
             Setting::Mode => (format!("{}?force=true", self.target(scope)), json!({"mode": value})),
         };
         registry.send::<Value>("PUT", &target, Some(&body)).map(drop)
     }
 
-    /// Sets all that [`Setting::of_scope`] tells of a scope's configuration, where only the level has another name.
-    ///
-    /// # Errors
-    /// [`Refusal`].
+    /// Writes a configuration returned by [`Setting::of_scope`]. Only the compatibility level has a different field
+    /// name in the request.
     pub(super) fn put_config(registry: &Registry, scope: &str, config: &Value) -> Result<(), Refusal> {
         let mut config = config.clone();
         if let Some(level) = config.as_object_mut().and_then(|config| config.remove("compatibilityLevel")) {
@@ -73,8 +66,6 @@ impl Setting {
         registry.send::<Value>("PUT", &Setting::Level.target(scope), Some(&config)).map(drop)
     }
 
-    /// # Errors
-    /// [`Refusal`].
     pub(super) fn unset(self, registry: &Registry, scope: &str) -> Result<(), Refusal> {
         registry.send::<Value>("DELETE", &self.target(scope), None).map(drop)
     }
@@ -86,7 +77,7 @@ pub(super) fn run(registry: &Registry, setting: Setting, args: &SchemaSettingArg
     let what = if setting == Setting::Level { "compatibility level" } else { "mode" };
     if args.unset {
         match setting.unset(registry, scope) {
-            // Where nothing was set, it is as wanted.
+            // Removing a value that is not set is not an error.
             Err(refusal) if !refusal.is_unknown() => return Err(refusal.into()),
             _ => {}
         }

@@ -1,4 +1,4 @@
-//! `ottla schema export` and `import`: all that a registry has, as files, and back with the same ids.
+//! `ottla schema export` and `import`: copy a registry's contents to and from files, preserving schema IDs.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs;
@@ -17,31 +17,32 @@ use super::versions::Version;
 use crate::failure::{Failure, Outcome};
 use crate::output::say;
 
-/// Where there are no files.
+/// The path that selects standard input or output.
 const PIPE: &str = "-";
-/// A file of what no subject has: `@` stands in no name of one.
+/// The file stem for the global settings. It cannot clash with a subject, because `@` is percent-encoded in their file
+/// names.
 const OF_ALL: &str = "@all";
 const IMPORT: &str = "IMPORT";
 
-/// A subject, a context such as `:.team:`, or all subjects, whose name is empty.
+/// A subject, a context such as `:.team:`, or the global scope, whose name is empty.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Scope {
     subject: String,
-    /// What was set for it.
+    /// The configuration set directly on this scope.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     config: Option<Value>,
     #[serde(default)]
     versions: Vec<Version>,
 }
 
-/// Which version of which subject.
+/// A subject and a version number.
 type Key = (String, u32);
 
 pub(super) fn export(registry: &Registry, to: &str) -> Outcome {
     let mut scopes: BTreeMap<String, Scope> = BTreeMap::new();
     let contexts: Vec<String> = registry.get("/contexts").or_else(|refusal| {
-        // Old registries have none.
+        // Older registries do not support contexts.
         if refusal.code == 404 { Ok(Vec::new()) } else { Err(refusal) }
     })?;
     let named = contexts.into_iter().filter(|context| context != ".").map(|context| format!(":{context}:"));
@@ -65,7 +66,7 @@ pub(super) fn export(registry: &Registry, to: &str) -> Outcome {
     say(&format!("exported {versions} versions to {to}\n"))
 }
 
-/// All versions, and of each whether it is deleted.
+/// Fetches all versions, with `deleted` always set.
 fn with_deletions(registry: &Registry) -> Result<Vec<Version>, Failure> {
     let mut versions = registry.versions(true)?;
     if versions.iter().any(|version| version.deleted.is_none()) {
@@ -141,7 +142,7 @@ pub(super) fn import(registry: &Registry, from: &str) -> Outcome {
     let mut outcome = Ok(());
     for subject in subjects {
         let before = Setting::Mode.of_scope(registry, &subject)?.map(|mode| Setting::Mode.value(&mode).to_owned());
-        // An import that was cut off has left its mode behind.
+        // An interrupted import may have left the subject in IMPORT mode.
         if written.contains(subject.as_str()) || before.as_deref() == Some(IMPORT) {
             outcome = outcome.and_then(|()| Setting::Mode.set(registry, &subject, IMPORT).map_err(Failure::from));
             modes.push((subject, before.filter(|mode| mode != IMPORT)));
@@ -152,7 +153,7 @@ pub(super) fn import(registry: &Registry, from: &str) -> Outcome {
         Some(mode) => Setting::Mode.set(registry, &subject, &mode),
         None => Setting::Mode.unset(registry, &subject),
     });
-    // All of them, whatever becomes of one.
+    // Restore every mode, even if one request fails.
     let restored: Vec<_> = restored.collect();
     let left = restored.iter().filter_map(|one| one.as_ref().err()).find(|refusal| !refusal.is_unknown());
     if let (Err(_), Some(refusal)) = (&outcome, left) {
@@ -172,7 +173,7 @@ pub(super) fn import(registry: &Registry, from: &str) -> Outcome {
     say(&format!("imported {} versions; {known} already existed\n", missing.len()))
 }
 
-/// What the registry does not have yet, in an order in which it can be registered.
+/// Returns the versions that the registry lacks, in dependency order.
 fn missing(registry: &Registry, versions: Vec<Version>) -> Result<Vec<Version>, Failure> {
     let there = with_deletions(registry)?.into_iter();
     let there: HashMap<Key, Version> =
@@ -194,7 +195,7 @@ fn missing(registry: &Registry, versions: Vec<Version>) -> Result<Vec<Version>, 
     Ok(missing)
 }
 
-/// Registers all, and deletes those again that are deleted, whoever refers to others first.
+/// Registers the versions, then soft-deletes those marked as deleted, referrers first.
 fn write(registry: &Registry, versions: &[Version]) -> Outcome {
     for version in versions {
         let target = format!("/subjects/{}/versions", percent_encoded(&version.subject));
@@ -209,13 +210,13 @@ fn write(registry: &Registry, versions: &[Version]) -> Outcome {
     Ok(())
 }
 
-/// Registries of different makes may differ in white space.
+/// Ignores whitespace, which differs between registry implementations.
 fn is_same(one: &Version, other: &Version) -> bool {
     let text = |version: &Version| version.schema.split_whitespace().collect::<String>();
     one.id == other.id && one.kind_name() == other.kind_name() && text(one) == text(other)
 }
 
-/// Whoever is referred to comes first, and so do older versions of a subject.
+/// Sorts topologically, so that referenced schemas and a subject's older versions come first.
 fn in_order(mut versions: Vec<Version>) -> Vec<Version> {
     versions.sort_by(|a, b| (&a.subject, a.version).cmp(&(&b.subject, b.version)));
     let places: HashMap<Key, usize> =

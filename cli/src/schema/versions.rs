@@ -1,4 +1,4 @@
-//! Schemas as the registry tells them.
+//! The registry's JSON representation of schemas.
 
 use schemas::{Kind, Schema, Strictness};
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,7 @@ use super::references::imports;
 use super::registry::Registry;
 use crate::failure::Failure;
 
-/// A version of a subject, or a schema that somebody knows by its id; then it has neither subject nor version.
+/// A version of a subject, or a schema fetched by ID, which has no subject or version.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Version {
@@ -18,13 +18,13 @@ pub(crate) struct Version {
     pub(crate) version: u32,
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) id: u32,
-    /// Nothing means Avro.
+    /// `None` means Avro.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) schema_type: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) references: Vec<Reference>,
     pub(crate) schema: String,
-    /// Old registries do not tell.
+    /// Older registries omit this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) deleted: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -33,13 +33,13 @@ pub(crate) struct Version {
     pub(crate) rule_set: Option<Value>,
 }
 
-/// Another schema that one refers to.
+/// A reference to another schema.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Reference {
-    /// The name that is used for it.
+    /// The name by which the referring schema imports it.
     pub(crate) name: String,
     pub(crate) subject: String,
-    /// -1 is the latest.
+    /// -1 means the latest version.
     pub(crate) version: i64,
 }
 
@@ -48,15 +48,12 @@ fn is_zero(number: &u32) -> bool {
 }
 
 impl Version {
-    /// As the registry names it.
+    /// Returns the registry's name for the schema type.
     pub(crate) fn kind_name(&self) -> &str {
         self.schema_type.as_deref().unwrap_or(Kind::Avro.name())
     }
 
-    /// The schema with all that it refers to.
-    ///
-    /// # Errors
-    /// The registry's; when the text is no schema.
+    /// Parses the schema, fetching its references from the registry.
     pub(crate) fn understood(&self, registry: &Registry) -> Result<Schema, Failure> {
         let kind = Kind::named(self.kind_name())
             .ok_or_else(|| Failure::Input(format!("unsupported schema type {}", self.kind_name())))?;

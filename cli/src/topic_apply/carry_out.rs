@@ -1,4 +1,4 @@
-//! Asking the cluster what is there, and making it what it shall be.
+//! Reads the current state of topics and applies the planned changes.
 
 use client::{ClientError, Cluster};
 use declared::{Change, Declared, Existing, PARTITIONS};
@@ -9,7 +9,7 @@ use crate::admin::configs::{self, Kind};
 use crate::admin::topics::{self, BROKERS_DEFAULT};
 use crate::topic;
 
-/// The topic as it is, if it is there.
+/// Returns the topic's current state, or `None` if it does not exist.
 pub(super) async fn existing(cluster: &Cluster, name: &str) -> Result<Option<Existing>, ClientError> {
     let topic = match cluster.topic(name).await {
         Ok(topic) => topic,
@@ -21,7 +21,7 @@ pub(super) async fn existing(cluster: &Cluster, name: &str) -> Result<Option<Exi
     Ok(Some(Existing { partitions: topic.partition_count(), replicas: i16::try_from(replicas).unwrap_or(0), config }))
 }
 
-/// Creates the topic; with `validate_only` the broker only says whether it would.
+/// Creates the topic. With `validate_only`, the broker only validates the request.
 pub(super) async fn create(cluster: &Cluster, declared: &Declared, validate_only: bool) -> Result<(), ClientError> {
     let config =
         |(name, value): (&String, &String)| CreatableTopicConfig { name: name.clone(), value: Some(value.clone()) };
@@ -35,7 +35,7 @@ pub(super) async fn create(cluster: &Cluster, declared: &Declared, validate_only
     topics::create(cluster, topic, validate_only).await.map(|_| ())
 }
 
-/// Makes the changes; with `validate_only` the broker only says whether it would.
+/// Applies the changes. With `validate_only`, the broker only validates them.
 pub(super) async fn change(
     cluster: &Cluster,
     name: &str,

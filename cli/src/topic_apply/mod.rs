@@ -1,7 +1,7 @@
-//! `ottla topic apply`: make topics what files declare, as often as one likes.
+//! `ottla topic apply`: idempotently creates and updates topics to match their declarations.
 //!
-//! The `declared` crate reads the files and compares what they declare with what is there, `carry_out.rs` speaks with the
-//! cluster. What fails does not keep the others from being done.
+//! The `declared` crate reads the files and computes the changes, and `carry_out.rs` sends the requests. A failure for
+//! one topic does not stop the others.
 
 mod carry_out;
 
@@ -16,7 +16,7 @@ use crate::arguments::{Format, OutputArgs};
 use crate::failure::{Failure, Outcome};
 use crate::output::{print_as, say};
 
-/// The most that a file, or the files of a directory, may have, bytes. Ten thousand topics need a quarter of it.
+/// The maximum size of a file, or of all the files in a directory. Ten thousand topics need about a quarter of it.
 const BYTES_MAX: u64 = 8 << 20;
 
 #[derive(Debug, Args)]
@@ -31,14 +31,14 @@ pub(crate) struct TopicApplyArgs {
     pub(crate) output: OutputArgs,
 }
 
-/// What became of one topic.
+/// The result for one topic.
 #[derive(Serialize)]
 struct Applied {
     topic: String,
-    /// `FILE:LINE`.
+    /// The location of the declaration, as `FILE:LINE`.
     source: String,
     result: Verdict,
-    /// For a topic that is created, all that it gets.
+    /// For a new topic, all its declared settings.
     changes: Vec<Change>,
     error: Option<String>,
 }
@@ -73,7 +73,8 @@ pub(crate) async fn run(cluster: &Cluster, args: &TopicApplyArgs) -> Outcome {
     }
 }
 
-/// The topics to apply, and what failed before that. Tells what is left alone.
+/// Returns the valid topic declarations and the results for the invalid ones. Prints a notice for each skipped
+/// resource.
 fn declarations(args: &TopicApplyArgs) -> Result<(Vec<Declared>, Vec<Applied>), Failure> {
     let mut topics = Vec::new();
     let mut failed = Vec::new();
@@ -98,7 +99,7 @@ fn declarations(args: &TopicApplyArgs) -> Result<(Vec<Declared>, Vec<Applied>), 
     Ok((topics, failed))
 }
 
-/// The texts of a file or a directory, or of standard input, which is `-`.
+/// Reads a file, the files in a directory, or standard input for `-`.
 pub(crate) fn read(path: &Path) -> Result<Vec<Source>, Failure> {
     let sources = if path == Path::new("-") {
         declared::read_stream("stdin", std::io::stdin().lock(), BYTES_MAX).map(|source| vec![source])
@@ -130,7 +131,7 @@ async fn apply(cluster: &Cluster, topic: &Declared, dry_run: bool) -> Applied {
     Applied { topic: topic.name.clone(), source: topic.place.to_string(), result, changes, error }
 }
 
-/// All that a new topic gets.
+/// Lists a new topic's declared settings as changes.
 fn contents(topic: &Declared) -> Vec<Change> {
     let numbers = [
         (declared::PARTITIONS, topic.partitions.map(|count| count.to_string())),
@@ -141,7 +142,7 @@ fn contents(topic: &Declared) -> Vec<Change> {
     numbers.chain(settings).map(|(what, to)| Change { what, from: None, to: Some(to) }).collect()
 }
 
-/// One line, and in a dry run the difference below it.
+/// Prints a topic's result on one line, followed by a diff in a dry run.
 fn report(done: &Applied, dry_run: bool) -> Outcome {
     let name = &done.topic;
     let changes = done.changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
