@@ -1,7 +1,8 @@
-//! THE SERVER: sockets, dispatch, one handler file per API, partitions, coordinators, configuration.
+//! The broker: networking, dispatch, request handlers, partitions, coordinators and configuration.
 //!
-//! Everything asynchronous is here; no rule of the protocol's state is. Start at `dispatch.rs`, the table of what is
-//! served; `server/connection.rs` leads to it, `handlers/` from it.
+//! This crate holds the server's asynchronous code; the protocol's state machines live elsewhere. Start reading at
+//! `dispatch.rs`, the table of supported APIs. `server/connection.rs` feeds it requests, and it calls into
+//! `handlers/`.
 
 mod access;
 mod broker;

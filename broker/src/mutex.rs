@@ -1,9 +1,8 @@
-//! Taking locks.
+//! Mutex locking that ignores poisoning.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Takes the lock, also after a panic while somebody had it: what is guarded here holds no invariant that a panic could
-/// break half way.
+/// Locks a mutex even if it is poisoned. The guarded data has no invariants that a panic could leave broken.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

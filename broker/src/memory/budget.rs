@@ -1,19 +1,19 @@
-//! A number of bytes that its users share, and the permits that they hold.
+//! Shared byte budgets and their permits.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The budget counts in units of this many bytes, because a semaphore counts to `u32::MAX` at a time.
+/// The accounting granularity, needed because a semaphore acquires at most `u32::MAX` permits at a time.
 const UNIT_BYTES: usize = 1024;
 
-/// Bytes that may be in use at the same time.
+/// A limit on the bytes in use at the same time.
 pub(crate) struct ByteBudget {
     units: usize,
     free: Arc<Semaphore>,
-    /// Held by the one request that may finish arriving although the budget is used up. Without it, many requests
-    /// that each hold a part and wait for the rest would wait for ever.
+    /// Lets one request finish arriving even though the budget is exhausted. Without it, partially received requests
+    /// could deadlock waiting for each other's memory.
     overdraft: Arc<Semaphore>,
 }
 
@@ -36,13 +36,12 @@ impl ByteBudget {
         BytePermit { budget: Arc::clone(self), held, overdraft: None }
     }
 
-    /// Bytes that are given out.
     pub(crate) fn used_bytes(&self) -> usize {
         self.units.saturating_sub(self.free.available_permits()) * UNIT_BYTES
     }
 }
 
-/// A share of the budget, given back on drop.
+/// A share of the budget, released on drop.
 pub(crate) struct BytePermit {
     budget: Arc<ByteBudget>,
     held: Option<OwnedSemaphorePermit>,
@@ -50,12 +49,11 @@ pub(crate) struct BytePermit {
 }
 
 impl BytePermit {
-    /// Holds nothing yet.
     pub(crate) fn empty(budget: Arc<ByteBudget>) -> BytePermit {
         BytePermit { budget, held: None, overdraft: None }
     }
 
-    /// Whether the permit covers `bytes` in total now, without waiting.
+    /// Tries to grow the permit to `bytes` in total without waiting.
     pub(crate) fn try_grow_to(&mut self, bytes: usize) -> bool {
         let have = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
         let Ok(more) = u32::try_from(bytes.div_ceil(UNIT_BYTES).saturating_sub(have)) else { return false };
@@ -86,12 +84,13 @@ impl BytePermit {
         }
     }
 
-    /// Bytes that hold this permit until the last reference to them is gone.
+    /// Attaches the permit to `bytes`, so that it is released with their last reference.
     pub(crate) fn keep_with(self, bytes: Bytes) -> Bytes {
         Bytes::from_owner(Kept { bytes, _permit: self })
     }
 
-    /// Waits until the permit covers `bytes` in total, or holds the overdraft. Cancel-safe: what was got stays.
+    /// Waits until the permit covers `bytes` in total or holds the overdraft. Cancel-safe: the permit keeps what it
+    /// has.
     pub(crate) async fn grow_to(&mut self, bytes: usize) {
         if self.overdraft.is_some() {
             return;
@@ -102,7 +101,7 @@ impl BytePermit {
         if more == 0 {
             return;
         }
-        // Neither semaphore is ever closed, so an error cannot happen; taking it as "go on" is safe either way.
+        // Neither semaphore is ever closed, so these cannot fail.
         tokio::select! {
             biased;
             permit = Arc::clone(&self.budget.free).acquire_many_owned(more) => {

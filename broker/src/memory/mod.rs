@@ -208,10 +208,7 @@ impl Memory {
         &self.spill_dir
     }
 
-    /// Creates a spill file. Blocks.
-    ///
-    /// # Errors
-    /// The operating system's.
+    /// Creates a spill file. Blocks on disk I/O.
     pub(crate) fn spill_file(&self) -> io::Result<SpillFile> {
         SpillFile::create(&self.spill_dir)
     }
@@ -226,10 +223,7 @@ impl Memory {
         self.sizes.limit_bytes.map_or(usize::MAX, |_| self.sizes.work_bytes)
     }
 
-    /// The records of a batch, in a spill file if they are large. Blocks.
-    ///
-    /// # Errors
-    /// [`DecompressError`].
+    /// Decompresses a batch's records, into a spill file if they are large. Blocks.
     pub(crate) fn decompress<'a>(&self, batch: &Batch<'a>) -> Result<RecordSet<'a>, DecompressError> {
         self.will_allocate(batch.size_bytes());
         spill::decompress(batch, self.sizes.decompress_bytes, &self.spill_dir)
@@ -254,10 +248,10 @@ pub(crate) async fn run_on<F: Future>(is_heavy: bool, future: F) -> F::Output {
     .await
 }
 
-/// One request: the bytes after the length, and the budget they occupy.
+/// A request frame without its length prefix, and its budget permit.
 pub(crate) struct Frame {
     pub(crate) bytes: Bytes,
-    /// The size of the heap buffer that it lies in, which any slice of it keeps alive. Zero if it is in a spill file.
+    /// The size of the underlying heap buffer, which any slice keeps alive. Zero if the frame is in a spill file.
     pub(crate) buffer_bytes: usize,
     /// Released when the request has been handled.
     pub(crate) permit: Option<BytePermit>,

@@ -19,7 +19,7 @@ pub(super) struct Resident {
     /// Allocated since the last sample.
     churn_bytes: AtomicUsize,
     sampled_bytes: AtomicUsize,
-    /// What was left after the last purge, or less.
+    /// A lower bound on the resident size after the last purge.
     live_bytes: AtomicUsize,
 }
 

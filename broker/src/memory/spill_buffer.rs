@@ -23,10 +23,7 @@ impl<'a> SpillBuffer<'a> {
         self.file.is_some()
     }
 
-    /// Returns what was written. Unless it was spilled, the caller has to account for it.
-    ///
-    /// # Errors
-    /// The operating system's.
+    /// Returns the written bytes. Unless they were spilled, the caller must account for them.
     pub(crate) fn finish(self) -> io::Result<Bytes> {
         self.file.map_or_else(|| Ok(self.buffer.into()), SpillFile::finish)
     }

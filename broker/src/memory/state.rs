@@ -12,7 +12,7 @@ use tracing::warn;
 /// The estimated heap size of one producer's state in one partition.
 const PRODUCER_BYTES: usize = 448;
 
-/// What the state consists of.
+/// The categories of long-lived state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StateKind {
     /// Topics, partitions, configurations, ACLs, users, quotas and delegation tokens.
@@ -101,7 +101,7 @@ impl StateBudget {
     }
 }
 
-/// What one owner holds. It is released on drop.
+/// One owner's share of the state budget, released on drop.
 pub(crate) struct StateAccount {
     budget: Arc<StateBudget>,
     kind: StateKind,

@@ -1,4 +1,4 @@
-//! The one door for writes to a partition.
+//! The append path for writes to a partition's leader.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,51 +16,49 @@ use crate::clock::wall_ms;
 use crate::disk_work::{self, Writers, WritingWorker};
 use crate::error::AppendRefusal;
 
-/// What an append gave: where the records are, and what to wait for if they must be durable.
+/// The appended offsets, and a receiver to await if the records must be durable.
 type Appending = (Appended, Option<oneshot::Receiver<Durable>>);
 
-/// The same, or why nothing was appended.
 type AppendResult = Result<Appending, AppendRefusal>;
 
-/// What a worker of the runtime writes with its own hands, bytes; for more, handing it over costs little.
+/// The most that an async worker writes inline. Above this, the cost of a thread handoff is negligible.
 const HERE_MAX_BYTES: usize = 1 << 20;
 
-/// Looking at compressed records takes about as long as writing this many times their bytes.
+/// Validating compressed records costs about as much as writing this many times their size.
 const COMPRESSED_WEIGHT: usize = 8;
 
-/// A client's batch, on its way to a partition, and what came of it.
+/// A client's batch for one partition, and the result of appending it.
 pub(crate) struct AppendJob {
     pub(crate) partition: Arc<Partition>,
-    /// Gone once it was tried.
+    /// Empty after the append has been attempted.
     pub(crate) batch: Bytes,
-    /// Whether it is more than half of the buffer that it came in. Then it is appended as it lies there, and stays in
-    /// memory for a while with all of that; else a copy does.
+    /// Whether the batch fills more than half of its request buffer. If so it is appended in place, which keeps the
+    /// whole buffer alive for a while; otherwise it is copied.
     pub(crate) is_most: bool,
-    /// What lets it begin a transaction there.
+    /// The verification that allows the batch to start a transaction in the partition.
     pub(crate) check: TransactionCheck,
-    /// Where its answer stands: topic and partition, as counted in the request.
+    /// The topic and partition positions in the request and response.
     pub(crate) place: (usize, usize),
-    /// None until it was tried.
+    /// `None` until the append has been attempted.
     pub(crate) result: Option<AppendResult>,
 }
 
 impl AppendJob {
-    /// Nothing was tried yet.
     pub(crate) fn new(partition: Arc<Partition>, batch: Bytes, place: (usize, usize)) -> AppendJob {
         AppendJob { partition, batch, is_most: false, check: TransactionCheck::Ongoing, place, result: None }
     }
 }
 
-/// Appends client batches right here, each to its partition, in order, if that waits for no flush as a rule and is soon
-/// done. Answers whether all were tried; [`append_batches`] is the way for the others.
+/// Appends the batches in order on the current worker, if that is quick and should not wait for a flush. Returns
+/// whether all were attempted; pass the rest to [`append_batches`].
 pub(crate) fn append_here(jobs: &mut [AppendJob], acks_all: bool) -> bool {
-    // Asking takes locks that a stalled flush may hold, so the worker is claimed before.
+    // Claim the worker first, because `is_quick` takes locks that a stalled flush may hold.
     let worker = WritingWorker::claim();
     let is_here = worker.is_some() && is_quick(jobs);
     is_here && append_all(jobs, AppendOrigin::ClientInPassing, acks_all)
 }
 
-/// Appends those that were not tried yet, on a thread that may wait for a flush.
+/// Appends the remaining batches on a blocking thread.
 pub(crate) async fn append_batches(mut jobs: Vec<AppendJob>, acks_all: bool) -> Vec<AppendJob> {
     let untried = |job: &AppendJob| AppendJob::new(Arc::clone(&job.partition), Bytes::new(), job.place);
     let untried: Vec<_> = jobs.iter().map(untried).collect();
@@ -68,7 +66,7 @@ pub(crate) async fn append_batches(mut jobs: Vec<AppendJob>, acks_all: bool) -> 
         append_all(&mut jobs, AppendOrigin::Client, acks_all);
         jobs
     });
-    // Only a stopping runtime cancels a blocking task.
+    // A blocking task is cancelled only when the runtime shuts down.
     appended.await.unwrap_or(untried)
 }
 
@@ -78,20 +76,21 @@ fn is_quick(jobs: &[AppendJob]) -> bool {
     bytes <= HERE_MAX_BYTES && jobs.iter().all(is_quick)
 }
 
-/// How much work a batch is, in bytes that are only written.
+/// The cost of appending a batch, in equivalent uncompressed bytes.
 fn weight(batch: &[u8]) -> usize {
     let is_compressed = Batch::parse(batch).is_ok_and(|batch| batch.codec() != Codec::None);
     if is_compressed { batch.len() * COMPRESSED_WEIGHT } else { batch.len() }
 }
 
-/// Whether all were tried: the first that takes longer than `origin` allows ends it, as order is kept.
+/// Returns whether all jobs were attempted. To preserve order, stops at the first that takes longer than `origin`
+/// allows.
 fn append_all(jobs: &mut [AppendJob], origin: AppendOrigin, acks_all: bool) -> bool {
     for job in jobs.iter_mut().filter(|job| job.result.is_none()) {
         let came = std::mem::take(&mut job.batch);
         let batch = if job.is_most { came } else { Bytes::copy_from_slice(&came) };
         match append_of_client(&job.partition, batch, (origin, job.check), acks_all) {
             Err(AppendRefusal::Log(AppendError::TakesLong(batch))) => {
-                // By now it has a buffer of its own.
+                // The returned batch needs no further copy.
                 (job.batch, job.is_most) = (batch, true);
                 return false;
             }
@@ -114,7 +113,7 @@ fn append_of_client(
             log.append_in_transaction(batch, leader_epoch, origin.0, origin.1, wall_ms())
         })
     } else {
-        // What is deleted and still waits on the disk goes then.
+        // Wake housekeeping, which removes files that are pending deletion.
         partition.disk.total.ask();
         Err(AppendRefusal::NearlyFull)
     };
@@ -129,7 +128,8 @@ fn append_of_client(
     appended
 }
 
-/// What a coordinator decides is on the disk before it is told, whatever the topic says.
+/// Appends as leader. With `is_decided_here` (coordinator records), the append is flushed before it is acknowledged,
+/// regardless of the topic's durability setting.
 fn append(
     partition: &Arc<Partition>,
     (size_bytes, leader_epoch): (usize, i32),
@@ -140,7 +140,7 @@ fn append(
         if acks_all {
             partition.check_acks_all().map_err(|_| AppendRefusal::NotEnoughReplicas)?;
         } else if partition.is_handed_over() || partition.disk.is_image_stale.load(Ordering::Acquire) {
-            // Whoever leads next might lack them, and nobody would write them again.
+            // The next leader might lack these records, and without acks=all the producer would not resend them.
             return Err(AppendRefusal::Log(AppendError::NotLeader));
         }
     }
@@ -157,26 +157,28 @@ fn append(
         ends_transaction: false,
     };
     let on_disk = is_decided_here || partition.is_flush_due();
-    // A duplicate may still have to wait: its first copy was perhaps never acknowledged.
+    // A duplicate may still have to wait, because the original may not be committed yet.
     let receiver = partition.announce(&written, acks_all, on_disk);
     Ok((appended, receiver))
 }
 
-/// Records that are in a leader's log now.
+/// Describes records just appended to the leader's log.
 pub(super) struct Written {
-    /// In which they were appended.
+    /// The epoch in which the records were appended.
     pub(super) leader_epoch: i32,
-    /// The offset behind them.
+    /// The offset after the last record.
     pub(super) end_offset: i64,
-    /// 0 if they were there before.
+    /// Zero for a duplicate.
     pub(super) new_bytes: usize,
-    /// Whether they are a marker: much more may become readable with it.
+    /// Whether this is a transaction marker, which may make many earlier records readable.
     pub(super) ends_transaction: bool,
 }
 
 impl Partition {
-    /// Tells everybody who waits for such records. The receiver, if there is something to wait for, resolves when they are
-    /// safe: with `acks_all` where the topic wants them, and with `on_disk` on this disk too.
+    /// Notifies consumers and followers of an append and schedules its flush.
+    ///
+    /// Returns a receiver if the caller must wait. It resolves once the records meet the topic's durability setting
+    /// (with `acks_all`) and are flushed locally (with `on_disk`).
     pub(super) fn announce(
         self: &Arc<Self>,
         written: &Written,
@@ -209,8 +211,8 @@ impl Partition {
         committed
     }
 
-    /// What the leader before wrote last may not be committed yet. The receiver resolves when all is that the log has now;
-    /// there is none when it is already.
+    /// Returns a receiver that resolves when the whole current log is committed, or `None` if it already is. The
+    /// previous leader's last records may still be uncommitted.
     pub(crate) fn until_committed(self: &Arc<Self>, leader_epoch: i32) -> Option<oneshot::Receiver<Durable>> {
         let end_offset = self.log_end_offset();
         if self.high_watermark() >= end_offset {
@@ -220,12 +222,11 @@ impl Partition {
         self.announce(&written, true, false)
     }
 
-    /// Appends a coordinator's records, if this broker still leads in the epoch for which the coordinator was started:
-    /// who leads again may have missed what another wrote meanwhile. The receiver resolves when they are committed, or
-    /// when it is known that they are not.
+    /// Appends a coordinator's records, provided that this broker still leads in `leader_epoch`. In a later epoch the
+    /// coordinator may have missed another leader's writes. The receiver resolves when the commit succeeds or fails.
     ///
     /// # Errors
-    /// The log's; nothing was appended.
+    /// The log's error; nothing was appended.
     pub(crate) async fn append_internal(
         self: &Arc<Self>,
         batch: Bytes,
@@ -239,10 +240,10 @@ impl Partition {
         self.append_decided(size_bytes, leader_epoch, write).await
     }
 
-    /// The same for what was decided by all records before `offset`, if nobody has written more since.
+    /// Like `append_internal`, but only if the log still ends at `offset`.
     ///
     /// # Errors
-    /// [`AppendError::WrittenSince`] when somebody has; the log's others. Nothing was appended.
+    /// [`AppendError::WrittenSince`] if the log has grown, or another log error. Nothing was appended.
     pub(crate) async fn append_internal_at(
         self: &Arc<Self>,
         offset: i64,
@@ -270,7 +271,7 @@ impl Partition {
             Ok(Err(AppendRefusal::Log(error))) => Err(error),
             Ok(Err(AppendRefusal::NotEnoughReplicas)) => {
                 let (sender, receiver) = oneshot::channel();
-                // The receiver is here.
+                // Cannot fail: the receiver is still in scope.
                 let _ = sender.send(Err(ErrorCode::NOT_ENOUGH_REPLICAS));
                 Ok(receiver)
             }

@@ -1,7 +1,7 @@
-//! Keeps a start after a crash short: recovery points and restart points follow what is flushed.
+//! Keeps crash recovery short by advancing recovery points and restart points as data is flushed.
 //!
-//! They cost two small fsyncs, on no one's way, so they come after so many flushed bytes that those do not count, or
-//! after a while if there was anything. The same timer checks that the files of open logs still exist.
+//! A checkpoint costs two small fsyncs off the request path. It is written once enough bytes were flushed to amortize
+//! them, or periodically if anything changed. The same timer checks that the files of open logs still exist.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,9 +12,9 @@ use tracing::error;
 
 use super::Partitions;
 
-/// So many flushed bytes call for a checkpoint at once.
+/// The number of flushed bytes that triggers an immediate checkpoint.
 pub(super) const CHECKPOINT_BYTES: u64 = 64 << 20;
-/// Less is written down within this time.
+/// Smaller amounts are checkpointed within this interval.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Runs until `stop` changes.
@@ -41,7 +41,7 @@ pub(crate) async fn keep_checkpoints(partitions: Arc<Partitions>, mut stop: watc
             if worker.log_dir().is_checkpoint_old() { worker.checkpoint() } else { Ok(()) }
         };
         let written = tokio::task::spawn_blocking(work).await;
-        // A panic in it was reported by the panic hook already.
+        // The panic hook has already reported any panic.
         if let Ok(Err(error)) = written
             && partitions.log_dir().state().offline().is_none()
         {

@@ -1,4 +1,4 @@
-//! Compaction: one thread that takes the log with the largest dirty share, again and again.
+//! The log cleaner: one thread that repeatedly compacts the log with the highest dirty ratio.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -14,16 +14,16 @@ use crate::clock::{Age, wall_ms};
 use crate::instruments::Counter;
 use crate::mutex::lock;
 
-/// How long a pause may keep a deletion or a stop waiting.
+/// The longest that a throttling pause may delay a deletion or shutdown.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// Pauses shorter than this are not worth a wake-up.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 
-/// The shortest time between two searches, whatever `log.cleaner.backoff.ms` says.
+/// The lower bound on `log.cleaner.backoff.ms`.
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 
-/// What compaction has done and cost.
+/// Compaction metrics.
 pub(crate) struct CleanerStats {
     pub(crate) passes: Counter,
     pub(crate) failures: Counter,
@@ -40,7 +40,7 @@ pub(crate) static CLEANING: CleanerStats = CleanerStats {
     busy_ms: Counter::new(),
 };
 
-/// The compacting thread, and the means to end it.
+/// A handle to the cleaner thread.
 pub(crate) struct Cleaner {
     shared: Arc<Shared>,
     thread: JoinHandle<()>,
@@ -56,7 +56,7 @@ impl Cleaner {
     /// Starts the thread.
     ///
     /// # Errors
-    /// When the operating system gives no thread.
+    /// Fails if the thread cannot be spawned.
     pub(crate) fn start(partitions: Arc<Partitions>) -> std::io::Result<Cleaner> {
         let shared = Arc::<Shared>::default();
         let worker = Arc::clone(&shared);
@@ -64,25 +64,25 @@ impl Cleaner {
         Ok(Cleaner { shared, thread })
     }
 
-    /// Ends the thread; a pass that is under way is given up, and what it has done stays.
+    /// Stops the thread. A running pass is aborted, and its completed work is kept.
     pub(crate) fn stop(self) {
         *lock(&self.shared.stopping) = true;
         self.shared.changed.notify_all();
-        // A panic in it was reported by the panic hook already.
+        // The panic hook has already reported any panic.
         let _ = self.thread.join();
     }
 }
 
 impl Shared {
     fn run(&self, partitions: &Partitions) {
-        // Damaged logs, until the broker is restarted.
+        // Corrupt logs, which are skipped until the broker restarts.
         let mut damaged = BTreeSet::new();
-        // A deletion is forgotten when all have had time to hear of it, and a clock that jumps says so too early.
+        // Tombstones are kept until consumers have had time to read them. A clock jump would remove them too early.
         let mut age = Age::new(partitions.clock());
         let rate = Rate { shared: self, partitions, debt: Mutex::new(Debt::new(Instant::now())) };
         loop {
             let config = partitions.config().cleaner;
-            // Logs that are not looked at again in this round.
+            // Logs to skip for the rest of this round.
             let mut done_with = damaged.clone();
             age.at(partitions.clock().now());
             while config.enable && !age.is_doubted() && !self.is_stopping() {
@@ -107,7 +107,7 @@ impl Shared {
         }
     }
 
-    /// Whether a log was compacted.
+    /// Returns whether the log was compacted.
     fn compact(&self, partition: &Partition, map_bytes: usize, rate: &Rate<'_>) -> Result<bool, StorageError> {
         let started = Instant::now();
         let Some(done) = partition.log().compact(wall_ms(), map_bytes, rate)? else { return Ok(false) };
@@ -121,7 +121,7 @@ impl Shared {
         Ok(true)
     }
 
-    /// Waits; true when the broker stops.
+    /// Sleeps, and returns true if the broker is stopping.
     fn pause(&self, wait: Duration) -> bool {
         let waited = self.changed.wait_timeout_while(lock(&self.stopping), wait, |stopping| !*stopping);
         *waited.unwrap_or_else(PoisonError::into_inner).0
@@ -136,7 +136,7 @@ fn key_of(partition: &Partition) -> (Uuid, i32) {
     (partition.topic_id, partition.index)
 }
 
-/// The partition that has the largest share to compact.
+/// The partition with the highest dirty ratio.
 fn filthiest(partitions: &Partitions, except: &BTreeSet<(Uuid, i32)>) -> Option<Arc<Partition>> {
     let now_ms = wall_ms();
     let open = partitions.all().into_iter().filter(|partition| !except.contains(&key_of(partition)));
@@ -144,7 +144,7 @@ fn filthiest(partitions: &Partitions, except: &BTreeSet<(Uuid, i32)>) -> Option<
     dirty.max_by_key(|(cleanable, _)| *cleanable).map(|(_, partition)| partition)
 }
 
-/// `log.cleaner.io.max.bytes.per.second`, as it is from one moment to the next.
+/// Enforces the current value of `log.cleaner.io.max.bytes.per.second`.
 struct Rate<'a> {
     shared: &'a Shared,
     partitions: &'a Partitions,
@@ -156,9 +156,9 @@ impl Pace for Rate<'_> {
         let mut debt = lock(&self.debt);
         debt.bytes += bytes as f64;
         loop {
-            // Asked each time, so that a rate that is raised ends a long wait.
+            // Reread the rate each time, so that raising it ends a long wait.
             let left = debt.wait(self.partitions.config().cleaner.bytes_per_second, Instant::now());
-            // Shorter pauses are made together.
+            // Short pauses accumulate as debt.
             if left < PAUSE_MIN {
                 return !self.shared.is_stopping();
             }
@@ -169,10 +169,10 @@ impl Pace for Rate<'_> {
     }
 }
 
-/// Bytes that were read and written and not waited for yet.
+/// Bytes of I/O that throttling has not yet paid for.
 struct Debt {
     bytes: f64,
-    /// When it was last paid off.
+    /// When the debt was last reduced.
     at: Instant,
 }
 
@@ -181,8 +181,7 @@ impl Debt {
         Debt { bytes: 0.0, at: now }
     }
 
-    /// Pays off what the time since the last call is worth; answers how long the rest takes. Time without debt is worth
-    /// nothing later.
+    /// Reduces the debt by the elapsed time and returns the remaining wait. Idle time earns no credit.
     fn wait(&mut self, bytes_per_second: f64, now: Instant) -> Duration {
         let paid = now.saturating_duration_since(self.at).as_secs_f64() * bytes_per_second;
         self.at = now;
@@ -195,7 +194,7 @@ impl Debt {
 mod tests {
     use super::*;
 
-    /// Spends `bytes` each time, after work that took `work`, waiting as long as it is told to by a clock of its own.
+    /// Simulates `times` rounds of `work` and `bytes` of I/O on a virtual clock, and returns the total time.
     fn time_to_spend(times: u64, bytes: u64, work: Duration, bytes_per_second: f64) -> Duration {
         let start = Instant::now();
         let mut now = start;
@@ -228,9 +227,9 @@ mod tests {
     #[test]
     fn time_spent_on_work_counts_but_is_not_saved_up() {
         let work = Duration::from_millis(10);
-        // Each batch is worth 5 ms, and took 10.
+        // Each batch costs 5 ms of quota and took 10 ms.
         assert_eq!(time_to_spend(100, 5_000, work, 1e6), 100 * work);
-        // Worth 20 ms each: half of it was spent already.
+        // Each batch costs 20 ms of quota, half of which the work already took.
         let took = time_to_spend(100, 20_000, work, 1e6).as_millis();
         assert!((1_998..=2_010).contains(&took), "{took}");
 

@@ -21,7 +21,7 @@ use crate::mutex::lock;
 /// Logs whose files are checked in one round.
 const FILE_CHECKS_MAX: usize = 1_000;
 
-/// How far the repair of an offline replica has come.
+/// The repair stage of an offline replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Offline {
     /// The controller does not know of the loss yet.
@@ -35,7 +35,7 @@ pub(crate) enum Offline {
     },
 }
 
-/// The repairs of one broker.
+/// The state of this broker's replica repairs.
 #[derive(Default)]
 pub(super) struct Repairs {
     /// Logs with corruption that opening them does not find.
@@ -129,7 +129,7 @@ impl Partitions {
         self.replicas().request_repair();
     }
 
-    /// What an offline replica has lost. Blocks on the disk.
+    /// Determines how much an offline replica has lost. Blocks on the disk.
     pub(crate) fn loss_of(&self, topic: &Topic, index: i32) -> Loss {
         let name = name_of(topic, index);
         let is_gone = self.log_dir().is_missing(&name, topic.id) || self.log_dir().readable_end(&name) == 0;
@@ -171,7 +171,7 @@ impl Partitions {
         let Some(topic) = image.topic_by_id(key.0).filter(|_| self.offline.contains_key(&key)) else {
             return Ok(false);
         };
-        // A leader has every committed record, or an operator has accepted that it has not.
+        // A leader has every committed record, unless an operator has accepted the loss.
         let leader = topic.partition(key.1).map_or(NO_LEADER, |state| state.leader);
         let is_corrupt = lock(&self.repairs.corrupt).contains(&key);
         // After a restart of the whole cluster, the image names dead leaders until their sessions have expired.
@@ -220,7 +220,8 @@ impl Partitions {
         });
     }
 
-    /// Takes the next logs offline whose files were removed or truncated while they are open. Blocks on the disk.
+    /// Checks the next group of open logs and takes offline any whose files were removed or truncated. Blocks on the
+    /// disk.
     pub(super) fn check_files(&self) {
         let all = self.all();
         let first = {

@@ -1,43 +1,44 @@
-//! The reserve of free space: producers are refused before the disk is full, so that deleting, retention, commits and
-//! metadata still have room to work in, and the broker gets well by itself once there is space again.
+//! The free space reserve. Produce requests are rejected before the disk is full, so that deletion, retention, offset
+//! commits and metadata keep working. The broker recovers automatically once space is freed.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 
 use tracing::{error, info};
 
-/// How many bytes may be appended, at most, before the file system is asked again.
+/// The most that may be appended between two free space checks.
 const CREDIT_MAX_BYTES: i64 = 64 << 20;
 
-/// While less is free than one part in so many, and than so many bytes, nothing that is deleted waits there.
+/// Deleted files are removed without delay while free space is below both 1/`SHORT_PART` of the volume and
+/// `SHORT_BYTES`.
 const SHORT_PART: u64 = 8;
 const SHORT_BYTES: u64 = 4 << 30;
 
-/// Free space of the volume with the logs.
+/// Tracks the free space of the log volume.
 pub(crate) struct DiskSpace {
     path: PathBuf,
     reserve_bytes: i64,
-    /// Bytes that may be appended before the file system is asked again. Never more than half of what is free above the
-    /// reserve, because others write to the same volume.
+    /// The bytes that may be appended before the next check. At most half of the space above the reserve, because
+    /// other writers share the volume.
     credit_bytes: AtomicI64,
-    /// How many bytes a producer was refused last; 0 while none is.
+    /// The size of the last rejected append; 0 while appends are accepted.
     refused_bytes: AtomicUsize,
 }
 
 impl DiskSpace {
-    /// Of the volume with `path`. Without a number, the reserve is 64 MiB, or a sixteenth of a small volume.
+    /// Tracks the volume that holds `path`. The default reserve is 64 MiB, or a sixteenth of a small volume.
     pub(crate) fn new(path: PathBuf, reserve_bytes: Option<u64>) -> DiskSpace {
         let default = || volume(&path).map_or(0, |volume| (volume.total_bytes / 16).min(64 << 20));
         let reserve_bytes = i64::try_from(reserve_bytes.unwrap_or_else(default)).unwrap_or(i64::MAX);
         DiskSpace { path, reserve_bytes, credit_bytes: AtomicI64::new(0), refused_bytes: AtomicUsize::new(0) }
     }
 
-    /// Free bytes below which producers are refused, and whether they are.
+    /// Returns the reserve in bytes, and whether producers are being rejected.
     pub(crate) fn reserve(&self) -> (u64, bool) {
         (u64::try_from(self.reserve_bytes).unwrap_or(0), self.refused_bytes.load(Ordering::Acquire) > 0)
     }
 
-    /// Whether producers are refused. Asks the file system if one was.
+    /// Whether producers are being rejected. Rechecks the file system after a rejection.
     pub(crate) fn is_low(&self) -> bool {
         match self.refused_bytes.load(Ordering::Acquire) {
             0 => false,
@@ -45,7 +46,7 @@ impl DiskSpace {
         }
     }
 
-    /// Whether so little is free that what is deleted has to go at once. Asks the file system.
+    /// Whether space is so low that deleted files must be removed immediately. Queries the file system.
     pub(crate) fn is_short(&self) -> bool {
         let reserve_bytes = u64::try_from(self.reserve_bytes).unwrap_or(0);
         volume(&self.path).is_some_and(|volume| {
@@ -53,14 +54,14 @@ impl DiskSpace {
         })
     }
 
-    /// Whether a producer may append so many bytes. May ask the file system, which takes microseconds.
+    /// Whether there is space to append `wanted_bytes`. May query the file system, which takes microseconds.
     pub(crate) fn admit(&self, wanted_bytes: usize) -> bool {
         let bytes = i64::try_from(wanted_bytes).unwrap_or(i64::MAX);
         if self.credit_bytes.fetch_sub(bytes, Ordering::AcqRel) >= bytes {
             return true;
         }
         let Some(volume) = volume(&self.path) else {
-            // Whether there is room is then for the write to find out.
+            // Free space is unknown, so let the write itself succeed or fail.
             return true;
         };
         let free = i64::try_from(volume.available_bytes).unwrap_or(i64::MAX);
@@ -68,7 +69,7 @@ impl DiskSpace {
         let admitted = above_reserve >= bytes;
         let credit = if admitted { ((above_reserve - bytes) / 2).min(CREDIT_MAX_BYTES) } else { 0 };
         self.credit_bytes.store(credit, Ordering::Release);
-        // Said once, however many producers are refused.
+        // Log only the transitions, not every rejection.
         let refused_bytes = if admitted { 0 } else { wanted_bytes.max(1) };
         if (self.refused_bytes.swap(refused_bytes, Ordering::AcqRel) > 0) == admitted {
             let (dir, reserve) = (self.path.display(), self.reserve_bytes);

@@ -1,7 +1,7 @@
-//! What a follower has not been told yet.
+//! Tracks the partitions that have changed since a follower's last fetch response.
 //!
-//! One fetch of a follower is about all that it follows, and mostly nothing has happened to any of it. So partitions tell
-//! of themselves, and a fetch costs what has changed.
+//! A follower's fetch covers all partitions that it follows, and most are usually unchanged. Partitions therefore
+//! report their own changes, so the cost of a fetch is proportional to what changed.
 
 use std::collections::HashSet;
 use std::sync::{Mutex, Weak};
@@ -11,10 +11,10 @@ use tokio::sync::Notify;
 
 use crate::mutex::lock;
 
-/// A partition as followers name it: its topic's id, and its index.
+/// A topic id and partition index.
 pub(crate) type PartitionKey = (Uuid, i32);
 
-/// The partitions that a follower's next answer is about.
+/// The partitions to include in a follower's next response.
 #[derive(Default)]
 pub(crate) struct Feed {
     news: Mutex<News>,
@@ -24,12 +24,12 @@ pub(crate) struct Feed {
 #[derive(Default)]
 struct News {
     partitions: HashSet<PartitionKey>,
-    /// Whether to look at them now.
+    /// Whether a waiting fetch should wake up.
     is_urgent: bool,
 }
 
 impl Feed {
-    /// Something has happened that the follower is to know at once.
+    /// Marks a partition as changed and wakes the waiting fetch.
     pub(crate) fn tell(&self, partition: PartitionKey) {
         let mut news = lock(&self.news);
         news.partitions.insert(partition);
@@ -38,39 +38,39 @@ impl Feed {
         }
     }
 
-    /// The next answer is about these too, whenever it leaves.
+    /// Includes partitions in the next response without waking the fetch.
     pub(crate) fn keep(&self, partitions: impl IntoIterator<Item = PartitionKey>) {
         lock(&self.news).partitions.extend(partitions);
     }
 
-    /// Whoever waits looks again.
+    /// Wakes the waiting fetch.
     pub(crate) fn wake(&self) {
         lock(&self.news).is_urgent = true;
         self.woken.notify_one();
     }
 
-    /// Adds to `taken` what there is to tell, and begins anew.
+    /// Moves the changed partitions into `taken` and resets the feed.
     pub(crate) fn take(&self, taken: &mut HashSet<PartitionKey>) {
         let mut news = lock(&self.news);
         taken.extend(news.partitions.drain());
         news.is_urgent = false;
     }
 
-    /// Returns when something has happened since [`Feed::take`]. Cancel-safe.
+    /// Waits for a wake-up since the last [`Feed::take`]. Cancel-safe.
     pub(crate) async fn woken(&self) {
-        // A permit may be left from before; what counts is what is there.
+        // `Notify` may hold a stale permit, so check the flag.
         while !lock(&self.news).is_urgent {
             self.woken.notified().await;
         }
     }
 }
 
-/// The followers that want to be told of a partition.
+/// The follower feeds subscribed to a partition.
 #[derive(Default)]
 pub(super) struct Feeds(Mutex<Vec<Weak<Feed>>>);
 
 impl Feeds {
-    /// Adds one, unless it is there. It leaves by being dropped.
+    /// Subscribes a feed, at most once. Dropping the feed unsubscribes it.
     pub(super) fn register(&self, feed: &Weak<Feed>) {
         let mut feeds = lock(&self.0);
         feeds.retain(|other| other.strong_count() > 0 && !other.ptr_eq(feed));

@@ -1,30 +1,30 @@
-//! When partitions are flushed that nobody waits for: each at its own turn of the interval.
+//! Staggers background flushes across the slots of an interval.
 //!
-//! All at the same moment, they hand the disk a whole interval's writing at once. Whoever needs the disk then waits behind that,
-//! and a virtual machine whose host counts the disk's work as its own stands still for it.
+//! Flushing all partitions at once would hand the disk a whole interval's writes in one burst. That delays other I/O,
+//! and stalls a virtual machine whose host charges disk work to it.
 
 use std::time::{Duration, Instant};
 
-/// More would make a file system's journal commit more often, for little.
+/// Slots per interval. More would cause extra file system journal commits for little benefit.
 const TURNS: u32 = 10;
 
-/// What waits for its turn.
+/// Tasks waiting for their slot.
 pub(super) struct Turns<T> {
     interval: Duration,
-    /// From when turns are counted.
+    /// The instant to which slots are aligned.
     origin: Instant,
-    /// For each turn that somebody waits for: when it comes next, and who waits.
+    /// For each occupied slot, its next due time and its tasks.
     waiting: [Option<(Instant, Vec<T>)>; TURNS as usize],
 }
 
 impl<T> Turns<T> {
-    /// Each turn comes once in an `interval`.
+    /// Each slot is due once per `interval`.
     pub(super) fn new(interval: Duration, origin: Instant) -> Turns<T> {
         Turns { interval, origin, waiting: Default::default() }
     }
 
-    /// Lets `task` wait for the turn of its `number`; neighbouring numbers have different ones. Answers whether nobody waited for
-    /// that turn.
+    /// Queues `task` in the slot for `number`; consecutive numbers get different slots. Returns whether the slot was
+    /// empty.
     pub(super) fn push(&mut self, number: u32, task: T, now: Instant) -> bool {
         let turn = number % TURNS;
         if let Some((_, tasks)) = &mut self.waiting[turn as usize] {
@@ -37,18 +37,18 @@ impl<T> Turns<T> {
         true
     }
 
-    /// When the next turn comes that somebody waits for.
+    /// The due time of the next occupied slot.
     pub(super) fn next(&self) -> Option<Instant> {
         self.waiting.iter().flatten().map(|(due, _)| *due).min()
     }
 
-    /// Those whose turn has come.
+    /// Removes the tasks that are due.
     pub(super) fn take_due(&mut self, now: Instant) -> impl Iterator<Item = T> {
         let due = self.waiting.iter_mut().filter_map(move |turn| turn.take_if(|(due, _)| *due <= now));
         due.flat_map(|(_, tasks)| tasks)
     }
 
-    /// Everybody.
+    /// Removes all tasks.
     pub(super) fn take_all(&mut self) -> impl Iterator<Item = T> {
         self.waiting.iter_mut().filter_map(Option::take).flat_map(|(_, tasks)| tasks)
     }

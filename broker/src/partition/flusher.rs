@@ -1,12 +1,11 @@
-//! Group commit: one round of fdatasyncs at a time per log directory, for everybody who waits.
+//! Group commit: each log directory runs one round of fdatasync calls at a time for all waiting appends.
 //!
-//! While one round is on its way to the disk, the appends of the next gather; so the slower the disk, the larger the
-//! groups. The files of a round are flushed at the same time: a journal then commits once for all of them, where one
-//! after the other each waits for a commit of its own (16 files on ext4: 5 ms instead of 60).
+//! Appends accumulate while a round runs, so a slower disk gets larger groups. A round flushes its files concurrently,
+//! so the file system journal commits once instead of once per file (16 files on ext4: 5 ms instead of 60 ms).
 //!
-//! Appends that nobody waits for (acks=1 and 0) are flushed within [`LAZY_INTERVAL`], or at once when they are many: by
-//! other threads, a few megabytes at a time, and after those who wait. In one round with them, commits took as long as all that
-//! bulk producers had written, which a slow disk needs seconds for.
+//! Unawaited appends (acks=0 and acks=1) are flushed within [`LAZY_INTERVAL`], or sooner if they are large. Separate
+//! threads write them a few megabytes at a time and yield to awaited flushes. In a shared round, commits would wait
+//! for all bulk data, which takes seconds on a slow disk.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -21,27 +20,28 @@ use super::flush_turns::Turns;
 use crate::instruments::{Counter, Histogram};
 use crate::mutex::lock;
 
-/// How long data that nobody waits for may stay in the page cache.
+/// How long unawaited data may remain unflushed.
 pub(super) const LAZY_INTERVAL: Duration = Duration::from_secs(1);
-/// How much of it one partition may have there, bytes.
+/// How much unawaited data one partition may leave unflushed.
 pub(super) const LAZY_MAX_BYTES: u64 = 16 << 20;
 
-/// Flushes of a round that are under way at once. More threads gain little: the journal is busy with the first ones.
-/// Without a journal the disk is the limit. Threads that take what is next without rounds get a tenth more of large batches to it,
-/// but their groups are smaller: many small records go a tenth slower, and the slowest wait twice as long.
+/// Concurrent flushes per round. More gain little, because the journal, or else the disk, is the bottleneck.
+///
+/// Flushing continuously instead of in rounds gives 10% more throughput for large batches, but forms smaller groups:
+/// small records are 10% slower and tail latency doubles.
 const CONCURRENT_FLUSHES: usize = 16;
-/// More of one partition, bytes, is written out before it is flushed, where nobody waits.
+/// Above this size, a partition's unawaited data is written out in pieces before the flush.
 const MUCH_BYTES: u64 = 2 << 20;
-/// So long what nobody waits for lets others pass, after each piece.
+/// The longest that a background write yields to awaited flushes after each piece.
 const PAUSE_MAX: Duration = Duration::from_millis(20);
-/// Flushing needs next to none.
+/// Flush threads need very little stack.
 const STACK_BYTES: usize = 256 * 1024;
 
-/// What flushing costs.
+/// Flush metrics.
 pub(crate) struct FlushStats {
-    /// Of one partition's files.
+    /// The time to flush one partition.
     pub(crate) latency: Histogram,
-    /// Partitions in a round.
+    /// Partitions per round.
     pub(crate) batch: Histogram,
     pub(crate) failures: Counter,
 }
@@ -49,14 +49,14 @@ pub(crate) struct FlushStats {
 pub(crate) static FLUSHES: FlushStats =
     FlushStats { latency: Histogram::new(), batch: Histogram::new(), failures: Counter::new() };
 
-/// Why a partition is to be flushed. For each reason it is queued once at most.
+/// Why a partition needs a flush. A partition is queued at most once per reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
-    /// Somebody waits for it.
+    /// A request is waiting for the flush.
     Awaited,
-    /// Nobody does, but there is much of it.
+    /// No request is waiting, but much data is unflushed.
     Much,
-    /// What there is should not stay in memory for long.
+    /// The periodic background flush.
     Late,
 }
 
@@ -65,7 +65,7 @@ pub(super) enum Reason {
 pub(super) struct Queued([AtomicBool; 3]);
 
 impl Queued {
-    /// Answers whether it was not queued for this.
+    /// Marks the partition as queued. Returns false if it already was queued for this reason.
     pub(super) fn begin(&self, reason: Reason) -> bool {
         !self.0[reason as usize].swap(true, Ordering::AcqRel)
     }
@@ -75,11 +75,11 @@ impl Queued {
     }
 }
 
-/// The door to the flushing threads.
+/// A handle to the flush threads.
 #[derive(Clone)]
 pub(crate) struct Flusher {
     awaited: Arc<Lane>,
-    /// What nobody waits for is flushed apart: it may be much, and who waits would wait for that too.
+    /// Background flushes have their own lane, because they can be large and would delay awaited ones.
     unawaited: Arc<Lane>,
 }
 
@@ -87,7 +87,7 @@ pub(crate) struct Flusher {
 struct Lane {
     queue: Mutex<Queue>,
     changed: Condvar,
-    /// A round is over.
+    /// Signaled when a round ends.
     rested: Condvar,
 }
 
@@ -108,10 +108,10 @@ impl Default for Queue {
 type Task = (Arc<Partition>, Reason);
 
 impl Flusher {
-    /// Starts the threads; the one that is answered ends last.
+    /// Starts the flush threads. The returned thread exits last.
     ///
     /// # Errors
-    /// When the operating system gives no thread.
+    /// Fails if a thread cannot be spawned.
     pub(crate) fn start() -> std::io::Result<(Flusher, JoinHandle<()>)> {
         let flusher = Flusher { awaited: Arc::default(), unawaited: Arc::default() };
         let (awaited, unawaited) = (Arc::clone(&flusher.awaited), Arc::clone(&flusher.unawaited));
@@ -128,7 +128,7 @@ impl Flusher {
         Ok((flusher, both))
     }
 
-    /// Partitions that were not queued for this reason, and are now.
+    /// Queues partitions that the caller has just marked as queued for `reason`.
     pub(super) fn ask<'a>(&self, reason: Reason, partitions: impl IntoIterator<Item = &'a Arc<Partition>>) {
         let lane = if reason == Reason::Awaited { &self.awaited } else { &self.unawaited };
         let tasks = partitions.into_iter().map(|partition| (Arc::clone(partition), reason));
@@ -143,7 +143,7 @@ impl Flusher {
             is_news = queue.now.is_empty();
             queue.now.extend(tasks);
         }
-        // A round that is under way takes the new ones when it is done.
+        // A running round picks up new tasks when it finishes.
         if is_news {
             lane.changed.notify_one();
         }
@@ -158,7 +158,7 @@ impl Flusher {
     }
 }
 
-/// Partitions of a topic follow one another, and topics begin anywhere.
+/// A topic's partitions get consecutive slots, starting at a slot derived from the topic id.
 fn turn_number(partition: &Partition) -> u32 {
     let (topic_id, index) = partition.key();
     index.unsigned_abs() + u32::from(topic_id.0[15])
@@ -169,7 +169,8 @@ fn thread(run: impl FnOnce() + Send + 'static) -> std::io::Result<JoinHandle<()>
 }
 
 impl Lane {
-    /// Runs until it is stopped. What is much is written out before, with a pause for those in front after each piece.
+    /// Runs rounds until stopped. With `in_front`, large flushes are written in pieces and yield to that lane after
+    /// each piece.
     fn run(&self, in_front: Option<Arc<Lane>>) {
         let mut crew = Crew::new(in_front);
         loop {
@@ -185,7 +186,7 @@ impl Lane {
         }
     }
 
-    /// What there is to do now, with all that is due by then, and whether it is the last.
+    /// Waits for the next round's tasks. Also returns whether it is the final round.
     fn next_round(&self) -> (Vec<Task>, bool) {
         let mut queue = lock(&self.queue);
         queue.is_busy = false;
@@ -209,14 +210,14 @@ impl Lane {
         }
     }
 
-    /// Waits while it has something to do, but not for long.
+    /// Waits until this lane is idle, for at most `PAUSE_MAX`.
     fn let_pass(&self) {
         let is_busy = |queue: &mut Queue| queue.is_busy || !queue.now.is_empty();
         drop(self.rested.wait_timeout_while(lock(&self.queue), PAUSE_MAX, is_busy));
     }
 }
 
-/// The threads that share a round. They are hired when a round first has work for them.
+/// The thread pool that shares a round's flushes. Threads are spawned on demand.
 struct Crew {
     work: Arc<Work>,
     hands: Vec<JoinHandle<()>>,
@@ -224,14 +225,14 @@ struct Crew {
 
 #[derive(Default)]
 struct Work {
-    /// Those who come first.
+    /// The higher-priority lane, if any.
     in_front: Option<Arc<Lane>>,
-    /// Held by who writes out much: the disk is to have a short queue.
+    /// Serializes large writes to keep the disk queue short.
     writing_out: Mutex<()>,
     round: Mutex<Round>,
-    /// There is something to flush, or the crew is dismissed.
+    /// Signaled when there is work or the pool shuts down.
     begun: Condvar,
-    /// Nothing is left and nobody is busy.
+    /// Signaled when all tasks of the round have finished.
     done: Condvar,
 }
 
@@ -247,7 +248,7 @@ impl Crew {
         Crew { work: Arc::new(Work { in_front, ..Work::default() }), hands: Vec::new() }
     }
 
-    /// Flushes all of them. This thread helps, and so a round of one wakes nobody.
+    /// Flushes all tasks. The calling thread takes part, so a single task wakes no other thread.
     fn flush(&mut self, tasks: Vec<Task>) {
         let helpers = tasks.len().saturating_sub(1).min(CONCURRENT_FLUSHES - 1);
         while self.hands.len() < helpers && self.hire() {}
@@ -260,7 +261,7 @@ impl Crew {
         drop(self.work.done.wait_while(round, |round| round.busy > 0).unwrap_or_else(PoisonError::into_inner));
     }
 
-    /// Whether there was a thread to be had; without one the others have more to do.
+    /// Spawns a helper thread. On failure returns false, and the existing threads share the work.
     fn hire(&mut self) -> bool {
         let work = Arc::clone(&self.work);
         match thread(move || work.run()) {
@@ -294,18 +295,18 @@ impl Work {
         }
     }
 
-    /// Flushes one after the other until none is left.
+    /// Takes and flushes tasks until none is left.
     fn lend_a_hand<'a>(&'a self, mut round: MutexGuard<'a, Round>) {
         while let Some((partition, reason)) = round.left.pop() {
             round.busy += 1;
             drop(round);
-            // Before flushing: what is appended from here on asks for a flush of its own.
+            // Clear the flag before flushing, so that later appends request another flush.
             partition.queued.end(reason);
             if let Some(in_front) = &self.in_front
                 && partition.log.unflushed_bytes() > MUCH_BYTES
             {
                 let _one_at_a_time = lock(&self.writing_out);
-                // What is wrong with the disk, the flush finds, too.
+                // The flush below reports any disk error.
                 let _ = partition.log.write_out(|| in_front.let_pass());
             }
             flush(&partition);
@@ -326,10 +327,10 @@ fn flush(partition: &Arc<Partition>) {
         FLUSHES.failures.add(1);
     }
     match flushed {
-        // The first flush that failed was told of, and none is tried again.
+        // The first failed flush was already logged, and failed flushes are not retried.
         Ok(()) | Err(StorageError::Offline { .. } | StorageError::Poisoned) => {}
         Err(_) if partition.is_offline() => {}
-        // The file could not be opened: nothing is lost yet.
+        // The file could not be opened, so no data is lost yet.
         Err(error) => {
             error!(%partition, %error, "log flush failed; retrying within a second");
             partition.flush_later();

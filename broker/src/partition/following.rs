@@ -1,4 +1,4 @@
-//! What a follower does with its log: it asks for what comes next, and does with the answer as the rules of replication say.
+//! The follower side of a partition: builds fetch requests and applies the leader's responses to the log.
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -19,26 +19,26 @@ use crate::clock::wall_ms;
 use crate::disk_work::{self, Writers, WritingWorker};
 use crate::mutex::lock;
 
-/// What a follower asks its leader for.
+/// A follower's fetch position for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Asked {
     pub(crate) fetch: FollowerFetch,
-    /// Where the follower's log begins.
+    /// The follower's log start offset.
     pub(crate) log_start: i64,
 }
 
-/// A leader's answer about one partition, and what came of it.
+/// The leader's response for one partition, and the result of applying it.
 pub(crate) struct Received {
     pub(crate) partition: Arc<Partition>,
     pub(crate) asked: Asked,
     pub(crate) answer: LeaderAnswer,
     /// Whole batches, in order.
     pub(crate) batches: Bytes,
-    /// None until it was tried.
+    /// `None` until the response has been applied.
     pub(crate) result: Option<Result<(), AppendError>>,
 }
 
-/// Does with the logs what the answers call for, in order, on this worker if that is soon done.
+/// Applies the responses in order, inline if that is quick and otherwise on a blocking thread.
 pub(crate) async fn take_answers(mut all: Vec<Received>) -> Vec<Received> {
     let is_quick = |received: &Received| {
         let is_append = matches!(received.answer, LeaderAnswer::Records { .. });
@@ -55,11 +55,11 @@ pub(crate) async fn take_answers(mut all: Vec<Received>) -> Vec<Received> {
         all.iter_mut().for_each(Received::take);
         all
     });
-    // Only a stopping runtime cancels a blocking task.
+    // A blocking task is cancelled only when the runtime shuts down.
     taken.await.unwrap_or_default()
 }
 
-/// Makes durable what was appended to these logs, in one round. Answers for each whether it is.
+/// Flushes the logs in one round and returns each result.
 pub(crate) async fn flush_all(partitions: &[Arc<Partition>]) -> Vec<Durable> {
     let mut waits = Vec::with_capacity(partitions.len());
     for partition in partitions {
@@ -84,11 +84,11 @@ impl Received {
 }
 
 impl Partition {
-    /// What to ask `leader` for. `None` if this broker does not follow it.
+    /// The next fetch to send to `leader`, or `None` if this replica does not follow it.
     pub(crate) fn next_fetch(&self, leader: i32, replica: BrokerRun) -> Option<Asked> {
         let role = lock(&self.role);
         let Role::Follower { leader: followed, follower } = &*role else { return None };
-        // What a disk has that failed, nobody knows.
+        // The contents of a failed disk are unknown.
         if *followed != leader || self.is_offline() {
             return None;
         }
@@ -96,19 +96,19 @@ impl Partition {
         Some(Asked { fetch: follower.fetch(replica, log), log_start: log.start })
     }
 
-    /// Whether all records are as safe here as the topic wants them to be before a leader counts on them.
+    /// Whether all local records meet the topic's durability setting, so that the leader may count them as replicated.
     pub(crate) fn is_kept(&self) -> bool {
         !self.fsync.load(Ordering::Acquire) || self.log.flushed_offset() >= self.log_end_offset()
     }
 
-    /// How many committed records this follower lacks, as far as its leader has told it.
+    /// The number of offsets between the log end and the leader's last reported high watermark.
     pub(crate) fn lag(&self) -> i64 {
         (self.leader_high_watermark.load(Ordering::Relaxed) - self.log_end_offset()).max(0)
     }
 
     /// Blocks on the disk.
     fn take_answer(self: &Arc<Self>, asked: &Asked, answer: LeaderAnswer, batches: Bytes) -> Result<(), AppendError> {
-        // Held to the end: who takes office waits until the log is as the last leader left it.
+        // Hold the lock throughout, so that becoming leader waits until this response is fully applied.
         let mut role = lock(&self.role);
         let Role::Follower { follower, .. } = &mut *role else { return Ok(()) };
         if let LeaderAnswer::Records { high_watermark, .. } = answer {
@@ -118,7 +118,7 @@ impl Partition {
         match follower.answered(&asked.fetch, answer, log, |epoch| self.end_of_epoch(epoch)) {
             FollowerStep::Nothing => return Ok(()),
             FollowerStep::Append { .. } if batches.is_empty() => {}
-            // As for producers: the reserve is there for what the cluster itself has to write.
+            // As with producers, the disk reserve is kept for the cluster's internal writes.
             FollowerStep::Append { .. } if !is_internal(self.topic()) && !self.disk.space.admit(size_bytes) => {
                 self.disk.total.ask();
                 let (path, source) = (PathBuf::from(self.to_string()), ErrorKind::StorageFull.into());
@@ -176,8 +176,8 @@ impl Partition {
         }
     }
 
-    /// The log for an election, once the partition has stopped writing in `leader_epoch`. Records from `implausible_from` on
-    /// are left out.
+    /// Summarizes the log for an election, once the partition has stopped writing in `leader_epoch`. Ignores records
+    /// from `implausible_from` onward.
     pub(crate) fn summary_in(&self, leader_epoch: i32, implausible_from: Option<i64>) -> Option<LogSummary> {
         let role = lock(&self.role);
         let is_settled = matches!(&*role, Role::Follower { follower, .. } if follower.leader_epoch() == leader_epoch);
@@ -205,13 +205,13 @@ impl Partition {
         Ok(appended.bytes > 0)
     }
 
-    /// The high watermark and the start of the log follow the leader's.
+    /// Advances the high watermark and log start offset to follow the leader.
     fn keep_up(&self, follower: &PartitionFollower) -> Result<(), AppendError> {
         let log = self.log_range(self.log.last_epoch());
         let (before, high_watermark) = (self.high_watermark(), follower.high_watermark(log));
         self.show_up_to(high_watermark);
         if high_watermark > before {
-            // Consumers read here too.
+            // Consumers can fetch from followers too.
             self.fetch_waiters.wake_all();
         }
         let log_start = follower.log_start(log);

@@ -1,5 +1,5 @@
-//! Before another broker leads a partition on purpose, it is given all that this one has told producers to be written: with
-//! acks=1 nobody would write it again.
+//! Lets followers catch up before a planned leadership transfer. Producers do not resend records acknowledged with
+//! acks=1, so the new leader must have them.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,14 +11,14 @@ use tracing::warn;
 use super::append::Written;
 use super::{Partition, Partitions};
 
-/// How long others may take to fetch what they lack.
+/// How long followers may take to catch up.
 const TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Partitions that others are about to lead. They take records like any other again when this is dropped.
+/// Partitions whose leadership is being transferred. They accept only acks=all until this is dropped.
 pub(crate) struct HandingOver(Vec<Arc<Partition>>);
 
 impl HandingOver {
-    /// Answers when others have what these have. `None` when that takes too long: then they are to stay.
+    /// Waits for the followers to catch up. Returns `None` on timeout, in which case leadership should not move.
     pub(crate) async fn begin(partitions: Vec<Arc<Partition>>) -> Option<HandingOver> {
         partitions.iter().for_each(|partition| partition.is_moving.store(true, Ordering::Release));
         let handing_over = HandingOver(partitions);
@@ -33,8 +33,8 @@ impl Drop for HandingOver {
 }
 
 impl Partitions {
-    /// This broker is about to stop, and others will lead all that it leads. Returns when they have everything, or after a
-    /// while.
+    /// Prepares all led partitions for a controlled shutdown. Returns when the followers have caught up, or on
+    /// timeout.
     pub(crate) async fn hand_over(&self) {
         self.disk.replicas.leave();
         let is_shared = |partition: &Arc<Partition>| partition.is_led() && partition.is_replicated();
@@ -49,13 +49,13 @@ impl Partitions {
 }
 
 impl Partition {
-    /// Whether records are taken only from those who wait until others have them.
+    /// Whether a leadership transfer is in progress, so only acks=all is accepted.
     pub(super) fn is_handed_over(&self) -> bool {
         self.is_moving.load(Ordering::Acquire) || self.disk.replicas.is_leaving()
     }
 }
 
-/// Waits until those in sync have all that these leaders have now. False when it takes too long.
+/// Waits until the ISR of each partition has all current records. Returns false on timeout.
 async fn have_followers_all(led: &[Arc<Partition>]) -> bool {
     let last = |partition: &Arc<Partition>| {
         let (leader_epoch, end_offset) = (partition.leader_epoch(), partition.log_end_offset());
@@ -64,7 +64,7 @@ async fn have_followers_all(led: &[Arc<Partition>]) -> bool {
     let waits: Vec<_> = led.iter().filter_map(last).collect();
     let all = async {
         for wait in waits {
-            // Where another leads already there is nothing to hand over.
+            // An error means that leadership has already moved.
             let _ = wait.await;
         }
     };

@@ -1,4 +1,4 @@
-//! What a broker does with its logs while nobody asks: retention, rolling, checkpoints, and removing what was deleted.
+//! Background log maintenance: retention, segment rolling, checkpoints and removal of deleted files.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::clock::Age;
 
 /// How often log start offsets are written, whether or not anything was flushed.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
-/// The shortest time between two looks at the budget of all logs, however much is appended.
+/// The minimum interval between checks of the total size limit, regardless of the append rate.
 const TOTAL_RETENTION_PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs until `stop` changes.
@@ -42,7 +42,7 @@ pub(crate) async fn housekeeping(partitions: Arc<Partitions>, mut stop: watch::R
             );
         }
         let work = tokio::task::spawn_blocking(move || {
-            // Nothing may be changed any more in a directory that does not keep what it is told.
+            // An offline directory must not be modified.
             if worker.log_dir().state().offline().is_some() {
                 return;
             }
@@ -59,7 +59,7 @@ pub(crate) async fn housekeeping(partitions: Arc<Partitions>, mut stop: watch::R
                 error!(%error, "failed to write checkpoints; crash recovery will take longer");
             }
         });
-        // A panic in it was reported by the panic hook already.
+        // The panic hook has already reported any panic.
         let _ = work.await;
         if retention {
             next_retention = now + partitions.config().log_retention_check_interval;
@@ -71,13 +71,13 @@ pub(crate) async fn housekeeping(partitions: Arc<Partitions>, mut stop: watch::R
     }
 }
 
-/// When deleted files have waited long enough.
+/// When the next deleted files are due for removal.
 fn next_removal(partitions: &Partitions) -> Option<Instant> {
     let dir = partitions.log_dir();
     dir.next_removal().filter(|_| dir.state().offline().is_none()).map(Instant::from_std)
 }
 
-/// Given up half way it loses nothing: whatever wakes the housekeeping, it looks at the budget.
+/// Cancellation loses nothing, because every housekeeping run checks the total size limit.
 async fn total_retention_due(partitions: &Partitions, earliest: Instant) {
     partitions.total_retention().asked().await;
     sleep_until(earliest).await;
@@ -86,7 +86,7 @@ async fn total_retention_due(partitions: &Partitions, earliest: Instant) {
 fn apply_retention(partitions: &Partitions, now_ms: i64) {
     for partition in partitions.all() {
         match partition.log().apply_retention(now_ms) {
-            // Closed: its topic was deleted meanwhile.
+            // `Closed` means that the topic was deleted in the meantime.
             Ok(_) | Err(StorageError::Closed) => {}
             Err(error) => error!(%partition, %error, "retention failed to delete old segments"),
         }

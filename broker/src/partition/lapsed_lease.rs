@@ -34,7 +34,7 @@ impl Partitions {
         self.disk.is_image_stale.load(Ordering::Acquire)
     }
 
-    /// Whether a write that has finished may be acknowledged. No other broker can have taken over an only replica.
+    /// Whether a completed write may be acknowledged. A partition with a single replica cannot have another leader.
     pub(crate) fn may_acknowledge(&self, partition: &Partition) -> bool {
         !partition.is_replicated() || (partition.is_led() && self.is_in_service())
     }
@@ -47,7 +47,7 @@ impl Partitions {
         self.last_leader(self.image.load().topic(name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?, index)
     }
 
-    /// The same by topic id.
+    /// Like `last_leader_by_name`, by topic id.
     ///
     /// # Errors
     /// As [`Partitions::leader_by_id`].
@@ -77,8 +77,8 @@ impl Partitions {
 fn is_answered(offset: i64, end: i64, lapsed_ms: u64) -> bool {
     match offset.cmp(&end) {
         std::cmp::Ordering::Less => true,
-        // This broker cannot tell whether a new leader exists. If so, the consumer needs the error to look for it. If not,
-        // it needs an empty answer to learn that it has reached the end. It gets both in turn.
+        // This broker cannot tell whether a new leader exists. If one does, the consumer needs the error to find it.
+        // Otherwise it needs an empty response to learn that it has reached the end. Alternate between the two.
         std::cmp::Ordering::Equal => !(lapsed_ms / REDIRECT_PERIOD_MS).is_multiple_of(2),
         // The consumer has read from a newer leader. OFFSET_OUT_OF_RANGE would make it reset its position.
         std::cmp::Ordering::Greater => false,

@@ -1,4 +1,4 @@
-//! Partitions follow the cluster's image: what each is here, and by which settings.
+//! Applies metadata images to local partitions, setting their roles and configs. Also tracks the broker's lease.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,11 +14,10 @@ use crate::config::BrokerConfig;
 use crate::mutex::lock;
 
 impl Partitions {
-    /// Takes a new image: deletes the logs of deleted topics and of partitions that only others have now, gives each
-    /// partition its role, and applies changed configurations. Blocks on the disk. When it returns, requests see the new
-    /// state. The caller sees to it that images come in their order.
+    /// Applies a new image: deletes logs that no longer belong on this broker, assigns roles and applies config
+    /// changes. Blocks on the disk. Requests see the new state on return. The caller must pass images in order.
     ///
-    /// Answers whether anything was deleted, whose files [`Partitions::remove_deleted`] then removes.
+    /// Returns whether any log was deleted; [`Partitions::remove_deleted`] then removes the files.
     pub(crate) fn follow(&self, image: Arc<Image>, config: Arc<BrokerConfig>) -> bool {
         let mut followed = lock(&self.changing);
         self.disk.replicas.set_lag_max_ms(config.replica_lag_time_max_ms);
@@ -33,15 +32,14 @@ impl Partitions {
         any_deleted
     }
 
-    /// Makes of each partition what `image` says, where that is not what `followed` said. Answers whether any is not here
-    /// any more.
+    /// Applies the differences between `followed` and `image` to the partitions. Returns whether any was deleted.
     pub(super) fn take_roles(&self, image: &Arc<Image>, followed: &mut Option<Arc<Image>>) -> bool {
         if !self.is_of_this_run(image) {
             return false;
         }
         let mut any_deleted = false;
         if followed.is_none() {
-            // What was opened by an image that did not count yet.
+            // Logs opened from an image that predates this broker's registration may belong to deleted topics.
             let is_gone = |partition: &Arc<Partition>| image.topic_by_id(partition.key().0).is_none();
             for partition in self.all().iter().filter(|partition| is_gone(partition)) {
                 self.delete(partition);
@@ -69,7 +67,7 @@ impl Partitions {
             self.configure_all(image);
         }
         if are_settings_new || are_brokers_new {
-            // Who may be in sync, and how many must be, is the leaders' business.
+            // Leaders track ISR eligibility and `min.insync.replicas`, so they need these changes.
             for partition in self.all().iter().filter(|partition| partition.is_led() && partition.is_replicated()) {
                 if let Some(topic) = image.topic_by_id(partition.key().0) {
                     self.take_role(image, topic, partition);
@@ -91,7 +89,7 @@ impl Partitions {
         }
     }
 
-    /// Answers whether a partition of it is not here any more.
+    /// Returns whether any of the topic's partitions was deleted locally.
     fn follow_topic(&self, image: &Image, topic: &Arc<Topic>) -> bool {
         let mut any_deleted = false;
         for (index, state) in (0..).zip(&topic.partitions) {
@@ -103,9 +101,9 @@ impl Partitions {
                     self.delete(&partition);
                     any_deleted = true;
                 }
-                // Others fetch from it, or it fetches from others, before any client asks.
+                // Replication needs the log before any client request would open it.
                 None if is_held && state.replicas.len() > 1 && !self.offline.contains_key(&key) => {
-                    // An error is logged and remembered where it happens.
+                    // `open_log` logs and records any error.
                     let _ = self.open_log(topic, index);
                 }
                 None => {}
@@ -114,7 +112,7 @@ impl Partitions {
         any_deleted
     }
 
-    /// Tells a partition what the image says of it.
+    /// Applies the image's leader, epoch and ISR to a partition.
     pub(super) fn take_role(&self, image: &Image, topic: &Topic, partition: &Arc<Partition>) {
         let (_, index) = partition.key();
         let Some(state) = topic.partition(index).filter(|_| self.is_of_this_run(image)) else { return };
@@ -123,13 +121,13 @@ impl Partitions {
         }
     }
 
-    /// Whether an image says anything about this run of the broker.
+    /// Whether the image contains the registration of this broker incarnation.
     fn is_of_this_run(&self, image: &Image) -> bool {
         let broker_epoch = self.broker_epoch();
         broker_epoch == ANY_RUN || image.broker(self.node_id).is_some_and(|broker| broker.epoch == broker_epoch)
     }
 
-    /// This broker has registered. Images without that say what an earlier run was, and give no partition its role.
+    /// Records this broker's registration. Images without it describe an earlier incarnation and assign no roles.
     pub(crate) fn registered(&self, broker_epoch: i64) {
         self.broker_epoch.store(broker_epoch, Ordering::Release);
     }
@@ -139,21 +137,20 @@ impl Partitions {
         self.broker_epoch.load(Ordering::Acquire)
     }
 
-    /// Until when, by [`Partitions::clock`], the controller leaves this broker what it leads. Who was paused or cut off for
-    /// longer does not know that others lead now, and serves no clients. Without a call it is for ever, as for a broker that
-    /// is alone.
+    /// Extends the lease to `until_ms` on [`Partitions::clock`]. After that the controller may have moved leadership,
+    /// so a paused or partitioned broker goes out of service. If never called, as on a single node, the lease is
+    /// unlimited.
     pub(crate) fn renew_lease(&self, until_ms: u64) {
         self.lease_until_ms.store(until_ms, Ordering::Release);
     }
 
-    /// When this broker will not be allowed to serve clients any more, unless the controller is heard before; never if it is
-    /// alone.
+    /// When the lease expires unless it is renewed; `None` on a single node.
     pub(crate) fn lease_end(&self) -> Option<Instant> {
         let until_ms = self.lease_until_ms.load(Ordering::Acquire);
         (until_ms != u64::MAX).then(|| self.clock().instant_at(until_ms))
     }
 
-    /// For how long this broker has not been allowed to serve clients, milliseconds; 0 while it is.
+    /// The time since the lease expired; 0 while it is valid.
     pub(crate) fn out_of_service_ms(&self) -> u64 {
         match self.lease_until_ms.load(Ordering::Acquire) {
             u64::MAX => 0,
@@ -161,7 +158,7 @@ impl Partitions {
         }
     }
 
-    /// Whether this broker may serve clients at all.
+    /// Whether this broker holds a valid lease.
     pub(crate) fn is_in_service(&self) -> bool {
         let until_ms = self.lease_until_ms.load(Ordering::Acquire);
         until_ms == u64::MAX || self.clock().monotonic_ms() < until_ms

@@ -1,4 +1,4 @@
-//! Partitions as the broker serves them: a log, and everybody who waits for it.
+//! The broker's partitions: each combines a log, a replication role and the requests waiting on it.
 
 mod append;
 mod checkpoints;
@@ -66,12 +66,12 @@ use feed::Feeds;
 use flusher::Reason;
 use role::Role;
 
-/// What the partitions of one log directory share.
+/// State shared by the partitions of one log directory.
 pub(crate) struct SharedDisk {
     pub(crate) flusher: Flusher,
     pub(crate) space: DiskSpace,
     pub(crate) total: TotalRetention,
-    /// Told when much was flushed since recovery points were written.
+    /// Notified when enough has been flushed since the last checkpoint.
     pub(crate) checkpoint_due: Notify,
     pub(crate) replicas: Replicas,
     /// Describes the stalled disk operation, while there is one.
@@ -98,19 +98,19 @@ impl SharedDisk {
     }
 }
 
-/// A partition that this broker has: alone, as its leader, or as a follower.
+/// A local replica: the only replica, the leader or a follower.
 pub(crate) struct Partition {
     topic: Arc<str>,
     index: i32,
     topic_id: Uuid,
-    /// The last that this broker was told of.
+    /// The latest leader epoch known to this broker.
     leader_epoch: AtomicI32,
-    /// Whether clients are served here, and whether others have it too: of the role, for whoever only looks.
+    /// `is_led` and `is_replicated` mirror `role` for lock-free reads.
     is_led: AtomicBool,
     is_replicated: AtomicBool,
-    /// While others have it too.
+    /// Valid only while the partition is replicated.
     high_watermark: AtomicI64,
-    /// The leader's, as it told this follower last.
+    /// The high watermark that the leader last reported to this follower.
     leader_high_watermark: AtomicI64,
     role: Mutex<Role>,
     log: PartitionLog,
@@ -119,15 +119,15 @@ pub(crate) struct Partition {
     fsync: AtomicBool,
     /// `flush.messages`; `i64::MAX` is never.
     flush_messages: AtomicI64,
-    /// Whether `flush.ms` is shorter than the pause of lazy flushes, so that every append asks for one at once.
+    /// Whether `flush.ms` is below the background flush interval, so that every append requests an immediate flush.
     flush_at_once: AtomicBool,
-    /// Whether records have to name a schema.
+    /// Whether produced batches need a Schema Registry check.
     needs_schemas: AtomicBool,
-    /// Whether it stands in one of the flusher's lists already.
+    /// The flusher queues that already contain this partition.
     queued: flusher::Queued,
-    /// Whether another is about to lead it.
+    /// Whether a leadership transfer is in progress.
     is_moving: AtomicBool,
-    /// Whether it is looked at again for members of its ISR that stay behind.
+    /// Whether the partition is queued for a check for lagging ISR members.
     is_watched: AtomicBool,
     fetch_waiters: FetchWaiters,
     feeds: Feeds,
@@ -142,7 +142,7 @@ impl fmt::Display for Partition {
 }
 
 impl Partition {
-    /// It serves nobody until it is told its role.
+    /// The partition serves no requests until it is assigned a role.
     fn new(topic: Arc<str>, index: i32, topic_id: Uuid, log: PartitionLog, disk: Arc<SharedDisk>) -> Self {
         Partition {
             topic,
@@ -174,17 +174,16 @@ impl Partition {
         &self.log
     }
 
-    /// What went in and out.
+    /// The partition's traffic counters.
     pub(crate) fn traffic(&self) -> &Traffic {
         &self.traffic
     }
 
-    /// The name of its topic.
     pub(crate) fn topic(&self) -> &str {
         &self.topic
     }
 
-    /// What it is known by.
+    /// The topic id and partition index.
     pub(crate) fn key(&self) -> PartitionKey {
         (self.topic_id, self.index)
     }
@@ -205,7 +204,7 @@ impl Partition {
         self.log.log_end_offset()
     }
 
-    /// Consumers read below this. Of the only replica it is the log end.
+    /// Consumers read below this offset. With a single replica it is the log end offset.
     pub(crate) fn high_watermark(&self) -> i64 {
         if self.is_replicated() { self.high_watermark.load(Ordering::Acquire) } else { self.log.log_end_offset() }
     }
@@ -214,10 +213,10 @@ impl Partition {
         &self.fetch_waiters
     }
 
-    /// Compares the epoch a client believes in with ours (KIP-320); −1 is no belief.
+    /// Validates a client's leader epoch (KIP-320); −1 skips the check.
     ///
     /// # Errors
-    /// `FENCED_LEADER_EPOCH` for an older one, `UNKNOWN_LEADER_EPOCH` for a newer.
+    /// `FENCED_LEADER_EPOCH` for an older epoch, `UNKNOWN_LEADER_EPOCH` for a newer one.
     pub(crate) fn check_leader_epoch(&self, believed: i32) -> Result<(), ErrorCode> {
         match believed {
             -1 => Ok(()),
@@ -240,14 +239,14 @@ impl Partition {
         self.leader_epoch()
     }
 
-    /// The largest epoch not above `epoch` and where its records end; nothing of an epoch that is still to come.
+    /// Returns the largest epoch not above `epoch` and its end offset, or `None` for a future epoch.
     pub(crate) fn end_offset_for_epoch(&self, epoch: i32) -> Option<(i32, i64)> {
         if epoch == -1 {
             return None;
         }
         match epoch.cmp(&self.leader_epoch()) {
             std::cmp::Ordering::Less => {
-                // Of a log without records the current epoch is the first, and begins where it ends.
+                // In an empty log, the current epoch is the first one and starts at the log end.
                 self.log.end_offset_for_epoch(epoch).or_else(|| Some((epoch, self.log_end_offset())))
             }
             std::cmp::Ordering::Equal => Some((epoch, self.log_end_offset())),
@@ -255,10 +254,10 @@ impl Partition {
         }
     }
 
-    /// Makes everything appended so far durable and tells who waits. Blocks on the disk.
+    /// Flushes all appended records and notifies waiters. Blocks on the disk.
     ///
     /// # Errors
-    /// The log's; everybody who waits is told `KAFKA_STORAGE_ERROR`.
+    /// The log's error; all waiters get `KAFKA_STORAGE_ERROR`.
     pub(crate) fn flush(self: &Arc<Self>) -> Result<(), StorageError> {
         match self.log.flush() {
             Ok(durable_offset) => {
@@ -271,7 +270,7 @@ impl Partition {
                 }
                 Ok(())
             }
-            // Deleted meanwhile. Whoever waited was told then; others had written before, and came to wait after that.
+            // The partition was deleted. Fail the waiters that appended before the deletion but registered after it.
             Err(StorageError::Closed) => {
                 self.give_up(ErrorCode::NOT_LEADER_OR_FOLLOWER);
                 Ok(())
@@ -296,7 +295,7 @@ impl Partition {
         }
     }
 
-    /// Takes new settings of the topic, at once.
+    /// Applies the topic's configuration immediately.
     fn configure(&self, config: &TopicConfig) {
         self.fsync.store(config.fsync, Ordering::Release);
         let messages = config.flush_messages.and_then(|messages| i64::try_from(messages).ok());
@@ -313,37 +312,37 @@ impl Partition {
         self.needs_schemas.load(Ordering::Acquire)
     }
 
-    /// Whether `flush.messages` asks for a flush before the last append is answered.
+    /// Whether `flush.messages` requires a flush before the latest append is acknowledged.
     fn is_flush_due(&self) -> bool {
         let unflushed = self.log.log_end_offset() - self.log.flushed_offset();
         unflushed >= self.flush_messages.load(Ordering::Acquire)
     }
 
-    /// Asks for a flush that nobody waits for.
+    /// Requests a background flush.
     fn flush_soon(self: &Arc<Self>) {
-        // Much at a time keeps the disk, and whoever waits for it next, busy for long.
+        // Flush early, because a large backlog would occupy the disk and delay awaited flushes.
         let much = self.log.unflushed_bytes() >= flusher::LAZY_MAX_BYTES;
         let at_once = much || self.flush_at_once.load(Ordering::Acquire);
         self.ask_for_flush(if at_once { Reason::Much } else { Reason::Late });
     }
 
-    /// Whether its log directory takes no more writes.
+    /// Whether the log directory is offline and rejects writes.
     pub(crate) fn is_offline(&self) -> bool {
         self.log.dir_state().offline().is_some()
     }
 
-    /// Asks for a flush within the pause of lazy flushes.
+    /// Requests a flush within the background flush interval.
     fn flush_later(self: &Arc<Self>) {
         self.ask_for_flush(Reason::Late);
     }
 
-    /// Whoever waits for records to be safe is told that they are not, or that nobody knows.
+    /// Fails all flush and commit waiters. Their records may or may not survive.
     fn give_up(&self, error: ErrorCode) {
         self.durability_waiters.fail(error);
         self.give_up_commits(error);
     }
 
-    /// The partition is gone: everybody who waits for it looks again, and finds it missing.
+    /// Fails or wakes all waiters after the partition is removed, so that they see it missing.
     pub(crate) fn abandon(&self) {
         self.give_up(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         self.leave();

@@ -1,4 +1,4 @@
-//! Consumers that read from a follower instead of the leader, because it is near them (KIP-392).
+//! Fetch from follower (KIP-392).
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use super::{Partition, Partitions, TopicKey};
 use crate::mutex::lock;
 
 impl Partitions {
-    /// The partition for a consumer that reads from followers, too: from those in sync, since others may be behind for long.
+    /// Returns the partition if this broker is its leader or an in-sync follower. Other followers may lag
+    /// indefinitely.
     ///
     /// # Errors
     /// As [`Partitions::leader_by_name`] and [`Partitions::leader_by_id`].
@@ -30,7 +31,7 @@ impl Partitions {
 }
 
 impl Partition {
-    /// Of its leader: followers in sync that have what comes at `offset`, each with the end of its log.
+    /// On the leader, returns the in-sync followers that can serve `offset`, with their log end offsets.
     pub(crate) fn holders(&self, offset: i64) -> Vec<(i32, i64)> {
         match &*lock(&self.role) {
             Role::Leader(office) => office.holders(offset),
@@ -38,8 +39,7 @@ impl Partition {
         }
     }
 
-    /// Of a follower: whether consumers wait here for records that it has, and of which it has not been told that they are
-    /// committed.
+    /// On a follower, whether consumers are waiting for local records that are still above its high watermark.
     pub(crate) fn is_awaited(&self) -> bool {
         self.high_watermark() < self.log_end_offset() && self.fetch_waiters.any()
     }

@@ -1,4 +1,4 @@
-//! What a leader keeps beside its decisions: who waits for records to be committed, and how far followers' logs begin.
+//! The leader's state for one epoch: the replication state machine, commit waiters and followers' log start offsets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,18 +10,18 @@ use tokio::sync::{Notify, oneshot};
 
 use super::Durable;
 
-/// Somebody who waits until records are committed.
+/// A request waiting for records to be committed.
 pub(super) struct Waiting {
-    /// In which they were appended.
+    /// The epoch in which the records were appended.
     pub(super) leader_epoch: i32,
-    /// The offset behind them.
+    /// The offset after the last record.
     pub(super) end_offset: i64,
-    /// Whether this broker's disk must have them too, whatever the topic says.
+    /// Whether the records must also be flushed locally, regardless of the topic's durability setting.
     pub(super) on_disk: bool,
     pub(super) sender: oneshot::Sender<Durable>,
 }
 
-/// What somebody is told who has waited.
+/// A waiter's channel and the result to send on it.
 pub(super) type Settled = (oneshot::Sender<Durable>, Durable);
 
 impl Waiting {
@@ -30,32 +30,32 @@ impl Waiting {
     }
 }
 
-/// What consumers are told when more is committed.
+/// How to notify consumers when the high watermark advances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Readable {
     Nothing,
-    /// About so many bytes more.
+    /// Roughly this many more bytes are readable.
     Bytes(usize),
-    /// Perhaps much more than was appended since they looked.
+    /// An unknown amount became readable, so all consumers must read again.
     LookAgain,
 }
 
-/// One epoch of leading a partition that others have too.
+/// The leader state of a replicated partition, for one leader epoch.
 pub(super) struct Office {
     pub(super) leader: PartitionLeader,
     log: LogRange,
-    /// Whether everybody who has the partition is in sync. Then only time can change the ISR.
+    /// Whether all replicas are in the ISR. If so, only a lag timeout can change it.
     is_isr_whole: bool,
-    /// Whether time has passed.
+    /// Whether a periodic ISR check is due.
     is_review_due: bool,
     waiting: Vec<Waiting>,
-    /// Appended since the epoch began, and not yet told to consumers.
+    /// Bytes appended in this epoch that consumers have not been notified of.
     untold_bytes: usize,
-    /// Below this offset something else becomes readable with the records.
+    /// Commits below this offset make an unknown amount readable, so they wake all consumers.
     look_again_below: i64,
-    /// Where the logs of followers begin, as they said last.
+    /// The log start offset that each follower last reported.
     starts: BTreeMap<i32, i64>,
-    /// Told when one of them has moved, and when another broker counts.
+    /// Notified when a follower's log start offset or the assignment changes.
     starts_moved: Arc<Notify>,
 }
 
@@ -68,21 +68,21 @@ impl Office {
             is_review_due: false,
             waiting: Vec::new(),
             untold_bytes: 0,
-            // How much of what others wrote is new to consumers, nobody knows.
+            // The size of the uncommitted records from earlier leaders is unknown.
             look_again_below: log.end,
             starts: BTreeMap::new(),
             starts_moved: Arc::default(),
         }
     }
 
-    /// The image says something of the partition, or of the brokers that have it.
+    /// Applies a metadata change to the partition or its brokers.
     pub(super) fn follow(&mut self, now_ms: u64, assignment: Assignment) {
         self.is_isr_whole = is_whole(&assignment);
         self.leader.follow(now_ms, assignment);
         self.starts_moved.notify_waiters();
     }
 
-    /// How far the log is now.
+    /// Updates the leader's view of its log range.
     pub(super) fn look_at(&mut self, now_ms: u64, log: LogRange) {
         if log != self.log {
             self.log = log;
@@ -90,23 +90,23 @@ impl Office {
         }
     }
 
-    /// The ISR may have to be another because time has passed.
+    /// Requests a check for lagging replicas.
     pub(super) fn review_isr(&mut self) {
         self.is_review_due = true;
     }
 
-    /// The ISR to ask for now, if any.
+    /// The ISR change to propose now, if any.
     pub(super) fn next_isr_change(&mut self, now_ms: u64) -> Option<IsrChange> {
         let is_due = std::mem::take(&mut self.is_review_due) || !self.is_isr_whole;
         if is_due { self.leader.next_isr_change(now_ms) } else { None }
     }
 
-    /// Whether a member of the ISR may lack something, and so has to be looked at again when time has passed.
+    /// Whether an ISR member may be behind, so that a later lag check is needed.
     pub(super) fn is_ahead(&self) -> bool {
         self.leader.high_watermark() < self.log.end
     }
 
-    /// `bytes` were appended. With `look_again` something else becomes readable when those are committed.
+    /// Records an append. With `look_again`, committing it also makes other records readable.
     pub(super) fn appended(&mut self, bytes: usize, look_again: bool) {
         self.untold_bytes = self.untold_bytes.saturating_add(bytes);
         if look_again {
@@ -118,7 +118,7 @@ impl Office {
         self.waiting.push(waiting);
     }
 
-    /// Those whose fate is known now.
+    /// Removes and returns the waiters whose outcome is now known.
     pub(super) fn settled(&mut self, flushed_offset: i64) -> Vec<Settled> {
         let leader = &self.leader;
         let outcome = |waiting: &Waiting| {
@@ -129,13 +129,13 @@ impl Office {
         settled.filter_map(|waiting| outcome(&waiting).map(|outcome| (waiting.sender, outcome))).collect()
     }
 
-    /// Everybody who waits, now that nothing good can be told any more.
+    /// Removes all waiters and pairs them with `error`.
     pub(super) fn give_up(&mut self, error: ErrorCode) -> Vec<Settled> {
         std::mem::take(&mut self.waiting).into_iter().map(|waiting| waiting.refused(error)).collect()
     }
 
-    /// What consumers are told when the high watermark has moved. Bytes are shared out by offsets, so that all of them are
-    /// told when it has come to the end of the log.
+    /// Computes the consumer notification for a high watermark advance. Bytes are apportioned by offset, so all are
+    /// reported by the time it reaches the log end.
     pub(super) fn tell_readers(&mut self, before: i64, high_watermark: i64) -> Readable {
         if high_watermark <= before {
             return Readable::Nothing;
@@ -147,20 +147,20 @@ impl Office {
         if before < self.look_again_below { Readable::LookAgain } else { Readable::Bytes(bytes.max(1)) }
     }
 
-    /// A follower says where its log begins.
+    /// Records a follower's log start offset.
     pub(super) fn note_start(&mut self, broker_id: i32, log_start: i64) {
         if self.starts.insert(broker_id, log_start) != Some(log_start) {
             self.starts_moved.notify_waiters();
         }
     }
 
-    /// Followers in sync whose logs have what comes at `offset`, or will next; each with the end of its log.
+    /// The in-sync followers whose log contains `offset` or ends at it, with their log end offsets.
     pub(super) fn holders(&self, offset: i64) -> Vec<(i32, i64)> {
         let begins_before = |(id, _): &(i32, i64)| self.starts.get(id).is_some_and(|start| *start <= offset);
         self.leader.holders(offset).filter(begins_before).collect()
     }
 
-    /// The least start of this log and of those of `followers`.
+    /// The lowest log start offset among the leader and `followers`.
     pub(super) fn least_start(&self, followers: &[i32]) -> i64 {
         let starts = followers.iter().map(|id| self.starts.get(id).copied().unwrap_or(0));
         starts.fold(self.log.start, i64::min)

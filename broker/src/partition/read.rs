@@ -1,4 +1,4 @@
-//! Reading from partitions.
+//! The read path for fetches and offset lookups.
 
 use std::sync::Arc;
 
@@ -13,17 +13,17 @@ use super::Partition;
 use crate::clock::wall_ms;
 use crate::memory::{ByteBudget, BytePermit};
 
-/// Lookups by timestamp that run at the same time. Each may decompress a batch, which takes a few megabytes.
+/// Limits concurrent timestamp lookups. Each may decompress a batch, which takes a few megabytes.
 static TIMESTAMP_LOOKUPS: Semaphore = Semaphore::const_new(3);
 
-/// How a request names topics: by name below version 13, by id since.
+/// A topic reference: by name before Fetch v13 and by id from v13.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum TopicKey {
     Name(Arc<str>),
     Id(Uuid),
 }
 
-/// One partition as a consumer wants it.
+/// One partition of a fetch request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Wanted {
     pub(crate) topic: TopicKey,
@@ -34,38 +34,38 @@ pub(crate) struct Wanted {
     pub(crate) max_bytes: i32,
 }
 
-/// What one fetch may return in all.
+/// The limits and options of one fetch.
 #[derive(Clone, Copy)]
 pub(crate) struct ReadLimits {
     pub(crate) total_bytes: usize,
-    /// Whether the consumer's version knows zstd.
+    /// Whether the fetch version supports zstd.
     pub(crate) allow_zstd: bool,
-    /// Only what transactions have committed, and what is outside of them.
+    /// Whether to read only up to the last stable offset.
     pub(crate) read_committed: bool,
-    /// Whether it is a follower, who gets what is not committed yet, and whose log was compared when it asked.
+    /// Followers read uncommitted records too, and their divergence check ran when the request arrived.
     pub(crate) is_follower: bool,
 }
 
-/// Whole batches of one partition, and where its log stands.
+/// Whole batches read from one partition, with the log's offsets.
 #[derive(Default)]
 pub(crate) struct Slice {
     pub(crate) records: Records,
-    /// Memory that the records keep, bytes.
+    /// The memory that the records keep alive.
     pub(crate) held_bytes: usize,
-    /// What counts towards a reader's minimum: as many bytes as were allowed, when there are more than those. Whole
-    /// batches may be fewer.
+    /// The bytes that count towards `min_bytes`. If the read hit its size limit this is the limit, although the whole
+    /// batches returned may be smaller.
     pub(crate) readable_bytes: usize,
     pub(crate) high_watermark: i64,
     pub(crate) last_stable_offset: i64,
     pub(crate) log_start_offset: i64,
-    /// For readers of committed records: the transactions in the chunks that were aborted.
+    /// For `read_committed`, the aborted transactions that overlap the records.
     pub(crate) aborted: Vec<AbortedTransaction>,
-    /// Epoch and end offset up to which the reader's log agrees with ours, when it does not agree to its end.
+    /// If the fetcher's log has diverged, the last common epoch and its end offset.
     pub(crate) diverging: Option<(i32, i64)>,
 }
 
 impl Slice {
-    /// What is told with an error.
+    /// The values reported with an error.
     pub(crate) const UNKNOWN: Slice = Slice {
         records: Records::EMPTY,
         held_bytes: 0,
@@ -77,22 +77,22 @@ impl Slice {
         diverging: None,
     };
 
-    /// Bytes of records.
+    /// The size of the records in bytes.
     pub(crate) fn len(&self) -> usize {
         self.records.len()
     }
 }
 
-/// What one partition gave.
+/// The result of reading one partition.
 pub(crate) struct Found {
-    /// Where it is looked for; none if there is no such place.
+    /// `None` if the partition lookup failed.
     pub(crate) partition: Option<Arc<Partition>>,
     pub(crate) error_code: ErrorCode,
     pub(crate) slice: Slice,
 }
 
 impl Found {
-    /// Nothing of it was read yet.
+    /// Creates an empty result from a partition lookup.
     pub(crate) fn of(resolved: Result<Arc<Partition>, ErrorCode>) -> Found {
         match resolved {
             Ok(partition) => Found { partition: Some(partition), error_code: ErrorCode::NONE, slice: Slice::default() },
@@ -100,7 +100,7 @@ impl Found {
         }
     }
 
-    /// Whether the topic or the partition is gone, or never was, or not for this reader.
+    /// Whether the topic or partition is unknown or unauthorized.
     pub(crate) fn is_absent(&self) -> bool {
         matches!(
             self.error_code,
@@ -109,21 +109,21 @@ impl Found {
     }
 }
 
-/// Whether all that is wanted is in memory, or cannot be had at all.
+/// Whether every partition can be read from memory or has failed its lookup.
 fn is_hot(wanted: &[Wanted], found: &[Found]) -> bool {
     wanted.iter().zip(found).all(|(wanted, found)| {
         found.partition.as_ref().is_none_or(|partition| partition.log.is_hot(wanted.fetch_offset))
     })
 }
 
-/// Reads each wanted partition in order, until the limit is reached. The first one that has records gives at least
-/// one whole batch, however large (KIP-74).
+/// Reads the partitions in order until the limit is reached. The first one with records returns at least one whole
+/// batch, regardless of size (KIP-74).
 pub(crate) async fn read_all_partitions(wanted: &[Wanted], mut found: Vec<Found>, limits: ReadLimits) -> Vec<Found> {
     if is_hot(wanted, &found) {
         read_in_order(wanted, &mut found, limits);
         return found;
     }
-    // A page fault on cold data blocks its thread; the runtime's workers must not be that thread.
+    // A page fault on cold data blocks the thread, so it must not happen on an async worker.
     let (owned, count) = (wanted.to_vec(), wanted.len());
     let read = tokio::task::spawn_blocking(move || {
         read_in_order(&owned, &mut found, limits);
@@ -133,8 +133,7 @@ pub(crate) async fn read_all_partitions(wanted: &[Wanted], mut found: Vec<Found>
     read.await.unwrap_or_else(|_| (0..count).map(|_| lost()).collect())
 }
 
-/// Makes the memory that is held count against a budget until the last of it has been sent. False when that has not so
-/// much left.
+/// Charges the records' memory to `budget` until they have been sent. Returns false if the budget has no room.
 pub(crate) fn hold_until_sent(found: &mut [Found], budget: &Arc<ByteBudget>) -> bool {
     let held_bytes = found.iter().map(|found| found.slice.held_bytes).sum();
     let mut permit = BytePermit::empty(Arc::clone(budget));
@@ -158,18 +157,18 @@ pub(crate) fn hold_until_sent(found: &mut [Found], budget: &Arc<ByteBudget>) -> 
     is_held
 }
 
-/// The same without waiting for the disk. Answers whether that went: if not, something is not at hand, or it keeps more
-/// memory than `held_max_bytes`.
+/// Reads without waiting for the disk. Returns false if some data is not cached or would hold more than
+/// `held_max_bytes`.
 pub(crate) fn read_at_hand(wanted: &[Wanted], found: &mut [Found], limits: ReadLimits, held_max_bytes: usize) -> bool {
     read_each(wanted, found, limits, Some(held_max_bytes))
 }
 
-/// The same of what is in memory. Whoever has no partition is passed over.
+/// Reads on the current thread, skipping partitions whose lookup failed.
 pub(crate) fn read_in_order(wanted: &[Wanted], found: &mut [Found], limits: ReadLimits) {
     read_each(wanted, found, limits, None);
 }
 
-/// Who is in a hurry says how much memory it may keep.
+/// Passing `held_max_bytes` selects the non-blocking mode.
 fn read_each(wanted: &[Wanted], found: &mut [Found], limits: ReadLimits, held_max_bytes: Option<usize>) -> bool {
     let is_hurried = held_max_bytes.is_some();
     let (mut left, mut held_bytes) = (limits.total_bytes, 0);
@@ -187,13 +186,13 @@ fn read_each(wanted: &[Wanted], found: &mut [Found], limits: ReadLimits, held_ma
         }
         let bytes = found.slice.len();
         nothing_yet &= bytes == 0;
-        // Once somebody has more than there is room for, nobody after that is asked what would just fit.
+        // Once a partition reaches the limit, do not fill the remainder from later partitions.
         left = if found.slice.readable_bytes >= left { 0 } else { left.saturating_sub(bytes) };
     }
     true
 }
 
-/// `None` when it is not at hand, and may not be waited for.
+/// Returns `None` if `is_hurried` is set and the data is not cached.
 fn read_one(
     wanted: &Wanted,
     partition: &Partition,
@@ -220,7 +219,7 @@ fn read_one(
         _ => slice.high_watermark,
     };
     let (log, offset) = (&partition.log, wanted.fetch_offset);
-    // Those that do not know zstd need somebody to look for it.
+    // For clients without zstd support, the batches must be inspected before they are sent.
     let is_passed_on = limits.allow_zstd;
     let read = if is_hurried && !log.is_hot(offset) {
         let read =
@@ -246,8 +245,8 @@ fn read_one(
     Ok(Some(slice))
 }
 
-/// Where the reader's log and ours part, by the epoch of the record it fetched last (KIP-595). There is no such place
-/// when that epoch is one that never was.
+/// Finds where the fetcher's log diverges, based on its last fetched epoch (KIP-595). An epoch newer than any known is
+/// out of range.
 fn diverging(wanted: &Wanted, partition: &Partition) -> Result<Option<(i32, i64)>, ErrorCode> {
     if wanted.last_fetched_epoch < 0 {
         return Ok(None);
@@ -263,11 +262,7 @@ fn has_zstd(chunks: &[Bytes]) -> bool {
 }
 
 impl Partition {
-    /// Reads from `offset` to the end of the log, at most `max_bytes` but at least one batch. For coordinators that
-    /// load their state.
-    ///
-    /// # Errors
-    /// The log's.
+    /// Reads from `offset` towards the log end, at most `max_bytes` but at least one batch. Used to load coordinators.
     pub(crate) async fn read_all(self: &Arc<Self>, offset: i64, max_bytes: usize) -> Result<Records, ReadError> {
         let partition = Arc::clone(self);
         let read = tokio::task::spawn_blocking(move || {
@@ -280,8 +275,8 @@ impl Partition {
         read.map(|read| read.records)
     }
 
-    /// First offsets of segments that were last written at or before `timestamp`, newest first, at most `max_count`: what
-    /// consumers before Kafka 0.10.1 ask for. −1 is the high watermark, −2 the log start.
+    /// Implements ListOffsets v0, for consumers before Kafka 0.10.1: up to `max_count` base offsets of segments last
+    /// modified at or before `timestamp`, newest first. −1 means the high watermark and −2 the log start.
     pub(crate) fn segment_offsets_before(&self, timestamp: i64, max_count: i32) -> Vec<i64> {
         let (start, end) = (self.log_start_offset(), self.high_watermark());
         let starts = self.log.segment_base_offsets().into_iter().map(|(offset, ms)| (offset.max(start), ms));
@@ -301,11 +296,8 @@ impl Partition {
         }
     }
 
-    /// The first record at or after `moment`, or, without one, the record with the largest timestamp: its offset and
-    /// timestamp.
-    ///
-    /// # Errors
-    /// The log's.
+    /// Returns the offset and timestamp of the first record at or after `moment`. Without `moment`, finds the record
+    /// with the largest timestamp.
     pub(crate) async fn find_by_time(self: Arc<Self>, moment: Option<i64>) -> Result<Option<(i64, i64)>, ReadError> {
         let permit = TIMESTAMP_LOOKUPS.acquire().await;
         let looked_up = tokio::task::spawn_blocking(move || {
@@ -325,7 +317,7 @@ mod tests {
 
     const CHUNK_BYTES: usize = 8 << 10;
 
-    /// Two chunks of a partition, which memory keeps or the kernel has.
+    /// A result with two chunks. `held_bytes` is zero if they are backed by the page cache.
     fn found(held_bytes: usize) -> Found {
         let records = Records::from_chunks(vec![Bytes::from(vec![1; CHUNK_BYTES]), Bytes::from(vec![2; CHUNK_BYTES])]);
         let slice = Slice { records, held_bytes, ..Slice::default() };
@@ -344,16 +336,16 @@ mod tests {
         assert!(hold_until_sent(&mut first, &budget));
         assert_eq!((budget.used_bytes(), bytes(&first)), (4 * CHUNK_BYTES, sent.clone()));
 
-        // The next reader's has no room, and nothing of it stays behind.
+        // The second fetch does not fit, and leaves nothing charged.
         let mut second = vec![found(2 * CHUNK_BYTES)];
         assert!(!hold_until_sent(&mut second, &budget));
         assert_eq!((budget.used_bytes(), bytes(&second)), (4 * CHUNK_BYTES, sent[..2].to_vec()));
-        // What memory does not keep is always welcome.
+        // Records that hold no heap memory always fit.
         assert!(hold_until_sent(&mut [found(0)], &budget));
 
         let mut waiting = bytes(&first);
         drop(first);
-        // The kernel has the last two; then the chunks go in their order, as a connection sends them.
+        // Drop the two page cache chunks, then the rest in the order in which a connection sends them.
         waiting.truncate(4);
         while waiting.len() > 1 {
             drop(waiting.remove(0));

@@ -1,8 +1,8 @@
-//! Which partitions this broker serves.
+//! The registry of this broker's partitions.
 //!
-//! The cluster image is the truth; a partition's log is opened when it is first needed. Logs that have data on disk
-//! are opened at start, so that recovery happens before the first client comes; a log without data costs a few bytes
-//! and no file, so opening it may happen on the way.
+//! The metadata image is authoritative, and logs are opened on first use. Logs with data on disk are opened at
+//! startup, so that recovery finishes before clients arrive. An empty log needs only a few bytes and no file, so it
+//! can be opened during a request.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -24,12 +24,12 @@ use crate::clock::Clock;
 use crate::config::{BrokerConfig, TopicConfig};
 use crate::mutex::lock;
 
-/// Logs that are opened at a time at start. Each holds a block of a file and waits for the disk, so few are enough.
+/// Threads that open logs at startup. Each holds a file block in memory and waits for the disk, so a few suffice.
 const OPENING_THREADS: usize = 4;
-/// Logs that are closed at a time at the end. Each makes and flushes a few small files of its own, so they mostly wait.
+/// Threads that close logs at shutdown. Each writes and flushes a few small files, so they mostly wait.
 const CLOSING_THREADS: usize = 16;
 
-/// Everything needed to open a partition, and the partitions that are open.
+/// The open partitions, and the state needed to open more.
 pub(crate) struct Partitions {
     pub(super) node_id: i32,
     log_dir: Arc<LogDir>,
@@ -40,16 +40,16 @@ pub(crate) struct Partitions {
     pub(super) image: ArcSwap<Image>,
     pub(super) config: ArcSwap<BrokerConfig>,
     pub(super) disk: Arc<SharedDisk>,
-    /// Of this broker's registration; [`ANY_RUN`] until it is known.
+    /// The epoch of this broker's registration; [`ANY_RUN`] until it is known.
     pub(super) broker_epoch: AtomicI64,
-    /// Until when this broker may be what the last image says, by the clock of [`Partitions::clock`].
+    /// The lease expiry on [`Partitions::clock`].
     pub(super) lease_until_ms: AtomicU64,
-    /// Held while the set of open partitions changes, so that a deletion and an opening cannot cross. The image by which
-    /// they have their roles.
+    /// The image from which the current roles were assigned. Locked while the set of open partitions changes, so that
+    /// opening and deletion cannot race.
     pub(super) changing: Mutex<Option<Arc<Image>>>,
 }
 
-/// Every image counts.
+/// The broker epoch that accepts any image.
 pub(super) const ANY_RUN: i64 = -1;
 
 impl Partitions {
@@ -92,10 +92,10 @@ impl Partitions {
         Ok(())
     }
 
-    /// Opens every log that has data, and sets aside those of topics that no longer exist. Blocks on the disk.
+    /// Opens every log that has data, and sets aside those of deleted topics. Blocks on the disk.
     ///
     /// # Errors
-    /// When the directory itself cannot be read. A single damaged log goes offline instead.
+    /// Fails if the directory cannot be read. A damaged log only takes its own partition offline.
     pub(crate) fn open_existing(&self) -> Result<(), StorageError> {
         let mut followed = lock(&self.changing);
         let image = self.image.load_full();
@@ -129,7 +129,7 @@ impl Partitions {
         let next = AtomicUsize::new(0);
         let open_all = || {
             while let Some((topic, index)) = existing.get(next.fetch_add(1, Ordering::Relaxed)) {
-                // An error is logged and remembered where it happens.
+                // `open_log` logs and records any error.
                 let _ = self.open_log(topic, *index);
             }
         };
@@ -153,57 +153,57 @@ impl Partitions {
         self.leader(topic, index)
     }
 
-    /// The same, of the topic with this id.
+    /// Like `leader_by_name`, by topic id.
     ///
     /// # Errors
-    /// `UNKNOWN_TOPIC_ID` in place of the unknown topic; the rest as above.
+    /// `UNKNOWN_TOPIC_ID` for an unknown topic; otherwise as `leader_by_name`.
     pub(crate) fn leader_by_id(&self, id: Uuid, index: i32) -> Result<Arc<Partition>, ErrorCode> {
         let image = self.image.load();
         let topic = image.topic_by_id(id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
         self.leader(topic, index)
     }
 
-    /// The cluster as requests see it: the newest image that the logs follow already.
+    /// The metadata image used for requests: the newest one applied to the logs.
     pub(crate) fn image(&self) -> Arc<Image> {
         self.image.load_full()
     }
 
-    /// Up to which entry of the metadata log requests see the cluster.
+    /// The last metadata log index that is visible to requests.
     pub(crate) fn applied_index(&self) -> u64 {
         self.image.load().applied_index()
     }
 
-    /// The broker's configuration in force now.
+    /// The broker's current configuration.
     pub(crate) fn config(&self) -> Guard<Arc<BrokerConfig>> {
         self.config.load()
     }
 
-    /// Partitions that are open now.
+    /// All open partitions.
     pub(crate) fn all(&self) -> Vec<Arc<Partition>> {
         self.open.iter().map(|entry| Arc::clone(entry.value())).collect()
     }
 
-    /// A partition that is open now; whoever only looks opens none.
+    /// Returns a partition if it is open, without opening it.
     pub(crate) fn open_by_id(&self, id: Uuid, index: i32) -> Option<Arc<Partition>> {
         self.open.get(&(id, index)).map(|partition| Arc::clone(&partition))
     }
 
-    /// Partitions whose log is damaged.
+    /// The number of partitions with a damaged log.
     pub(crate) fn offline_count(&self) -> usize {
         self.offline.len()
     }
 
-    /// Whether the log of this one is damaged.
+    /// Whether the partition is offline because its log is damaged.
     pub(crate) fn is_damaged(&self, id: Uuid, index: i32) -> bool {
         self.offline.contains_key(&(id, index))
     }
 
-    /// Free bytes below which producers are refused, and whether they are.
+    /// Returns the disk reserve in bytes, and whether producers are being rejected.
     pub(crate) fn disk_reserve(&self) -> (u64, bool) {
         self.disk.space.reserve()
     }
 
-    /// Whether producers are refused for want of space.
+    /// Whether producers are being rejected for lack of disk space.
     pub(crate) fn lacks_space(&self) -> bool {
         self.disk.space.is_low()
     }
@@ -213,7 +213,7 @@ impl Partitions {
         if partition.is_led() && self.is_in_service() { Ok(partition) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
     }
 
-    /// The partition as followers ask for it: they are answered by what it is, and not by whether it may serve clients now.
+    /// Looks up a partition for a follower fetch, which does not depend on this broker's lease.
     ///
     /// # Errors
     /// As [`Partitions::leader_by_id`].
@@ -231,7 +231,8 @@ impl Partitions {
         if state.leader != self.node_id {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
-        // It waits while a topic is deleted, which flushes a directory: what else this worker has to do must not.
+        // Opening may wait for a topic deletion, which syncs a directory. That must not block the worker's other
+        // tasks.
         tokio::task::block_in_place(|| self.open_one(topic.id, index))
     }
 
@@ -241,7 +242,7 @@ impl Partitions {
         if let Some(partition) = self.open.get(&key) {
             return Ok(Arc::clone(&partition));
         }
-        // The image may have moved on while we waited.
+        // The image may have changed while waiting for the lock.
         let image = self.image.load();
         let topic = image.topic_by_id(id).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
         if topic.partition(index).is_none_or(|state| state.leader != self.node_id) {
@@ -253,7 +254,8 @@ impl Partitions {
         self.open_log(topic, index)
     }
 
-    /// The caller sees to it that nobody else opens or deletes the same.
+    /// Opens a log, or marks it offline on failure. The caller must prevent concurrent opening or deletion of the
+    /// partition.
     pub(super) fn open_log(&self, topic: &Arc<Topic>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
         self.try_open_log(topic, index).map_err(|error| {
             self.mark_offline(topic, index, &error);
@@ -299,12 +301,12 @@ impl Partitions {
         self.config.load().of_topic(image.topic_configs(name))
     }
 
-    /// The clock of leases, and of everything else here.
+    /// The clock for leases and all other partition timing.
     pub(crate) fn clock(&self) -> &Clock {
         &self.disk.replicas.clock
     }
 
-    /// What replicas ask of those who bring them together.
+    /// The queues between partitions and the replication tasks.
     pub(crate) fn replicas(&self) -> &Replicas {
         &self.disk.replicas
     }
@@ -324,8 +326,8 @@ impl Partitions {
         }
     }
 
-    /// Gives back the space of what was deleted and has waited for `file.delete.delay.ms`, or of all of it where there is
-    /// little left. Blocks on the disk.
+    /// Removes deleted files that have waited for `file.delete.delay.ms`, or all of them if space is low. Blocks on
+    /// the disk.
     pub(crate) fn remove_deleted(&self) {
         if let Err(error) = self.try_remove_deleted() {
             error!(
@@ -343,15 +345,12 @@ impl Partitions {
         self.log_dir.remove_deleted()
     }
 
-    /// Resolves when much was flushed since [`Partitions::checkpoint`]. Cancel-safe.
+    /// Resolves when enough has been flushed since [`Partitions::checkpoint`]. Cancel-safe.
     pub(crate) async fn checkpoint_due(&self) {
         self.disk.checkpoint_due.notified().await;
     }
 
-    /// Writes the checkpoints and removes what was deleted. Blocks on the disk.
-    ///
-    /// # Errors
-    /// The directory's.
+    /// Writes the checkpoints and removes deleted files. Blocks on the disk.
     pub(crate) fn checkpoint(&self) -> Result<(), StorageError> {
         let open = self.all();
         self.log_dir.checkpoint(open.iter().map(|partition| &partition.log))?;
@@ -361,7 +360,7 @@ impl Partitions {
     /// Closes every log and marks the directory as cleanly shut down. Blocks on the disk.
     ///
     /// # Errors
-    /// The first log's that could not be closed; the next start then recovers.
+    /// The first failure to close a log. The next start then runs recovery.
     pub(crate) fn close(&self) -> Result<(), StorageError> {
         let open = self.all();
         let next = AtomicUsize::new(0);
@@ -381,7 +380,7 @@ impl Partitions {
         self.log_dir.close_clean(open.iter().map(|partition| &partition.log))
     }
 
-    /// What keeps all logs together within `ottla.log.retention.total.bytes`.
+    /// Enforces `ottla.log.retention.total.bytes`.
     pub(super) fn total_retention(&self) -> &TotalRetention {
         &self.disk.total
     }
@@ -390,21 +389,17 @@ impl Partitions {
     pub(crate) fn logs_limit_bytes(&self) -> Option<u64> {
         self.config().log_retention_total.map(|limit| match self.volume() {
             Ok((_, volume_bytes)) => limit.bytes_of(volume_bytes),
-            // Of a volume that does not say how large it is, every part is all of it.
+            // If the volume size is unknown, a relative limit is effectively unlimited.
             Err(_) => limit.bytes_of(u64::MAX),
         })
     }
 
-    /// Free and total bytes of the volume, for DescribeLogDirs.
-    ///
-    /// # Errors
-    /// The operating system's.
+    /// Returns the volume's free and total bytes, for DescribeLogDirs.
     pub(crate) fn volume(&self) -> io::Result<(u64, u64)> {
         let stat = rustix::fs::statvfs(self.log_dir.path())?;
         Ok((stat.f_bavail * stat.f_frsize, stat.f_blocks * stat.f_frsize))
     }
 
-    /// The directory itself.
     pub(crate) fn log_dir(&self) -> &LogDir {
         &self.log_dir
     }

@@ -1,5 +1,5 @@
-//! What the partitions of this broker ask of those who bring their replicas together: whom to fetch from, and which ISRs
-//! their leaders want.
+//! Queues from this broker's partitions to the replication tasks: new leaders to fetch from, ISR proposals and repair
+//! requests.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,10 +12,10 @@ use super::{Partition, PartitionKey};
 use crate::clock::Clock;
 use crate::mutex::lock;
 
-/// An ISR that a partition's leader wants. [`Partition::isr_answered`] must follow.
+/// A leader's ISR proposal. [`Partition::isr_answered`] must be called with its result.
 pub(crate) type Wish = (Arc<Partition>, IsrChange);
 
-/// What the replicas of one broker have in common.
+/// Replication state shared by all local replicas.
 pub(crate) struct Replicas {
     pub(super) node_id: i32,
     pub(super) clock: Clock,
@@ -23,10 +23,10 @@ pub(crate) struct Replicas {
     lag_max_ms: AtomicU64,
     wishes: Mutex<Wishes>,
     wished: Notify,
-    /// Partitions that have begun to follow a broker, by that.
+    /// Partitions that have started following a broker, keyed by that leader.
     arrivals: Mutex<BTreeMap<i32, Vec<Arc<Partition>>>>,
     moved: watch::Sender<()>,
-    /// Whether others are about to lead what this broker leads.
+    /// Whether a controlled shutdown is in progress.
     is_leaving: AtomicBool,
     /// The leader epochs of leaders that lack records of this broker's replicas.
     disputes: Mutex<BTreeMap<PartitionKey, i32>>,
@@ -36,7 +36,7 @@ pub(crate) struct Replicas {
 #[derive(Default)]
 struct Wishes {
     changes: Vec<Wish>,
-    /// Where somebody in the ISR may lack something: each stands here once.
+    /// Partitions in which an ISR member may be behind, each listed once.
     ahead: Vec<Arc<Partition>>,
 }
 
@@ -64,7 +64,7 @@ impl Replicas {
         self.lag_max_ms.store(lag_max_ms, Ordering::Release);
     }
 
-    /// Whether records are taken only from those who wait until others have them.
+    /// Whether a controlled shutdown is in progress, so only acks=all is accepted.
     pub(super) fn is_leaving(&self) -> bool {
         self.is_leaving.load(Ordering::Acquire)
     }
@@ -86,22 +86,22 @@ impl Replicas {
         }
     }
 
-    /// Returns when there is an ISR to ask for, or the first partition to look at again later. Cancel-safe.
+    /// Waits for an ISR proposal, or for the first partition that needs a lag check. Cancel-safe.
     pub(crate) async fn wished(&self) {
         self.wished.notified().await;
     }
 
-    /// The ISRs to ask for.
+    /// Takes the pending ISR proposals.
     pub(crate) fn take_wishes(&self) -> Vec<Wish> {
         std::mem::take(&mut lock(&self.wishes).changes)
     }
 
-    /// Whether any partition is to be looked at again when time has passed.
+    /// Whether any partition needs a lag check.
     pub(crate) fn is_anyone_ahead(&self) -> bool {
         !lock(&self.wishes).ahead.is_empty()
     }
 
-    /// Looks whether a member of an ISR has stayed behind for too long, wherever one may have.
+    /// Checks the queued partitions for ISR members that have lagged too long.
     pub(crate) fn look_for_laggards(&self) {
         let ahead = std::mem::take(&mut lock(&self.wishes).ahead);
         ahead.iter().for_each(Partition::look_for_laggards);
@@ -132,22 +132,22 @@ impl Replicas {
         lock(&self.arrivals).entry(leader).or_default().push(partition);
     }
 
-    /// Tells those who fetch that partitions follow others now, or nobody.
+    /// Notifies the fetchers that partition leaders have changed.
     pub(super) fn tell_moved(&self) {
         self.moved.send_replace(());
     }
 
-    /// Changes whenever partitions follow others than before.
+    /// Subscribes to changes of partition leaders.
     pub(crate) fn moves(&self) -> watch::Receiver<()> {
         self.moved.subscribe()
     }
 
-    /// The brokers that are followed by partitions nobody has taken yet.
+    /// The leaders with new partitions that no fetcher has taken yet.
     pub(crate) fn sources(&self) -> Vec<i32> {
         lock(&self.arrivals).keys().copied().collect()
     }
 
-    /// Partitions that have begun to follow `leader` since this was asked.
+    /// Takes the partitions that have started following `leader` since the last call.
     pub(crate) fn take_arrivals(&self, leader: i32) -> Vec<Arc<Partition>> {
         lock(&self.arrivals).remove(&leader).unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! The partitions of several brokers in one process: leaders and followers with real logs, and no sockets between them.
+//! Tests replication between several brokers' partitions in one process, with real logs but no sockets.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ pub(super) struct Node {
     _dir: TempDir,
 }
 
-/// Brokers 1 to 3, all of which have the one partition that there is.
+/// Brokers 1 to 3, each with a replica of the single test partition.
 pub(super) struct Brokers {
     image: Image,
     topic_id: Uuid,
@@ -80,7 +80,7 @@ impl Brokers {
         brokers
     }
 
-    /// All brokers see what comes of it.
+    /// Applies a command and publishes the image to all brokers.
     pub(super) fn apply(&mut self, command: &Command) -> Vec<Result<(), ErrorCode>> {
         let items = self.image.apply(command).into_items();
         let image = Arc::new(self.image.clone());
@@ -98,7 +98,7 @@ impl Brokers {
         self.nodes[&broker].partitions.open_by_id(self.topic_id, 0).unwrap()
     }
 
-    /// What the controller says to the ISRs that leaders want.
+    /// Acts as the controller and processes pending ISR proposals.
     fn settle_isrs(&mut self) {
         for id in 1..=BROKERS {
             for (partition, change) in self.nodes[&id].partitions.replicas().take_wishes() {
@@ -113,7 +113,7 @@ impl Brokers {
         }
     }
 
-    /// As a producer with acks=all.
+    /// Appends one record with acks=all.
     pub(super) async fn append(&self, broker: i32, value: &str) -> Appended {
         let mut builder = BatchBuilder::new(0);
         builder.append(crate::clock::wall_ms(), None, Some(value.as_bytes()), &[]);
@@ -124,7 +124,7 @@ impl Brokers {
         job.result.unwrap().map(|(_, receiver)| receiver.expect("others have a say in it"))
     }
 
-    /// One fetch of a follower, and what it does with the answer.
+    /// Runs one follower fetch and applies the response.
     pub(super) async fn fetch(&self, follower: i32) {
         let (leader, run, partition) = (self.state().leader, self.nodes[&follower].run, self.partition(follower));
         if leader == NO_LEADER || leader == follower {
@@ -153,7 +153,7 @@ impl Brokers {
         taken.result.unwrap().unwrap();
     }
 
-    /// Until every replica has everything, and knows that it is committed.
+    /// Replicates until every replica has all records and knows that they are committed.
     pub(super) async fn until_equal(&mut self) {
         let ends = |brokers: &Brokers| {
             let of = |id| (brokers.partition(id).log_end_offset(), brokers.partition(id).high_watermark());
@@ -244,7 +244,7 @@ async fn a_record_counts_when_the_disk_of_its_leader_has_it_too() {
     for id in [2, 3, 2, 3] {
         brokers.fetch(id).await;
     }
-    // The flusher was asked by the append.
+    // The append already requested the flush.
     assert_eq!(timeout(DEADLINE, committed).await.unwrap(), Ok(Ok(())));
     let flushed = |id| brokers.partition(id).log().flushed_offset();
     assert_eq!((flushed(1), flushed(2), flushed(3)), (1, 1, 1));
@@ -343,7 +343,7 @@ async fn without_a_lease_no_write_is_accepted() {
     assert!(partitions.leader_by_name(TOPIC, 0).is_ok());
 }
 
-/// Leaders come and go while followers are somewhere behind: what was acknowledged stays, and all logs become the same.
+/// Changes leaders repeatedly while followers lag. Acknowledged records must survive and all logs must converge.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whatever_was_acknowledged_survives_many_leaders() {
     for seed in 0..6 {

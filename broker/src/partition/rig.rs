@@ -1,4 +1,4 @@
-//! A partition for tests, on a disk whose flushes wait until they are told to go on, or fail.
+//! A test partition on a disk whose flushes can be blocked or made to fail.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,10 +12,10 @@ use storage::{Disk, DiskFile, LogConfig, LogDir, OsDisk, SharedLimits, TopicPart
 
 use super::{DiskSpace, Flusher, Partition, Replicas, SharedDisk};
 
-/// Much longer than anything here takes.
+/// A generous timeout for every wait in these tests.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 
-/// What becomes of a flush of records.
+/// The behavior of segment flushes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Flushes {
     #[default]
@@ -26,12 +26,12 @@ pub(crate) enum Flushes {
 
 #[derive(Debug, Default)]
 struct Gate {
-    /// What flushes do, and how many wait.
+    /// The current behavior and the number of blocked flushes.
     state: Mutex<(Flushes, usize)>,
     changed: Condvar,
 }
 
-/// The operating system's files, with a gate before each flush of records.
+/// The real file system, with a gate before each segment flush.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GateDisk(Arc<Gate>);
 
@@ -42,13 +42,13 @@ struct GateFile {
 }
 
 impl GateDisk {
-    /// From now on flushes do so, those that wait too.
+    /// Sets the behavior of future and currently blocked flushes.
     pub(crate) fn flushes(&self, what: Flushes) {
         self.0.state.lock().unwrap().0 = what;
         self.0.changed.notify_all();
     }
 
-    /// Returns when a flush waits.
+    /// Waits until a flush is blocked.
     pub(crate) fn until_one_waits(&self) {
         self.until_so_many_wait(1);
     }
@@ -125,7 +125,7 @@ impl DiskFile for GateFile {
     }
 }
 
-/// A partition of its own.
+/// A standalone partition with its own directory and flusher.
 pub(crate) struct Rig {
     pub(crate) disk: GateDisk,
     pub(crate) partition: Arc<Partition>,
@@ -135,16 +135,16 @@ pub(crate) struct Rig {
 }
 
 impl Rig {
-    /// With so many bytes of the volume held back from producers.
+    /// Creates a partition with the given disk reserve.
     pub(crate) fn new(reserve_bytes: u64) -> Rig {
-        // What is read comes from the file.
+        // Disable the tail cache so that reads come from the file.
         Rig::with_limits(reserve_bytes, SharedLimits { tail_cache_bytes: 0, ..SharedLimits::default() })
     }
 
     pub(crate) fn with_limits(reserve_bytes: u64, limits: SharedLimits) -> Rig {
         let (disk, path) = (GateDisk::default(), tempfile::tempdir().unwrap());
         let log_dir = LogDir::open(Arc::new(disk.clone()), path.path(), limits).unwrap();
-        // It ends when the rig does.
+        // The thread exits when the rig is dropped.
         let (flusher, _thread) = Flusher::start().unwrap();
         let space = DiskSpace::new(path.path().to_owned(), Some(reserve_bytes));
         let shared = Arc::new(SharedDisk::new(flusher.clone(), space, Replicas::new(0, 0)));
@@ -152,18 +152,18 @@ impl Rig {
         Rig { disk, partition, flusher, log_dir, path }
     }
 
-    /// One more on the same disk.
+    /// Opens another partition on the same disk.
     pub(crate) fn another(&self, index: i32) -> Arc<Partition> {
         open(&self.log_dir, index, Arc::clone(&self.partition.disk))
     }
 
-    /// As when its topic is deleted.
+    /// Simulates deleting the topic.
     pub(crate) fn delete(&self) {
         self.partition.abandon();
         self.log_dir.delete_log(&self.partition.log).unwrap();
     }
 
-    /// The file with its records.
+    /// The path of the first segment.
     pub(crate) fn log_file(&self) -> PathBuf {
         self.path.path().join("orders-0/00000000000000000000.log")
     }
@@ -185,14 +185,14 @@ impl Drop for Rig {
     }
 }
 
-/// One record, with a time that no limit refuses.
+/// A batch with one record and the current timestamp.
 pub(crate) fn record() -> Bytes {
     let mut builder = BatchBuilder::new(0);
     builder.append(crate::clock::wall_ms(), Some(b"key"), Some(b"value"), &[]);
     builder.build().into()
 }
 
-/// One record of an idempotent producer.
+/// A batch with one record from an idempotent producer.
 pub(crate) fn idempotent(sequence: i32) -> Bytes {
     let mut builder = BatchBuilder::new(0).producer(5, 0, sequence);
     builder.append(crate::clock::wall_ms(), Some(b"key"), Some(b"value"), &[]);

@@ -1,6 +1,6 @@
-//! What this broker is for a partition: its only replica, the leader of several, or a follower.
+//! A partition's replication role on this broker: only replica, leader or follower.
 //!
-//! Who has the only replica takes no lock: what is in the log is committed.
+//! With a single replica, appends do not take the role lock, because everything in the log is committed.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -20,11 +20,11 @@ use super::{Feed, Partition};
 use crate::clock::wall_ms;
 use crate::mutex::lock;
 
-/// What this broker is for a partition.
+/// This broker's role for a partition.
 pub(super) enum Role {
-    /// It has not been told, or is about to be something else.
+    /// No role has been assigned yet, or the role is changing.
     Undecided,
-    /// It leads, and nobody else has the partition.
+    /// Leader and only replica.
     Alone,
     Leader(Box<Office>),
     Follower {
@@ -35,20 +35,20 @@ pub(super) enum Role {
 }
 
 impl Partition {
-    /// Whether clients are served here.
+    /// Whether this broker is the leader.
     pub(crate) fn is_led(&self) -> bool {
         self.is_led.load(Ordering::Acquire)
     }
 
-    /// Whether records are committed only when others have them too.
+    /// Whether commits depend on other replicas.
     pub(crate) fn is_replicated(&self) -> bool {
         self.is_replicated.load(Ordering::Acquire)
     }
 
-    /// Becomes what the image says of it. Blocks on the disk. The caller sees to it that images come in their order.
+    /// Takes the role that the image assigns. Blocks on the disk. The caller must pass images in order.
     ///
     /// # Errors
-    /// The log's: it serves nobody then.
+    /// The log's error; the partition then serves no requests.
     pub(super) fn follow(
         self: &Arc<Self>,
         image: &Image,
@@ -76,12 +76,12 @@ impl Partition {
 
     /// Leads as the only replica.
     pub(super) fn lead_alone(self: &Arc<Self>, leader_epoch: i32) -> Result<(), StorageError> {
-        // A log that was never replicated takes records of any epoch, and needs no note of where one begins.
+        // A log that was never replicated accepts any epoch and needs no record of where it starts.
         if self.stop_fetching() {
             self.log.begin_epoch(leader_epoch)?;
         }
         self.change_role(leader_epoch, |_| {
-            // Nobody else has a say in what is committed.
+            // With a single replica, every record is committed.
             self.log.set_high_watermark(i64::MAX);
             Role::Alone
         });
@@ -90,7 +90,7 @@ impl Partition {
 
     fn take_office(self: &Arc<Self>, assignment: Assignment) -> Result<(), StorageError> {
         let leader_epoch = assignment.leader_epoch;
-        // First, or the epoch would begin before the last records of the leader before.
+        // Stop fetching first, or the new epoch could start before the previous leader's last records.
         self.stop_fetching();
         self.log.begin_epoch(leader_epoch)?;
         let replicas = &self.disk.replicas;
@@ -101,7 +101,7 @@ impl Partition {
             self.show_up_to(leader.high_watermark());
             Role::Leader(Box::new(Office::new(leader, log, &assignment)))
         });
-        // It may want another ISR at once.
+        // The new leader may need to propose an ISR change immediately.
         self.tell_leader(|_, _| ());
         Ok(())
     }
@@ -113,7 +113,7 @@ impl Partition {
             follower.set_guard(guard);
             return;
         }
-        // From here on clients write nothing; what they did before, they are told of by the role that they find.
+        // Client writes are rejected from here on. Earlier writes get their result from whichever role they find.
         let log_end = self.log.follow_leader();
         self.change_role(leader_epoch, |high_watermark| {
             self.show_up_to(high_watermark.min(log_end));
@@ -126,9 +126,9 @@ impl Partition {
         }
     }
 
-    /// Ends what it was as a follower; a leader has nothing to stop. Answers whether it was anything.
+    /// Stops following, if this is a follower. Returns whether the partition had a role.
     fn stop_fetching(&self) -> bool {
-        // Whoever writes a leader's records has the lock.
+        // Follower appends hold this lock, so none is in progress once it is acquired.
         let mut role = lock(&self.role);
         let was_anything = !matches!(*role, Role::Undecided);
         if matches!(*role, Role::Follower { .. }) {
@@ -137,7 +137,7 @@ impl Partition {
         was_anything
     }
 
-    /// `make` is given the high watermark as it is until then.
+    /// Replaces the role. `make` receives the previous high watermark.
     fn change_role(&self, leader_epoch: i32, make: impl FnOnce(i64) -> Role) {
         let mut role = lock(&self.role);
         let new = make(self.high_watermark());
@@ -153,18 +153,18 @@ impl Partition {
         if was_led && !is_led {
             self.durability_waiters.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
-        // Everybody looks again, and learns of it.
+        // Wake all fetches so that they see the new role.
         self.fetch_waiters.wake_all();
         self.feeds.tell(self.key());
     }
 
-    /// It is not here any more: nothing is fetched for it.
+    /// Clears the role of a removed partition, which stops fetching for it.
     pub(super) fn leave(&self) {
         *lock(&self.role) = Role::Undecided;
         self.is_led.store(false, Ordering::Release);
     }
 
-    /// Whoever waits for records to be committed is told this.
+    /// Fails all commit waiters with `error`.
     pub(super) fn give_up_commits(&self, error: ErrorCode) {
         let given_up = match &mut *lock(&self.role) {
             Role::Leader(office) => office.give_up(error),
@@ -173,7 +173,8 @@ impl Partition {
         tell_all(given_up);
     }
 
-    /// Tells the leader of several replicas something, and does what follows from it. `None` if this broker is none.
+    /// Runs `tell` on the leader state, then advances the high watermark, notifies waiters and proposes ISR changes.
+    /// Returns `None` unless this broker leads a replicated partition.
     pub(super) fn tell_leader<T>(self: &Arc<Self>, tell: impl FnOnce(&mut Office, u64) -> T) -> Option<T> {
         let replicas = &self.disk.replicas;
         let now_ms = replicas.clock.monotonic_ms();
@@ -206,32 +207,32 @@ impl Partition {
         Some(told)
     }
 
-    /// Notes the high watermark, which is not the log's end while others have the partition.
+    /// Sets the high watermark of a replicated partition.
     pub(super) fn show_up_to(&self, high_watermark: i64) {
         self.high_watermark.store(high_watermark, Ordering::Release);
         self.log.set_high_watermark(high_watermark);
     }
 
-    /// How far the log is, as this replica answers for it.
+    /// The log range that this replica reports for replication.
     pub(super) fn log_range(&self, last_epoch: i32) -> LogRange {
         let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
         let kept = if self.fsync.load(Ordering::Acquire) { self.log.flushed_offset().min(end) } else { end };
         LogRange { start, end, kept, last_epoch }
     }
 
-    /// Whether acks=all is possible now.
+    /// Checks whether an acks=all write is possible now.
     ///
     /// # Errors
-    /// `NOT_ENOUGH_REPLICAS`: nothing is to be written.
+    /// `NOT_ENOUGH_REPLICAS`; the caller must not append.
     pub(crate) fn check_acks_all(&self) -> Result<(), ErrorCode> {
         match &*lock(&self.role) {
             Role::Leader(office) => office.leader.check_acks_all(),
-            // The log knows who may write.
+            // The log itself rejects writes on a non-leader.
             _ => Ok(()),
         }
     }
 
-    /// Tells the leader, and followers, of records. Whoever waits is told when they are committed.
+    /// Notifies the leader state and followers of an append, and registers `waiting` for the commit.
     pub(super) fn written(self: &Arc<Self>, written: &Written, mut waiting: Option<Waiting>) {
         if written.new_bytes > 0 {
             self.feeds.tell(self.key());
@@ -241,12 +242,12 @@ impl Partition {
             waiting.take().into_iter().for_each(|waiting| office.wait(waiting));
         });
         if let Some(waiting) = waiting {
-            // It was told meanwhile that another broker leads.
+            // This broker lost leadership in the meantime.
             tell_all(vec![waiting.refused(ErrorCode::NOT_LEADER_OR_FOLLOWER)]);
         }
     }
 
-    /// Judges a follower's fetch as it arrives, and learns from it what the follower has.
+    /// Validates a follower's fetch on arrival and records the follower's position.
     pub(crate) fn fetched(self: &Arc<Self>, fetch: &FollowerFetch, log_start: i64) -> FetchVerdict {
         let judged = self.tell_leader(|office, now_ms| {
             if office.leader.is_repeated(fetch) {
@@ -261,12 +262,12 @@ impl Partition {
         });
         let refused = || match check_leader_epoch(fetch.leader_epoch, self.leader_epoch()) {
             Err(error) => error,
-            // It is no replica as far as is known here: one of us has old metadata.
+            // The fetcher is not a known replica, so one side has stale metadata.
             Ok(()) if self.is_led() => ErrorCode::UNKNOWN_LEADER_EPOCH,
             Ok(()) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         };
         match judged.unwrap_or_else(|| FetchVerdict::Refused(refused())) {
-            // Who names no epoch does not know what to make of an unknown one.
+            // A fetcher that sends no epoch cannot handle UNKNOWN_LEADER_EPOCH.
             FetchVerdict::Refused(ErrorCode::UNKNOWN_LEADER_EPOCH) if fetch.leader_epoch < 0 => {
                 FetchVerdict::Refused(ErrorCode::NOT_LEADER_OR_FOLLOWER)
             }
@@ -274,40 +275,38 @@ impl Partition {
         }
     }
 
-    /// Tells a follower of what happens here, until its session ends.
+    /// Subscribes a follower's feed to this partition until its session ends.
     pub(crate) fn tell_of_news(&self, feed: &Weak<Feed>) {
         self.feeds.register(feed);
     }
 
-    /// Whether this leader has heard how far the one before it had shown records. Until then its high watermark may be
-    /// behind what consumers have seen, and no answer to where the partition ends.
+    /// Whether the high watermark has reached the start of this leader's epoch. Until then it may be below offsets
+    /// that consumers have already seen, so it cannot be reported as the latest offset.
     pub(crate) fn knows_its_end(&self) -> bool {
         !self.is_replicated() || self.high_watermark() >= self.end_of_epoch(self.leader_epoch() - 1).end
     }
 
     pub(super) fn end_of_epoch(&self, epoch: i32) -> EpochEnd {
         let known = self.log.end_offset_for_epoch(epoch);
-        // A log that knows no epoch has no records.
+        // A log without epochs is empty.
         let (epoch, end) = known.unwrap_or((epoch, self.log_end_offset()));
         EpochEnd { epoch, end }
     }
 
-    /// What the controller said to an ISR that this partition's leader has wished for.
+    /// Applies the controller's response to an ISR proposal.
     pub(crate) fn isr_answered(self: &Arc<Self>, change: &IsrChange, outcome: Result<(), ErrorCode>) {
         self.tell_leader(|office, now_ms| office.leader.isr_answered(now_ms, change.partition_epoch, outcome));
     }
 
-    /// Time has passed, and somebody may have to leave the ISR, or an answer is overdue.
+    /// Checks for lagging ISR members and overdue ISR proposals.
     pub(crate) fn look_for_laggards(self: &Arc<Self>) {
-        // Before the look: whatever is appended from here on asks for another one.
+        // Clear the flag first, so that later appends queue another check.
         self.is_watched.store(false, Ordering::Release);
         self.tell_leader(|office, _| office.review_isr());
     }
 
-    /// Deletes all records before `offset`; followers do the same. Answers where the log begins. Blocks on the disk.
-    ///
-    /// # Errors
-    /// The log's.
+    /// Deletes the records before `offset`; followers then do the same. Returns the new log start offset. Blocks on
+    /// the disk.
     pub(crate) fn delete_records(self: &Arc<Self>, offset: i64) -> Result<i64, StorageError> {
         let start = self.log.advance_log_start_offset(offset, wall_ms())?;
         if self.is_replicated() {
@@ -317,12 +316,13 @@ impl Partition {
         Ok(start)
     }
 
-    /// The least offset at which the log begins, here and on these followers. `None` when no others have the partition.
+    /// The lowest log start offset among the leader and `followers`. `None` unless this broker leads a replicated
+    /// partition.
     pub(crate) fn least_start(self: &Arc<Self>, followers: &[i32]) -> Option<i64> {
         self.tell_leader(|office, _| office.least_start(followers))
     }
 
-    /// Tells whenever [`Partition::least_start`] may be another.
+    /// Notified whenever [`Partition::least_start`] may have changed.
     pub(crate) fn start_moves(self: &Arc<Self>) -> Option<Arc<Notify>> {
         self.tell_leader(|office, _| office.starts_moved())
     }
@@ -330,7 +330,7 @@ impl Partition {
 
 fn tell_all(settled: Vec<Settled>) {
     for (sender, outcome) in settled {
-        // A receiver that is gone belongs to a connection that is gone.
+        // A dropped receiver means that the connection has closed.
         let _ = sender.send(outcome);
     }
 }

@@ -1,5 +1,5 @@
-//! The scrubber: verifies all segments in the background, and at once the batches that a reader or a follower trips over.
-//! A corrupt replica is handed to repair.
+//! The scrubber verifies all segments in the background, and immediately verifies batches that a consumer or follower
+//! failed to read. A corrupt replica is handed to repair.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -32,7 +32,7 @@ const SLEEP_MAX: Duration = Duration::from_millis(50);
 /// A follower that cannot write repeats its fetch too, so the same offset is not verified again for this long.
 const SUSPECT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// What the scrubber has done.
+/// Scrubber metrics.
 pub(crate) struct ScrubStats {
     pub(crate) bytes: Counter,
     pub(crate) passes: Counter,
@@ -62,7 +62,8 @@ impl Partition {
         self.disk.suspects.added.notify_one();
     }
 
-    /// The code for a failed read at `offset`. Corruption that is known has been logged; any other is verified.
+    /// Returns the error code for a failed read at `offset`. Known corruption is not logged again; other failures are
+    /// queued for verification.
     pub(super) fn read_failed(&self, offset: i64, error: &ReadError) -> ErrorCode {
         if matches!(error, ReadError::Storage(StorageError::Corrupt { .. } | StorageError::Io { .. })) {
             if self.log.damage().iter().any(|damage| damage.offsets.contains(&offset)) {

@@ -1,4 +1,4 @@
-//! What is told to whom, and when, of records on a disk that is slow, full, or fails.
+//! Tests the results and timing of appends on a slow, full or failing disk.
 
 use super::rig::{DEADLINE, Flushes, Rig, idempotent, record};
 use super::*;
@@ -16,7 +16,7 @@ fn job(rig: &Rig, batch: bytes::Bytes) -> AppendJob {
     AppendJob::new(Arc::clone(&rig.partition), batch, (0, 0))
 }
 
-/// Right here if that is the way, as a producer's request does.
+/// Appends inline if possible, like the Produce handler.
 async fn tried(rig: &Rig, batch: bytes::Bytes, durable: bool) -> Result<Appending, AppendRefusal> {
     let mut jobs = vec![job(rig, batch)];
     if !append_here(&mut jobs, durable) {
@@ -37,7 +37,8 @@ fn zeros(count: usize) -> bytes::Bytes {
     builder.build().freeze()
 }
 
-/// Or a worker would copy a little of thousands of partitions, only for the answer to be too long for it.
+/// Otherwise a worker would copy data from thousands of partitions, only to find the response too large to build
+/// inline.
 #[tokio::test]
 async fn who_is_in_a_hurry_gives_up_at_the_memory_that_it_may_keep() {
     let rig = Rig::with_limits(0, SharedLimits::default());
@@ -63,7 +64,7 @@ async fn who_is_in_a_hurry_gives_up_at_the_memory_that_it_may_keep() {
     assert_eq!(read(bytes), (false, [bytes, bytes, 0]));
 }
 
-/// A few kilobytes can unpack to a hundred megabytes, and others wait for a worker.
+/// A few kilobytes can decompress to a hundred megabytes, which would block the worker's other requests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_worker_looks_at_a_mebibyte_and_leaves_the_rest_to_threads() {
     let rig = Rig::new(0);
@@ -71,7 +72,7 @@ async fn a_worker_looks_at_a_mebibyte_and_leaves_the_rest_to_threads() {
     let in_a_worker = tokio::spawn(async move {
         let mut jobs = Vec::from([1_000, 20_000_000, 2_000].map(|count| job(&rig, zeros(count))));
         let (begun, mut was_all) = (Instant::now(), append_here(&mut jobs, false));
-        // Workers of other tests may be writing, and one is always left for others.
+        // Retry, because other tests may occupy the workers that are allowed to write.
         while jobs[0].result.is_none() && begun.elapsed() < DEADLINE {
             tokio::task::yield_now().await;
             was_all = append_here(&mut jobs, false);
@@ -100,7 +101,7 @@ async fn acks_all_is_answered_after_the_flush_and_acks_1_before_it() {
     assert_eq!(rig.partition.log.flushed_offset(), 2);
 }
 
-/// Commits of groups would take as long as what bulk producers left behind.
+/// Otherwise offset commits would wait for the unflushed data of bulk producers.
 #[tokio::test]
 async fn who_waits_for_the_disk_does_not_wait_for_what_nobody_waits_for() {
     let rig = Rig::new(0);
@@ -140,7 +141,7 @@ async fn a_failed_flush_is_told_to_all_who_wait_and_to_all_who_come() {
         let told = timeout(DEADLINE, waits.unwrap()).await.unwrap();
         assert_eq!(told, Ok(Err(ErrorCode::KAFKA_STORAGE_ERROR)));
     }
-    // The disk works again, and nobody knows what it has.
+    // The disk works again, but its contents are unknown.
     rig.disk.flushes(Flushes::Succeed);
     let next = tried(&rig, record(), true).await;
     let offline = |refusal| matches!(refusal, AppendRefusal::Log(AppendError::Storage(StorageError::Offline { .. })));
@@ -163,7 +164,7 @@ async fn what_was_decided_by_an_older_log_is_not_appended() {
     let rig = Rig::new(0);
     let durable = rig.partition.append_internal_at(0, record(), 0).await.unwrap();
     assert_eq!(timeout(DEADLINE, durable).await.unwrap(), Ok(Ok(())));
-    // Whoever knows the log up to 0 has missed a record.
+    // A writer that expects the log to end at 0 has missed a record.
     let refused = rig.partition.append_internal_at(0, record(), 0).await;
     assert!(matches!(refused, Err(AppendError::WrittenSince)), "{refused:?}");
     assert_eq!(rig.partition.log_end_offset(), 1);

@@ -1,7 +1,7 @@
-//! `ottla.log.retention.total.bytes`: one budget for all logs of the node. What was written longest ago goes first,
-//! whichever log it is in.
+//! `ottla.log.retention.total.bytes`: a size limit for all logs of a node. The oldest segments are deleted first,
+//! regardless of their partition.
 //!
-//! Appends count down what is left of the budget, so that nobody has to add up segments until it is used up.
+//! Appends count down the remaining budget, so segment sizes are summed only once it is exhausted.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -17,23 +17,23 @@ use super::Partition;
 
 use crate::mutex::lock;
 
-/// Appended bytes after which a budget that cannot be kept is looked at again.
+/// The bytes appended between checks while the limit cannot be met.
 const RECHECK_BYTES: u64 = 1 << 20;
-/// Between two complaints of the same kind.
+/// The minimum interval between repeats of a log message.
 const COMPLAINT_INTERVAL: Duration = Duration::from_secs(600);
 
-/// What all logs of one directory have left together.
+/// The remaining budget of all logs in one directory.
 pub(crate) struct TotalRetention {
-    /// Bytes that may be appended before somebody adds up what there is; negative when that was asked for.
+    /// The bytes that may be appended before the next check; negative once a check has been requested.
     left_bytes: AtomicI64,
     asked: Notify,
-    /// When it was last said that the budget cannot be kept, and that deleting failed.
+    /// Rate limits for the "limit exceeded" and "deletion failed" messages.
     unkept_said: Complaint,
     failure_said: Complaint,
 }
 
 impl Default for TotalRetention {
-    /// The first look is asked for: nobody knows yet how much there is.
+    /// Requests an initial check, because the total size is not known yet.
     fn default() -> TotalRetention {
         let asked = Notify::new();
         asked.notify_one();
@@ -51,24 +51,24 @@ impl TotalRetention {
     pub(super) fn spend(&self, bytes: usize) {
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         let before = self.left_bytes.fetch_sub(bytes, Ordering::AcqRel);
-        // Asked for once: below zero a look is on its way.
+        // Notify only when crossing zero; below zero a check is already pending.
         if before >= 0 && before < bytes {
             self.asked.notify_one();
         }
     }
 
-    /// Asks for a look soon, because the budget may be another.
+    /// Requests a check, for example because the limit may have changed.
     pub(super) fn ask(&self) {
         self.asked.notify_one();
     }
 
-    /// Resolves when somebody should look.
+    /// Resolves when a check is requested.
     pub(super) async fn asked(&self) {
         self.asked.notified().await;
     }
 
-    /// Deletes closed segments, the oldest of all logs first, until all logs have `limit_bytes` together; no limit, no
-    /// work. Costs one step for each segment. Blocks on the disk.
+    /// Deletes closed segments, oldest first across all logs, until the total is within `limit_bytes`. Does nothing
+    /// without a limit. Linear in the number of segments. Blocks on the disk.
     pub(super) fn apply(&self, partitions: &[Arc<Partition>], limit_bytes: Option<u64>) {
         let Some(limit_bytes) = limit_bytes else {
             self.left_bytes.store(i64::MAX, Ordering::Release);
@@ -101,7 +101,7 @@ impl TotalRetention {
         }
     }
 
-    /// Answers how many segments went, and their bytes.
+    /// Returns the number and total size of the deleted segments.
     fn delete_oldest(&self, partitions: &[Arc<Partition>], excess_bytes: u64) -> (usize, u64) {
         let deletable = |partition: &Arc<Partition>| match partition.is_internal() {
             true => Vec::new(),
@@ -121,10 +121,10 @@ impl TotalRetention {
                         freed_bytes += bytes;
                     }
                     Err(error) => {
-                        // What it cannot give, others must.
+                        // Free the space from other logs instead.
                         segments.clear();
                         any_failed = true;
-                        // Its topic was deleted meanwhile.
+                        // `Closed` means that the topic was deleted in the meantime.
                         let is_gone = matches!(error, StorageError::Closed);
                         if !is_gone && self.failure_said.is_due(Instant::now()) {
                             error!(
@@ -143,8 +143,7 @@ impl TotalRetention {
     }
 }
 
-/// How many segments of each log go, so that all of them give `excess_bytes`. A log gives its first one before its
-/// second.
+/// Returns how many leading segments to delete from each log to free `excess_bytes`.
 fn oldest(logs: &[Vec<ClosedSegment>], excess_bytes: u64) -> Vec<usize> {
     let mut doomed = vec![0; logs.len()];
     let firsts =
@@ -163,12 +162,12 @@ fn oldest(logs: &[Vec<ClosedSegment>], excess_bytes: u64) -> Vec<usize> {
     doomed
 }
 
-/// When something was last said.
+/// Rate-limits a log message.
 #[derive(Default)]
 struct Complaint(Mutex<Option<Instant>>);
 
 impl Complaint {
-    /// Whether it may be said again; then it counts as said.
+    /// Whether the message may be logged now. If so, records the time.
     fn is_due(&self, now: Instant) -> bool {
         let mut last = lock(&self.0);
         let due = last.is_none_or(|last| now.saturating_duration_since(last) >= COMPLAINT_INTERVAL);
@@ -191,7 +190,7 @@ mod tests {
     use super::super::{DiskSpace, Flusher, Replicas, SharedDisk};
     use super::*;
 
-    /// Partitions of several topics in one directory, a batch to a segment.
+    /// Partitions of several topics in one directory, with one batch per segment.
     struct Node {
         path: tempfile::TempDir,
         dir: LogDir,
@@ -216,7 +215,8 @@ mod tests {
             Node { path, dir, flusher, disk, partitions: Vec::new() }
         }
 
-        /// A partition with a record of each time; `delete` is in its `cleanup.policy`, or `compact`.
+        /// Adds a partition with one record per timestamp. `delete` selects `cleanup.policy=delete` instead of
+        /// `compact`.
         fn add(&mut self, topic: &str, delete: bool, timestamps: &[i64]) {
             let config = LogConfig { segment_bytes: 80, delete, compact: !delete, ..LogConfig::default() };
             let topic: Arc<str> = topic.into();
@@ -228,7 +228,7 @@ mod tests {
             self.partitions.push(Arc::new(Partition::new(topic, 0, id, log, Arc::clone(&self.disk))));
         }
 
-        /// Where the logs begin once all of them have at most so many batches.
+        /// Applies a total limit of `batches` batches and returns the log start offsets.
         fn starts_with(&self, batches: u64) -> Vec<i64> {
             let limit_bytes = batches * batch(0).len() as u64;
             self.disk.total.apply(&self.partitions, Some(limit_bytes));

@@ -1,11 +1,11 @@
-//! What goes in and out of a partition, counted where it happens.
+//! Per-partition traffic counters.
 
 use crate::instruments::Counter;
 
-/// How many kinds there are.
+/// The number of [`Flow`] variants.
 pub(crate) const FLOWS: usize = 10;
 
-/// What is counted, as Kafka's BrokerTopicMetrics does.
+/// The counters, matching Kafka's BrokerTopicMetrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flow {
     MessagesIn,
@@ -16,9 +16,9 @@ pub(crate) enum Flow {
     FailedProduceRequests,
     FetchRequests,
     FailedFetchRequests,
-    /// Records that came in a format before record batches.
+    /// Records up-converted from a legacy message format.
     ProduceConversions,
-    /// Records that left in one.
+    /// Records down-converted to a legacy message format.
     FetchConversions,
 }
 
@@ -26,7 +26,7 @@ pub(crate) enum Flow {
 #[derive(Debug)]
 pub(crate) struct Traffic([Counter; FLOWS]);
 
-/// Everything since the start, that of deleted and unknown topics too.
+/// Totals since startup, including deleted and unknown topics.
 pub(crate) static ALL_TRAFFIC: Traffic = Traffic::new();
 
 impl Traffic {
@@ -34,13 +34,13 @@ impl Traffic {
         Traffic([const { Counter::new() }; FLOWS])
     }
 
-    /// Counts here and for all.
+    /// Adds to this partition's counter and to the total.
     pub(crate) fn count(&self, flow: Flow, count: u64) {
         self.0[flow as usize].add(count);
         ALL_TRAFFIC.0[flow as usize].add(count);
     }
 
-    /// Counts what no partition can be found for.
+    /// Counts an event for an unknown partition in the total only.
     pub(crate) fn count_lost(flow: Flow) {
         ALL_TRAFFIC.0[flow as usize].add(1);
     }
@@ -49,7 +49,7 @@ impl Traffic {
         self.0[flow as usize].get()
     }
 
-    /// All of them, by the order of [`Flow`].
+    /// All counter values, in the order of [`Flow`].
     pub(crate) fn read(&self) -> impl Iterator<Item = u64> {
         self.0.iter().map(Counter::get)
     }

@@ -1,4 +1,4 @@
-//! Transactions in a partition, on threads that may block: a look whether one may begin, and the markers that end them.
+//! Transaction verification and marker writes for partitions, run on blocking threads.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use super::{Durable, Partition};
 use crate::clock::wall_ms;
 use crate::disk_work::{self, Writers};
 
-/// What became of one marker: the receiver resolves when it is durable.
+/// The result of appending a marker. The receiver resolves when it is durable.
 pub(crate) type Marked = Result<oneshot::Receiver<Durable>, AppendError>;
 
 /// Writes a marker to each of these partitions.
@@ -20,7 +20,7 @@ pub(crate) async fn append_markers(partitions: Vec<Arc<Partition>>, marker: TxnM
         let mark = |partition: &Arc<Partition>| match partition.check_acks_all() {
             Ok(()) => mark(partition, marker, partition.leader_epoch()),
             Err(code) => {
-                // It could not be committed now. Whoever ordered it tries again.
+                // The marker cannot be committed now; the transaction coordinator retries.
                 let (teller, told) = oneshot::channel();
                 let _ = teller.send(Err(code));
                 Ok(told)
@@ -29,11 +29,11 @@ pub(crate) async fn append_markers(partitions: Vec<Arc<Partition>>, marker: TxnM
         partitions.iter().map(mark).collect()
     })
     .await;
-    // Only a stopping runtime cancels a blocking task.
+    // A blocking task is cancelled only when the runtime shuts down.
     written.unwrap_or_else(|_| (0..count).map(|_| Err(AppendError::Closed)).collect())
 }
 
-/// Asks each of these partitions what the applicant's batch needs there.
+/// Determines for each partition whether the producer's batch needs verification.
 pub(crate) async fn begin_verifications(
     writers: Writers,
     asked: Vec<(Arc<Partition>, Applicant)>,
@@ -52,25 +52,23 @@ pub(crate) async fn begin_verifications(
 fn mark(partition: &Arc<Partition>, marker: TxnMarker, leader_epoch: i32) -> Marked {
     let appended = partition.log.append_marker(marker, leader_epoch, wall_ms())?;
     let written = Written { leader_epoch, end_offset: appended.last_offset + 1, new_bytes: 1, ends_transaction: true };
-    // Whoever ordered it forgets the transaction then, so the marker has to last whatever the topic says.
+    // The coordinator forgets the transaction afterwards, so the marker is flushed regardless of the topic's
+    // durability setting.
     partition.announce(&written, true, true).ok_or(AppendError::Closed)
 }
 
 impl Partition {
-    /// Ends a producer's transaction here, on behalf of the coordinator that was started for this epoch.
+    /// Appends a marker on behalf of the coordinator running in `leader_epoch`.
     ///
     /// # Errors
-    /// The log's; nothing was written.
+    /// The log's error; nothing was written.
     pub(crate) async fn append_marker(self: &Arc<Self>, marker: TxnMarker, leader_epoch: i32) -> Marked {
         let partition = Arc::clone(self);
         let written = disk_work::run(Writers::Coordinators, move || mark(&partition, marker, leader_epoch)).await;
         written.unwrap_or(Err(AppendError::Closed))
     }
 
-    /// What the applicant's batch, which a coordinator writes, needs here.
-    ///
-    /// # Errors
-    /// The log's.
+    /// Determines whether a transactional batch written by a coordinator needs verification.
     pub(crate) async fn begin_verification(
         self: &Arc<Self>,
         applicant: Applicant,
@@ -95,7 +93,7 @@ mod tests {
 
     const PRODUCER: i64 = 7;
 
-    /// Opens a transaction, or goes on with it.
+    /// Appends a transactional record, opening the transaction if necessary.
     async fn write(rig: &Rig) {
         let mut builder = BatchBuilder::new(0).producer(PRODUCER, 0, -1).transactional();
         builder.append(wall_ms(), Some(b"key"), Some(b"value"), &[]);
@@ -108,7 +106,7 @@ mod tests {
         TxnMarker { producer_id: PRODUCER, producer_epoch: 0, coordinator_epoch: 0, committed, transaction_version: 0 }
     }
 
-    /// From the first record on.
+    /// Reads from offset 0.
     fn read(rig: &Rig, read_committed: bool) -> Slice {
         let wanted = Wanted {
             topic: TopicKey::Name(rig.partition.topic().into()),
@@ -143,7 +141,7 @@ mod tests {
     async fn a_marker_that_a_topic_takes_with_it_is_not_waited_for() {
         let rig = Rig::new(0);
         write(&rig).await;
-        // Between the two of them the topic is deleted.
+        // Delete the topic between the append and the wait.
         let marked = rig.partition.log.append_marker(marker(true), 0, wall_ms()).unwrap();
         rig.delete();
         let told = rig.partition.wait_durable(marked.last_offset + 1);
