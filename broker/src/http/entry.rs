@@ -1,4 +1,4 @@
-//! Who asks, and whether it may.
+//! Authenticates and authorizes HTTP requests.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use super::{Site, cors};
 use crate::login::{HttpDoor, Reachability};
 use crate::principal::Principal;
 
-/// What browsers, curl and Prometheus answer with a name and a password.
+/// The Basic authentication challenge, which browsers, curl and Prometheus all support.
 const CHALLENGE: &str = "Basic realm=\"Ottla\", charset=\"UTF-8\"";
 
 impl Site {
@@ -31,7 +31,7 @@ impl Site {
             })
     }
 
-    /// How clients log in, once the broker is there.
+    /// Returns the listener's authenticator, once the broker has started.
     pub(super) fn login(&self) -> Option<Arc<HttpDoor>> {
         self.health.broker()?.logins().by_http(&self.config.listener.name).cloned()
     }
@@ -53,7 +53,7 @@ impl Exchange {
             Some(broker) if !client.may(broker.access(), operation, Resource::CLUSTER) => {
                 Err(self.forbid(&client, operation))
             }
-            // Before there is one, there is nothing to see either.
+            // Before the broker has started, there is no data to protect.
             _ => Ok(client),
         }
     }
@@ -101,7 +101,7 @@ impl Exchange {
         }
     }
 
-    /// Has the client log in.
+    /// Returns a 401 response with an authentication challenge.
     fn ask(&self, why: &'static str) -> Response {
         self.refuse(Refusal { status: 401, why }).with("WWW-Authenticate", CHALLENGE)
     }

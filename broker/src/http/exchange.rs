@@ -1,4 +1,4 @@
-//! One request: authentication, its body, its share of the listener's resources, and the route's response.
+//! Handles one request: authenticates it, reads its body, acquires listener resources, and calls the route.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -19,7 +19,7 @@ use super::{Site, cors};
 use crate::memory::BytePermit;
 use crate::panics::{self, Panicked};
 
-/// For a whole request body.
+/// The timeout for reading a whole request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Bodies up to this size are part of a connection's fixed cost, so that small requests never wait for a byte budget.
 const UNCOUNTED_BYTES: usize = 16 << 10;
@@ -31,7 +31,7 @@ const TOO_MANY_STREAMS: Refusal = Refusal {
 };
 const TOO_LARGE: Refusal = Refusal { status: 413, why: "the request body is too large" };
 
-/// What the requests of one connection share.
+/// The state shared by the requests of one connection.
 #[derive(Clone)]
 pub(super) struct Exchange {
     pub(super) site: Arc<Site>,

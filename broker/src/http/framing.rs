@@ -9,7 +9,7 @@ use hyper::header::{EXPECT, HOST, TRANSFER_ENCODING};
 
 const CONTENT_LENGTH: &[u8] = b"content-length:";
 
-/// Why a request is not served, with its status.
+/// The status and reason with which a request is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Refusal {
     pub(super) status: u16,

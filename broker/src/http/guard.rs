@@ -1,7 +1,7 @@
-//! Pages of other sites in the browser of somebody who may come in here.
+//! CSRF and DNS rebinding protection.
 //!
-//! Such a page can have the browser send requests here, with whatever the browser knows to log in with. Two things betray it:
-//! the browser says where the page is from, and a name that its owner has lead here is none of ours.
+//! A page from another site can make a user's browser send requests here with cached credentials. `Origin` and
+//! `Sec-Fetch-Site` reveal a cross-site request, and an unknown `Host` reveals DNS rebinding.
 
 use std::net::IpAddr;
 
@@ -28,8 +28,7 @@ pub(super) struct Circumstances<'a> {
 }
 
 impl Guard {
-    /// # Errors
-    /// Why the request is refused.
+    /// Applies the enabled host, origin and content type checks.
     pub(super) fn check(self, head: &Head, circumstances: Circumstances<'_>) -> Result<(), Refusal> {
         if circumstances.is_cors_allowed {
             return Ok(());
@@ -62,7 +61,7 @@ impl Guard {
     }
 }
 
-/// Without the port, and without the brackets of IPv6.
+/// Strips the port and any IPv6 brackets.
 fn name_of(host: &str) -> &str {
     if let Some((address, _)) = host.strip_prefix('[').and_then(|host| host.split_once(']')) {
         return address;
@@ -74,7 +73,7 @@ fn is_address(name: &str) -> bool {
     name.parse::<IpAddr>().is_ok()
 }
 
-/// Browsers and resolvers look up neither of them anywhere else.
+/// Browsers and resolvers never send `localhost` or `*.localhost` to DNS.
 fn is_localhost(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     name == "localhost" || name.ends_with(".localhost")
@@ -95,7 +94,7 @@ fn is_from_browser(head: &Head) -> bool {
     has("origin") || has("referer") || has("sec-fetch-site") || has_language || has_agent
 }
 
-/// Compares without regard to case. One `*` in `pattern` matches any text.
+/// Matches case-insensitively. One `*` in `pattern` matches any text.
 pub(super) fn matches_pattern(pattern: &str, text: &str) -> bool {
     let (pattern, text) = (pattern.to_ascii_lowercase(), text.to_ascii_lowercase());
     match pattern.split_once('*') {
@@ -104,7 +103,7 @@ pub(super) fn matches_pattern(pattern: &str, text: &str) -> bool {
     }
 }
 
-/// What browsers say of the page that asks. What no browser sends has neither header.
+/// Checks `Sec-Fetch-Site`, or else `Origin`. Requests with neither do not come from a browser and are allowed.
 fn is_same_site(head: &Head, host: &str) -> bool {
     match (head.field("sec-fetch-site"), head.field("origin")) {
         (Some(site), _) => ["same-origin", "none"].contains(&site),
@@ -113,7 +112,7 @@ fn is_same_site(head: &Head, host: &str) -> bool {
     }
 }
 
-/// `application/json`, and those that end with `+json`.
+/// Whether the media type is `application/json` or `application/*+json`.
 pub(super) fn is_json(content_type: &str) -> bool {
     let kind = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
     kind == "application/json" || (kind.starts_with("application/") && kind.ends_with("+json"))

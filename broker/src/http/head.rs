@@ -34,12 +34,12 @@ impl Head {
         ["GET", "HEAD"].contains(&self.method())
     }
 
-    /// As sent, still percent-encoded, without the query.
+    /// Returns the path, still percent-encoded.
     pub(super) fn path(&self) -> &str {
         self.parts.uri.path()
     }
 
-    /// Still percent-encoded; empty if there is none.
+    /// Returns the query, still percent-encoded, or an empty string.
     pub(super) fn query(&self) -> &str {
         self.parts.uri.query().unwrap_or_default()
     }
@@ -49,7 +49,7 @@ impl Head {
         self.parts.uri.authority().map(|authority| authority.as_str()).or_else(|| self.field("host"))
     }
 
-    /// The first header of that name, in any case.
+    /// Returns the first header with this name, ignoring case.
     pub(super) fn field(&self, name: &str) -> Option<&str> {
         std::str::from_utf8(self.parts.headers.get(name)?.as_bytes()).ok()
     }

@@ -1,8 +1,9 @@
-//! HTTP/1.1: health and metrics for probes, Prometheus and people with curl, and whatever else is served by it.
+//! The HTTP/1.1 server for health checks, metrics, the console and the Schema Registry.
 //!
-//! A listener is its settings and its [`Routes`]: [`serve`] opens one. hyper parses and frames the messages (`connection.rs`),
-//! `exchange.rs` takes a request to its route, and `slots.rs` enforces the connection limit and the timeouts. An idle listener
-//! holds no buffers. It serves from before recovery to the end of shutdown, since that is when probes ask.
+//! [`serve`] opens a listener from its settings and its [`Routes`]. hyper parses and frames the messages
+//! (`connection.rs`), `exchange.rs` takes a request to its route, and `slots.rs` enforces the connection limit and the
+//! timeouts. An idle listener holds no buffers. Listeners run from before recovery until the end of shutdown, because
+//! probes need responses during both.
 
 mod connection;
 mod console;
@@ -57,10 +58,10 @@ const BODY_MEMORY_DIVISOR: u64 = 32;
 /// The same as the limit in `metrics`, where waiting requests could not be evicted.
 const SCRAPES_MAX: usize = 2;
 const LOGINS_MAX: usize = 16;
-/// Before accepting again after an error such as "too many open files".
+/// The backoff after an accept error such as "too many open files".
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// A listener that serves, until this is dropped.
+/// A running HTTP listener. Dropping it stops accepting connections.
 pub(crate) struct HttpServer {
     address: SocketAddr,
     url: String,
@@ -69,12 +70,12 @@ pub(crate) struct HttpServer {
     site: Arc<Site>,
 }
 
-/// What all connections of a listener share.
+/// The state shared by all connections of a listener.
 struct Site {
     config: HttpListener,
     routes: Box<dyn Routes>,
     health: Arc<Health>,
-    /// If it has TLS.
+    /// Present if the listener uses TLS.
     certificates: Option<Arc<Certificates>>,
     slots: Slots,
     permits: Permits,
@@ -83,7 +84,7 @@ struct Site {
     response_budget: Arc<ByteBudget>,
 }
 
-/// The pools that count requests.
+/// The semaphores that limit concurrent requests, one per `Pool`.
 struct Permits {
     logins: Arc<Semaphore>,
     console: Arc<Semaphore>,
@@ -121,10 +122,10 @@ impl Permits {
     }
 }
 
-/// Takes the port and starts answering. A port that nobody asked for may be taken: then there is no server.
+/// Binds the port and starts serving. Returns `None` if a default port, rather than a configured one, cannot be bound.
 ///
 /// # Errors
-/// The operating system's, when the setting names a port that cannot be had.
+/// The I/O error, if an explicitly configured port cannot be bound.
 pub(crate) fn serve(
     config: &HttpListener,
     routes: impl Routes,
@@ -178,12 +179,12 @@ fn url_of(scheme: &str, address: SocketAddr) -> String {
 }
 
 impl HttpServer {
-    /// Its root URL, for the startup log.
+    /// Returns the root URL, for the startup log.
     pub(crate) fn url(&self) -> &str {
         &self.url
     }
 
-    /// Where it listens; the first address if there are two.
+    /// Returns the bound address, or the first one if there are two.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }

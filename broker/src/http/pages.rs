@@ -1,4 +1,4 @@
-//! Health, metrics and the version.
+//! The routes of the main HTTP listener: health checks, metrics, the version and the console.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -18,16 +18,15 @@ use crate::{metrics, panics};
 
 const INDEX: &str = "/livez\n/readyz\n/metrics\n/public_metrics\n/version\n";
 
-/// What probes, Prometheus and people with curl ask for.
+/// The routes served on `ottla.http.listener`.
 pub(crate) struct Pages {
     health: Arc<Health>,
-    /// Whether clients have to log in for metrics, and for what is neither that nor health.
+    /// Whether authentication is required for metrics, and for everything other than metrics and health checks.
     are_metrics_closed: bool,
     are_others_closed: bool,
 }
 
 impl Pages {
-    /// As they are served on that listener.
     pub(crate) fn new(health: &Arc<Health>, config: &HttpListener) -> Pages {
         Pages {
             health: Arc::clone(health),
@@ -44,7 +43,7 @@ impl Pages {
             return Response::text(405, "method not allowed; use GET or HEAD\n").with("Allow", "GET, HEAD");
         }
         match request.path() {
-            // Whoever answers lives: what is wrong with the disk is not healed by killing the process again and again.
+            // Liveness ignores disk problems, because restarting the process would not fix them.
             "/livez" | "/healthz" => Response::text(200, "ok\n"),
             "/readyz" => match self.health.ready() {
                 Ok(()) => Response::text(200, "ready\n"),
@@ -53,7 +52,7 @@ impl Pages {
             "/metrics" => self.metrics(request, metrics::Set::Kafka).await,
             "/public_metrics" => self.metrics(request, metrics::Set::Redpanda).await,
             "/version" => self.version(),
-            // Whoever asks for a page is a browser.
+            // Only browsers ask for HTML.
             "/" if request.header("Accept").is_some_and(|accept| accept.contains("text/html")) => {
                 file(&::console::PAGE, request)
             }
@@ -65,10 +64,10 @@ impl Pages {
         }
     }
 
-    /// Where nobody logs in, data is for this machine only, and for whoever a tunnel leads to it.
+    /// Serves the console API. Without authentication, it serves only loopback clients, including tunnels.
     async fn console(&self, request: &Request) -> Response {
         if request.header("Sec-Fetch-Site").is_some_and(|site| !["same-origin", "none"].contains(&site)) {
-            // It could not read the answer, but tell from its time what is in a topic.
+            // Another site could not read the response, but its timing could reveal a topic's contents.
             return Response::text(403, "cross-origin request rejected\n");
         }
         if self.health.broker().is_some_and(|broker| broker.config().roles() == Roles::Controller) {
@@ -91,7 +90,7 @@ impl Pages {
         console::answer(&self.health, request).await
     }
 
-    /// Whether Kafka's clients are not asked who they are, either.
+    /// Whether no Kafka listener uses SASL.
     fn nobody_logs_in(&self) -> bool {
         let asks = |listener: &Arc<Listener>| listener.security.sasl.is_some();
         self.health.broker().is_none_or(|broker| !broker.config().listeners.iter().any(asks))
@@ -99,7 +98,7 @@ impl Pages {
 
     async fn metrics(&self, request: &Request, set: metrics::Set) -> Response {
         let chunks = match request.method() {
-            // Nobody would read them.
+            // A HEAD response has no body, so skip the scrape.
             "HEAD" => mpsc::channel::<Bytes>(1).1,
             _ => panics::uncontained(metrics::scrape(&self.health, set)).await,
         };
@@ -122,15 +121,15 @@ impl Pages {
 impl Routes for Pages {
     fn terms(&self, method: &str, path: &str, query: &str) -> Terms {
         let is_closed = match path {
-            // The kubelet knows no password.
+            // The kubelet's probes have no credentials.
             "/livez" | "/healthz" | "/readyz" => false,
             "/metrics" | "/public_metrics" | "/version" => self.are_metrics_closed,
-            // The console's files tell nothing; each thing that it shows asks for a right of its own.
+            // The console's static files contain no data; each API call is authorized separately.
             path if path == "/" || path.starts_with("/console/") => false,
             _ => self.are_others_closed,
         };
         if console::has(path) {
-            // Each request of Kafka's that it is made of asks for its right.
+            // Each underlying Kafka request is authorized separately.
             return Terms {
                 right: Right::Login,
                 body_max_bytes: console::BODY_MAX_BYTES,
@@ -148,14 +147,14 @@ impl Routes for Pages {
     }
 }
 
-/// Whether somebody on this machine asks, and not a proxy for others.
+/// Whether the request comes directly from localhost, not through a proxy.
 fn is_here(request: &Request) -> bool {
     let ip = request.client.peer.ip().to_canonical();
     let is_own = ip == IpAddr::V4(Ipv4Addr::LOCALHOST) || ip == IpAddr::V6(Ipv6Addr::LOCALHOST);
     is_own && !request.head.is_forwarded()
 }
 
-/// A file of the console, which may load what lies beside it and nothing else. Browsers keep it, and ask whether it is another.
+/// Serves a console asset with a same-origin Content Security Policy. Browsers cache it and revalidate it by ETag.
 fn file(asset: &::console::Asset, request: &Request) -> Response {
     const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; \
                           base-uri 'none'; form-action 'none'; frame-ancestors 'none'";

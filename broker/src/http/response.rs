@@ -1,4 +1,4 @@
-//! What a route answers, and its conversion for hyper.
+//! The response type of routes, and its conversion for hyper.
 
 use std::io;
 use std::pin::Pin;
@@ -16,21 +16,22 @@ use super::slots::Slot;
 const TEXT: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
 
-/// An answer.
+/// An HTTP response.
 pub(crate) struct Response {
     pub(crate) status: u16,
     pub(crate) content_type: &'static str,
-    /// Others than those of the connection, Content-Type and Content-Length. Without `Cache-Control` nothing is kept.
+    /// Headers other than `Connection`, `Content-Type` and `Content-Length`. `Cache-Control` defaults to `no-store`.
     pub(crate) headers: Vec<(&'static str, String)>,
     pub(crate) body: Body,
-    /// Whether the connection ends with it, whatever the client wants.
+    /// Whether to close the connection after this response, regardless of the client's preference.
     is_last: bool,
 }
 
-/// What follows the head.
+/// A response body.
 pub(crate) enum Body {
     Whole(Bytes),
-    /// Sent as it comes, until there is no sender any more. A client that goes away drops the receiver.
+    /// Chunks are sent as they arrive, until all senders are dropped. The receiver is dropped if the client
+    /// disconnects.
     Stream(mpsc::Receiver<Bytes>, Option<oneshot::Receiver<()>>),
 }
 
@@ -47,13 +48,13 @@ impl Response {
         Response::new(status, JSON, body)
     }
 
-    /// One whose length nobody knows yet.
+    /// Creates a streaming response of unknown length.
     pub(crate) fn stream(content_type: &'static str, chunks: mpsc::Receiver<Bytes>) -> Response {
         Response { status: 200, content_type, headers: Vec::new(), body: Body::Stream(chunks, None), is_last: false }
     }
 
-    /// The same for a stream that is whole only if somebody says so at its end. Otherwise the connection breaks off, so that the
-    /// client does not take a part for all.
+    /// Requires a signal on `is_said` to complete the stream. Without it the connection is aborted, so that the client
+    /// does not mistake a partial body for a complete one.
     pub(crate) fn whole_if(mut self, is_said: oneshot::Receiver<()>) -> Response {
         if let Body::Stream(_, is_whole) = &mut self.body {
             *is_whole = Some(is_said);
@@ -61,7 +62,7 @@ impl Response {
         self
     }
 
-    /// The same with one header more. Control characters in its value are left out.
+    /// Adds a header. Control characters in the value are removed.
     pub(crate) fn with(mut self, name: &'static str, value: impl Into<String>) -> Response {
         self.headers.push((name, value.into()));
         self
@@ -72,7 +73,6 @@ impl Response {
         Response { is_last: true, ..self }
     }
 
-    /// Whether it is sent as it comes.
     pub(super) fn is_stream(&self) -> bool {
         matches!(self.body, Body::Stream(..))
     }

@@ -1,7 +1,7 @@
-//! What a listener serves, as whoever serves it sees it.
+//! The interface between the HTTP server and the services that it hosts.
 //!
-//! For each request the server asks [`Routes::terms`] with the head alone, lets in who may come in on these terms, reads the
-//! body, and has [`Routes::answer`] say the rest. Routes see no socket.
+//! For each request, the server calls [`Routes::terms`] with the head only, enforces those terms, reads the body, and
+//! calls [`Routes::answer`]. Routes never see a socket.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -16,32 +16,33 @@ use super::response::Response;
 use crate::access::{Access, BY_HTTP, Caller};
 use crate::principal::Principal;
 
-/// An answer that is being made.
+/// A future that produces a response.
 pub(crate) type Answering<'a> = Pin<Box<dyn Future<Output = Response> + Send + 'a>>;
 
-/// The pages of a listener.
+/// The request handlers of a listener.
 pub(crate) trait Routes: Send + Sync + 'static {
-    /// What holds for a request. Path and query are as sent, still percent-encoded.
+    /// Returns the requirements for a request. The path and query are still percent-encoded.
     fn terms(&self, method: &str, path: &str, query: &str) -> Terms;
 
-    /// Answers a request, whoever sent it had to be let in. It takes what time it needs; whoever must not wait for ever has
-    /// a deadline of its own. `async` blocks are boxed: `Box::pin(async move { … })`.
+    /// Handles a request that has met its terms. The server applies no timeout, so a route that could wait
+    /// indefinitely needs its own. Box `async` blocks: `Box::pin(async move { … })`.
     ///
-    /// It runs as a contained section (`panics.rs`). A GET or HEAD request may be answered twice.
+    /// Runs as a contained section (`panics.rs`). It may be called twice for one GET or HEAD request.
     fn answer(&self, request: Request) -> Answering<'_>;
 
-    /// Says why the server does not even ask: a wrong body, no login, no right. Clients of some services want it in a form of
-    /// their own. `why` is a sentence without its end.
+    /// Formats the response to a request that the server rejects itself, such as for an invalid body or failed
+    /// authentication or authorization. Services override it to use their own error format. `why` has no final
+    /// punctuation.
     fn refusal(&self, status: u16, why: &str) -> Response {
         Response::text(status, format!("{why}\n"))
     }
 }
 
-/// What holds for a request before its body is read.
+/// The requirements that a request must meet, determined before its body is read.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Terms {
     pub(crate) right: Right,
-    /// A longer body is refused, and any if that is 0.
+    /// Larger bodies are rejected. 0 allows no body.
     pub(crate) body_max_bytes: usize,
     pub(crate) guard: Guard,
     /// The limit on concurrent requests that applies, if any.
@@ -67,28 +68,28 @@ pub(crate) enum Pool {
 }
 
 impl Terms {
-    /// Of pages for everybody, which take no body.
+    /// The terms of public pages that take no body.
     pub(crate) const OPEN: Terms = Terms { right: Right::Open, body_max_bytes: 0, guard: Guard::NONE, pool: None };
 }
 
-/// Who may ask.
+/// The authentication and authorization that a request requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Right {
-    /// Everybody, and nobody is asked who it is.
+    /// No authentication.
     Open,
-    /// Whoever has logged in, where the listener asks for it. The route itself asks for more, with [`Client::may`].
+    /// Authentication, if the listener requires it. The route does its own authorization with [`Client::may`].
     Login,
-    /// The same, if it may do this with the cluster.
+    /// Like `Login`, plus this operation on the cluster resource.
     Cluster(Operation),
 }
 
-/// What keeps pages of other sites, open in the browser of somebody who may, from asking in his name.
+/// Protections against CSRF and DNS rebinding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Guard {
     pub(crate) hosts: HostCheck,
-    /// Browsers must not ask for anything but GET and HEAD from pages of other sites.
+    /// Rejects cross-origin requests other than GET and HEAD.
     pub(crate) origins: bool,
-    /// Bodies have to be JSON, which browsers send to other sites only when those agree.
+    /// Requires JSON bodies, which browsers send cross-origin only after a CORS preflight.
     pub(crate) json: bool,
 }
 
@@ -105,11 +106,11 @@ pub(crate) enum HostCheck {
 
 impl Guard {
     pub(crate) const NONE: Guard = Guard { hosts: HostCheck::Any, origins: false, json: false };
-    /// For whatever changes something, or shows data.
+    /// For routes that modify or expose data.
     pub(crate) const ALL: Guard = Guard { hosts: HostCheck::Configured, origins: true, json: true };
 }
 
-/// A request, as a route gets it.
+/// A request as passed to a route.
 #[derive(Clone)]
 pub(crate) struct Request {
     pub(super) head: Arc<Head>,
@@ -119,47 +120,46 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    /// `GET`, `POST` and so on.
     pub(crate) fn method(&self) -> &str {
         self.head.method()
     }
 
-    /// As sent, still percent-encoded, without the query.
+    /// Returns the path, still percent-encoded.
     pub(crate) fn path(&self) -> &str {
         self.head.path()
     }
 
-    /// What stands behind the question mark, still percent-encoded; empty if there is none.
+    /// Returns the query, still percent-encoded, or an empty string.
     pub(crate) fn query(&self) -> &str {
         self.head.query()
     }
 
-    /// The first header of that name, in whatever case.
+    /// Returns the first header with this name, ignoring case.
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.head.field(name)
     }
 }
 
-/// Who asks.
+/// The principal and address of an HTTP client.
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
-    /// `User:ANONYMOUS` where nobody has to say who it is.
+    /// `User:ANONYMOUS` if the client has not authenticated.
     pub(crate) principal: Principal,
     pub(crate) peer: SocketAddr,
 }
 
 impl Client {
-    /// The same for whoever looks at rights by itself.
+    /// Returns the client as a `Caller`, for code that does its own authorization.
     pub(crate) fn caller(&self) -> Caller<'_> {
         Caller { principal: &self.principal, host: self.peer.ip().to_canonical(), api_key: BY_HTTP }
     }
 
-    /// Whether it may do that. A refusal is logged, with the command that would allow it.
+    /// Returns whether the client may perform the operation. A denial is logged with the command that would allow it.
     pub(crate) fn may(&self, access: &Access, operation: Operation, resource: Resource<'_>) -> bool {
         access.is_open() || access.may(self.caller(), operation, resource)
     }
 
-    /// The same for lists that merely leave out what the client must not see.
+    /// Like `may`, but does not log. Used to filter listings.
     pub(crate) fn may_see(&self, access: &Access, operation: Operation, resource: Resource<'_>) -> bool {
         access.is_open() || access.may_see(self.caller(), operation, resource)
     }

@@ -1,4 +1,4 @@
-//! The Schema Registry, as its clients know it: Confluent's REST interface.
+//! Serves the Schema Registry through Confluent's REST API.
 
 use std::sync::Arc;
 
@@ -9,11 +9,11 @@ use super::routes::{Answering, Guard, HostCheck, Pool, Request, Right, Routes, T
 use crate::health::Health;
 use crate::schema_registry::Asked;
 
-/// As long as a schema may be with its references, and what JSON adds to it.
+/// Fits the largest schema with its references, plus JSON overhead.
 const BODY_MAX_BYTES: usize = 2 * schemas::TEXT_MAX_BYTES;
 const UNKNOWN_PROPERTIES: &str = "Confluent-Accept-Unknown-Properties";
 
-/// Subjects, schemas, and what may become of them.
+/// The routes served on `ottla.registry.listener`.
 pub(crate) struct Schemas {
     health: Arc<Health>,
 }
@@ -32,7 +32,7 @@ impl Schemas {
         };
         let text = |name: &str| request.header(name).map(str::to_owned);
         let asked = Asked {
-            // Who wants the head alone gets that of the same answer.
+            // A HEAD response has the same headers as the GET response.
             method: if request.method() == "HEAD" { "GET".to_owned() } else { request.method().to_owned() },
             path: request.path().to_owned(),
             query: request.query().to_owned(),
@@ -49,7 +49,7 @@ impl Schemas {
 
 impl Routes for Schemas {
     fn terms(&self, method: &str, path: &str, _query: &str) -> Terms {
-        // Each subject has rights of its own. Clients come by whatever names their networks have.
+        // The registry authorizes each subject itself. Clients use whatever host names their networks provide.
         let guard = Guard { hosts: HostCheck::Api, origins: true, ..Guard::NONE };
         // A request that waits inside the registry cannot be evicted, so slow kinds must not occupy every connection.
         let is_large = || self.health.serving().is_some_and(|broker| broker.schema_registry().has_large_response(path));

@@ -16,20 +16,20 @@ use tokio::time::{Instant, sleep, timeout};
 use super::routes::Pool;
 use crate::mutex::lock;
 
-/// For the TLS handshake and the first byte of a connection, and for a head once its first byte has arrived.
+/// The timeout for the TLS handshake and a connection's first byte, and for a head once its first byte has arrived.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two requests; longer than the interval of most scrapers.
+/// The timeout between requests. It is longer than the interval of most scrapers.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
-/// For the client to read any part of a response.
+/// The timeout for the client to read any part of a response.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
-/// For the client to close its side after the last response.
+/// The timeout for the client to close its side after the last response.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// For a request to get its share of a resource.
+/// The timeout for a request to get its share of a resource.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A connection must have stalled this long to be evicted for a new one, so that a burst of clients does not evict itself.
 const CONNECTION_GRACE: Duration = Duration::from_millis(20);
 const CONNECTION_RETRY: Duration = Duration::from_millis(5);
-/// The same, for eviction by a queued request.
+/// A connection must have stalled this long to be evicted by a queued request.
 const HOLDER_GRACE: Duration = Duration::from_secs(2);
 const HOLDER_RETRY: Duration = Duration::from_millis(250);
 /// Receiving less than this of a body does not count as progress.
@@ -84,7 +84,7 @@ struct State {
     received_bytes: usize,
     write_blocked_since: Option<Instant>,
     peer_closed_at: Option<Instant>,
-    /// What the current request holds. Both are released when its response has been written.
+    /// The resources and permits of the current request. Both are released once its response has been written.
     held: Vec<Resource>,
     permits: Vec<Box<dyn Send>>,
     /// Reset by any progress.

@@ -1,4 +1,4 @@
-//! The way of requests through a listener, on loopback, with a broker behind it and pages that say what they were asked.
+//! Tests of a loopback HTTP listener with a real broker and routes that echo their requests.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -25,10 +25,10 @@ const BODY_MAX_BYTES: usize = 100_000;
 /// More than the budget for responses, and more than the socket buffers take.
 const LARGE_BYTES: usize = 16 << 20;
 const MEMORY_BYTES: u64 = 32 << 20;
-/// Longer than anything takes here.
+/// A timeout that no passing test reaches.
 const LONG: Duration = Duration::from_secs(20);
 
-/// Answers with what it was asked.
+/// Routes that echo the request.
 struct Echo;
 
 impl Routes for Echo {
@@ -106,13 +106,14 @@ impl Rig {
         TcpStream::connect(address).await.unwrap()
     }
 
-    /// What is answered to these bytes, sent `step` at a time, until the server closes the connection.
+    /// Sends `request` in chunks of `step` bytes, and returns everything received until the server closes the
+    /// connection.
     async fn ask(&self, request: &str, step: usize) -> String {
         let (mut reader, mut writer) = self.connect().await.into_split();
         let request = request.as_bytes().to_vec();
         let sending = tokio::spawn(async move {
             for part in request.chunks(step) {
-                // Who was refused may hear of it before all is sent.
+                // The server may reject the request and close before all of it is sent.
                 if writer.write_all(part).await.is_err() {
                     break;
                 }
@@ -192,7 +193,7 @@ async fn what_is_refused_ends_the_connection_with_a_reason() {
     }
 }
 
-/// Each has been used to make a server see other requests than the proxy in front of it.
+/// Each of these inputs has been used for request smuggling.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ambiguous_framing_is_refused_anywhere_on_a_connection() {
     let rig = Rig::start(&[PLAINTEXT]).await;
@@ -277,12 +278,12 @@ async fn a_client_that_asks_first_is_told_to_go_on() {
     let mut answer = vec![0; 15];
     timeout(LONG, stream.read_exact(&mut answer)).await.unwrap().unwrap();
     assert_eq!(answer, b"HTTP/1.1 200 OK");
-    // Of a body that is not wanted nothing is asked for.
+    // The server sends no 100 Continue for a body that it rejects.
     let refused = rig.ask("POST / HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 100001\r\n\r\n", 100).await;
     assert!(refused.starts_with("HTTP/1.1 413 "), "{refused}");
 }
 
-/// The header of somebody who logs in.
+/// Returns a Basic `Authorization` header line.
 fn basic(user: &str, password: &str) -> String {
     format!("Authorization: Basic {}\r\n", base64::encode(format!("{user}:{password}").as_bytes()))
 }
@@ -328,11 +329,11 @@ async fn who_has_to_log_in_does_so_as_kafkas_clients_do() {
     assert!(ask("/login", "second").await.starts_with("HTTP/1.1 200 "));
 }
 
-/// Twice as many as there are places.
+/// Twice the connection limit.
 const CROWD: usize = 2 * *super::CONNECTIONS_RANGE.start();
 
-/// Each of them could hold a place for as long as it likes otherwise: with half a head, half a body, a wrong password, or a
-/// question that keeps the broker busy.
+/// Without eviction, clients could hold their slots indefinitely with a partial head, a partial body, a wrong password
+/// or an endless response.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whoever_is_slow_or_guesses_keeps_nobody_out() {
     let rig = Rig::start(&["listeners=SASL_PLAINTEXT://127.0.0.1:0", "ottla.users=alice:a-secret"]).await;
@@ -342,7 +343,7 @@ async fn whoever_is_slow_or_guesses_keeps_nobody_out() {
         let mut crowd = Vec::new();
         for _ in 0..CROWD {
             let mut stream = timeout(LONG, rig.connect()).await.unwrap();
-            // Who had to make room may be gone already.
+            // The connection may already have been evicted.
             let _ = stream.write_all(begun.as_bytes()).await;
             crowd.push(stream);
         }
@@ -352,7 +353,7 @@ async fn whoever_is_slow_or_guesses_keeps_nobody_out() {
     }
 }
 
-/// What the fuzzer does without end, for a while.
+/// A bounded run of the fuzz target.
 #[test]
 fn requests_that_were_changed_are_read_in_one_way() {
     let (mut random, seeds) = (fastrand::Rng::with_seed(11), fuzzed::seeds());

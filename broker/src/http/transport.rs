@@ -82,7 +82,8 @@ impl hyper::rt::Write for Transport {
         written
     }
 
-    /// Otherwise hyper would copy each response into a buffer that it keeps for the life of the connection.
+    /// Returns true, or else hyper would copy each response into a buffer that it keeps for the life of the
+    /// connection.
     fn is_write_vectored(&self) -> bool {
         true
     }

@@ -1,4 +1,4 @@
-//! How a line looks.
+//! Formats log lines as text or JSON.
 
 use std::borrow::Cow;
 use std::fmt::{self, Debug};
@@ -17,11 +17,11 @@ use super::rate::Rate;
 /// The name of an event whose line breaks are kept. It must contain no text that a client chose.
 pub(crate) const MULTILINE: &str = "multiline";
 
-/// Where a line of text, or a text of a JSON line, is cut, bytes. A client id alone may have 32 KiB, and a client can
-/// have it written down.
+/// The maximum length of a text line or a JSON string field, in bytes. Clients control some logged values, and a
+/// client id alone can be 32 KiB.
 const TEXT_MAX_BYTES: usize = 4096;
 
-/// Writes lines, of which no one is repeated without end.
+/// The event formatter, which also rate-limits repeated lines.
 pub(super) struct Lines {
     text: Format<Full, SystemTime>,
     is_json: bool,
@@ -55,7 +55,7 @@ where
 {
     fn format_event(&self, context: &FmtContext<'_, S, N>, mut writer: Writer<'_>, event: &Event<'_>) -> fmt::Result {
         let metadata = event.metadata();
-        // Who asks for more than info wants to see it all.
+        // DEBUG and TRACE are enabled on purpose, so they are not rate-limited.
         if *metadata.level() <= Level::INFO {
             match self.rate.admit(metadata.callsite(), Instant::now()) {
                 None => return Ok(()),
@@ -80,7 +80,7 @@ where
     }
 }
 
-/// As much of a text as a line has room for.
+/// Truncates `text` to `TEXT_MAX_BYTES`, noting how much was omitted.
 fn cut(text: &str) -> Cow<'_, str> {
     if text.len() <= TEXT_MAX_BYTES {
         return Cow::Borrowed(text);
@@ -89,7 +89,7 @@ fn cut(text: &str) -> Cow<'_, str> {
     Cow::Owned(format!("{}… and {} more bytes", &text[..kept], text.len() - kept))
 }
 
-/// Fields as members of an object that is open. The message is one of them.
+/// Writes an event's fields, including the message, into an open JSON object.
 struct JsonFields<'a, 'w> {
     writer: &'a mut Writer<'w>,
     result: fmt::Result,
@@ -103,7 +103,7 @@ impl JsonFields<'_, '_> {
     }
 
     fn text(&mut self, field: &Field, text: &str) {
-        // A text always has a form in JSON.
+        // Serializing a string cannot fail.
         let quoted = serde_json::to_string(&cut(text)).unwrap_or_default();
         self.member(field, format_args!("{}", escape::line(&quoted)));
     }
@@ -131,7 +131,7 @@ impl Visit for JsonFields<'_, '_> {
     }
 
     fn record_f64(&mut self, field: &Field, value: f64) {
-        // Infinity is no number of JSON's.
+        // JSON has no numbers for infinity and NaN.
         if value.is_finite() {
             self.member(field, format_args!("{value}"))
         } else {

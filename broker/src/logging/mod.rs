@@ -1,6 +1,6 @@
-//! Log lines: one per event, on standard error, with the fields that an operator needs, as text or as JSON.
+//! Logging to standard error, one line per event, as text or JSON.
 //!
-//! Levels are those of named loggers, which change while the broker runs (KIP-412) and are forgotten when it ends.
+//! Levels belong to named loggers and can be changed at runtime (KIP-412). Changes are not persisted.
 
 mod lines;
 mod rate;
@@ -23,11 +23,11 @@ use crate::mutex::lock;
 pub(crate) use lines::MULTILINE;
 pub(crate) use rate::LEFT_OUT;
 
-/// The logger that all others inherit from.
+/// The logger from which all others inherit their level.
 pub(crate) const ROOT: &str = "root";
 const OPENRAFT: &str = "openraft";
 
-/// Every logger but the root, and the module whose lines it holds; more exact ones win.
+/// The loggers other than the root, each with its `tracing` target. The most specific target wins.
 const LOGGERS: &[(&str, &str)] = &[
     ("broker", "broker"),
     ("broker.config", "broker::config"),
@@ -37,14 +37,14 @@ const LOGGERS: &[(&str, &str)] = &[
     ("broker.http", "broker::http"),
     ("broker.partition", "broker::partition"),
     ("broker.server", "broker::server"),
-    // As Kafka calls it, for whoever looks for refusals.
+    // Kafka's name, which operators use to find authorization denials.
     ("kafka.authorizer.logger", "kafka::authorizer"),
     (OPENRAFT, "openraft"),
     ("raft", "raft"),
     ("storage", "storage"),
 ];
 
-/// Kafka's names, loudest last. Nothing here is fatal and survives, so FATAL is silence.
+/// Kafka's level names, least verbose first. Nothing is logged at FATAL, so that level turns logging off.
 const LEVELS: &[(&str, LevelFilter)] = &[
     ("FATAL", LevelFilter::OFF),
     ("ERROR", LevelFilter::ERROR),
@@ -61,29 +61,30 @@ struct Loggers {
     levels: Mutex<Levels>,
 }
 
-/// What was set, by logger; the others inherit.
+/// The explicitly set levels. All other loggers inherit theirs.
 #[derive(Clone, Debug)]
 struct Levels {
     root: LevelFilter,
     own: BTreeMap<&'static str, LevelFilter>,
 }
 
-/// Sets up logging at `level`: error, warn, info, debug or trace; in `format`: text or json. Later calls change nothing.
+/// Initializes logging. `level` is error, warn, info, debug or trace, and `format` is text or json. Later calls have
+/// no effect.
 pub(crate) fn init(level: &str, format: &str) {
-    // The table of keys lets no other word through.
+    // Config validation has already rejected any other value.
     let levels = Levels::new(LevelFilter::from_str(level).unwrap_or(LevelFilter::INFO));
     let (filter, handle) = reload::Layer::new(levels.targets());
     let lines = tracing_subscriber::fmt::layer()
         .event_format(Lines::new(format == "json"))
         .with_writer(std::io::stderr)
         .with_ansi(false);
-    // Fails only when a test has set one up already.
+    // Fails only if a test has already installed a subscriber.
     if tracing_subscriber::registry().with(filter).with(lines).try_init().is_ok() {
         let _ = IN_FORCE.set(Loggers { handle, levels: Mutex::new(levels) });
     }
 }
 
-/// Every logger with the level in force.
+/// Returns every logger with its effective level.
 pub(crate) fn loggers() -> Vec<(&'static str, &'static str)> {
     let Some(loggers) = IN_FORCE.get() else { return Vec::new() };
     let levels = lock(&loggers.levels);
@@ -91,22 +92,22 @@ pub(crate) fn loggers() -> Vec<(&'static str, &'static str)> {
     names.map(|name| (name, level_name(levels.effective(name)))).collect()
 }
 
-/// The name of a logger, if there is one that is called so.
+/// Returns the static name of the logger called `name`, if it exists.
 pub(crate) fn find(name: &str) -> Option<&'static str> {
     std::iter::once(ROOT).chain(LOGGERS.iter().map(|(name, _)| *name)).find(|known| *known == name)
 }
 
-/// Whether Kafka has a level of this name.
+/// Whether `text` is one of Kafka's level names.
 pub(crate) fn is_level(text: &str) -> bool {
     LEVELS.iter().any(|(name, _)| *name == text)
 }
 
-/// The names of all levels.
+/// Returns all level names, separated by commas.
 pub(crate) fn level_names() -> String {
     LEVELS.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ")
 }
 
-/// Sets levels, or lets a logger inherit again. Takes effect at once, all together.
+/// Sets logger levels; `None` makes a logger inherit again. All changes take effect immediately and together.
 pub(crate) fn change(changes: &[(&'static str, Option<String>)]) {
     let Some(loggers) = IN_FORCE.get() else { return };
     let mut levels = lock(&loggers.levels);
@@ -115,14 +116,14 @@ pub(crate) fn change(changes: &[(&'static str, Option<String>)]) {
             level.as_ref().and_then(|text| LEVELS.iter().find(|(name, _)| name == text)).map(|(_, level)| *level);
         levels.set(name, level);
     }
-    // Fails only when the subscriber is gone, and with it every line.
+    // Fails only if the subscriber is gone, in which case nothing is logged anyway.
     let _ = loggers.handle.reload(levels.targets());
 }
 
 impl Levels {
     fn new(root: LevelFilter) -> Levels {
-        // openraft tells of each message that a member does not answer, ten times a second for as long as it is down. What
-        // matters of its life is logged by the quorum itself.
+        // openraft logs every failed message to a member, ten times a second for as long as the member is down. The
+        // quorum logs the important events itself.
         Levels { root, own: BTreeMap::from([(OPENRAFT, LevelFilter::OFF)]) }
     }
 
@@ -135,7 +136,7 @@ impl Levels {
         }
     }
 
-    /// Its own level, or that of the nearest above it.
+    /// Returns the logger's own level, or else that of its nearest ancestor.
     fn effective(&self, name: &str) -> LevelFilter {
         let mut name = name;
         loop {

@@ -1,5 +1,5 @@
-//! How often the same line may be written. Much of what is logged a client can cause, and a client that causes it in a
-//! loop must neither fill the disk nor hide what else is said.
+//! Rate limiting of log lines per call site. Clients can trigger many log lines, and a client in a loop must not fill
+//! the disk or drown out other messages.
 
 use std::collections::HashMap;
 use std::sync::Mutex;
@@ -10,15 +10,15 @@ use tracing::callsite::Identifier;
 use crate::instruments::Counter;
 use crate::mutex::lock;
 
-/// The same line at once.
+/// The burst size per call site, in lines.
 const BURST: f64 = 100.0;
-/// The same line after that.
+/// The sustained rate per call site, in lines per second.
 const PER_SECOND: f64 = 5.0;
 
-/// Lines that were not written.
+/// The total number of suppressed lines.
 pub(crate) static LEFT_OUT: Counter = Counter::new();
 
-/// A bucket for each place in the program that logs, of which there are a few hundred.
+/// A token bucket for each logging call site. There are a few hundred.
 #[derive(Default)]
 pub(super) struct Rate(Mutex<HashMap<Identifier, Bucket>>);
 
@@ -29,7 +29,8 @@ struct Bucket {
 }
 
 impl Rate {
-    /// Whether a line of this place may be written now; if so, how many were left out before it.
+    /// Returns `None` to suppress a line from this call site, or else the number of lines suppressed since the last
+    /// one.
     pub(super) fn admit(&self, place: Identifier, now: Instant) -> Option<u64> {
         let mut buckets = lock(&self.0);
         let bucket = buckets.entry(place).or_insert(Bucket { left: BURST, at: now, left_out: 0 });

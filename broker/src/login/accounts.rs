@@ -1,4 +1,5 @@
-//! Who has which password: accounts of the settings, credentials and tokens of the cluster, tokens that others signed.
+//! Credential lookup for SASL: configured accounts, SCRAM credentials and delegation tokens in the cluster metadata,
+//! and OAuth tokens.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,36 +17,37 @@ use crate::partition::Partitions;
 use crate::principal::{BROKER, Principal};
 
 const USER: &str = "User:";
-/// By which mechanism brokers log in with the cluster's secret: see `cluster/peer_keys.rs`.
+/// The mechanism with which brokers authenticate using the cluster secret. See `cluster/peer_keys.rs`.
 const BROKERS_MECHANISM: Mechanism = Mechanism::ScramSha512;
 
-/// Accounts that are good on every listener with SASL.
+/// The accounts that are valid on every SASL listener.
 pub(super) struct CommonAccounts {
-    /// Has the image with the stored credentials and the tokens.
+    /// Provides the metadata image with the SCRAM credentials and delegation tokens.
     partitions: Arc<Partitions>,
     /// `ottla.users`.
     users: BTreeMap<String, Password>,
-    /// What all nodes of the cluster know.
+    /// The secret shared by all nodes of the cluster.
     cluster_secret: Option<Password>,
     /// `delegation.token.secret.key`.
     token_secret: Option<Secret>,
     decoys: Mutex<Decoys>,
 }
 
-/// The forms of the stored credentials, as of one entry of the metadata log.
+/// The salt formats and iteration counts of the stored credentials, as of one metadata log index. Decoy parameters
+/// imitate them.
 #[derive(Default)]
 struct Decoys {
     applied_index: u64,
     by_mechanism: [ScramDecoys; 2],
 }
 
-/// A password that is known as such. Its credentials are made when they are needed.
+/// A plaintext password, whose SCRAM credentials are derived on demand and cached.
 struct Password {
     password: Secret,
     credentials: [Mutex<Option<ScramCredential>>; 2],
 }
 
-/// How clients log in to one listener, and the accounts there.
+/// One listener's SASL settings and accounts.
 pub(super) struct Accounts {
     pub(super) common: Arc<CommonAccounts>,
     settings: SaslSettings,
@@ -65,12 +67,13 @@ impl CommonAccounts {
         }
     }
 
-    /// Whether that name is the one by which brokers log in to each other, and not a user's.
+    /// Whether `user` is the reserved name with which brokers authenticate to each other.
     pub(super) fn is_broker(&self, user: &str) -> bool {
         user == BROKER && self.cluster_secret.is_some()
     }
 
-    /// Whether the cluster still stores what the user logged in with.
+    /// Whether the cluster metadata still has the user's credential for `mechanism`. For PLAIN, any SCRAM credential
+    /// counts.
     pub(super) fn has_stored(&self, mechanism: Mechanism, user: &str) -> bool {
         let image = self.partitions.image();
         match number(mechanism) {
@@ -79,12 +82,12 @@ impl CommonAccounts {
         }
     }
 
-    /// All that the cluster stores for a user to log in with.
+    /// Returns all of a user's SCRAM credentials in the cluster metadata.
     pub(super) fn stored(&self, user: &str) -> Option<ScramCredentials> {
         self.partitions.image().scram_credentials(user).cloned()
     }
 
-    /// Up to where requests see the metadata log.
+    /// Returns the last metadata log index that is visible to requests.
     pub(super) fn applied_index(&self) -> u64 {
         self.partitions.applied_index()
     }
@@ -168,35 +171,35 @@ impl Accounts {
         }
     }
 
-    /// Waits for newer keys if the token may be signed with one.
+    /// Waits for a JWKS refresh if the token may be signed with a new key.
     pub(super) async fn await_key_of(&self, token: &str) {
         if let Some(keys) = &self.bearer {
             keys.await_key_of(token).await;
         }
     }
 
-    /// What clients are offered.
+    /// Returns the mechanisms advertised to clients.
     pub(super) fn mechanisms(&self) -> &[Mechanism] {
         &self.settings.mechanisms
     }
 
-    /// What a frame may have before somebody has logged in.
+    /// Returns the maximum frame size before authentication.
     pub(super) fn receive_max_bytes(&self) -> usize {
         self.settings.receive_max_bytes
     }
 
-    /// Whether somebody may log in by `mechanism`. Brokers always may by theirs, whatever clients are offered.
+    /// Whether `mechanism` can be used. The brokers' mechanism is available to them even if it is not advertised.
     pub(super) fn has(&self, mechanism: Mechanism) -> bool {
         self.settings.mechanisms.contains(&mechanism) || self.is_for_brokers(mechanism)
     }
 
-    /// Whether only brokers may log in by `mechanism`.
+    /// Whether only brokers may use `mechanism`.
     fn is_for_brokers(&self, mechanism: Mechanism) -> bool {
         let is_offered = self.settings.mechanisms.contains(&mechanism);
         !is_offered && mechanism == BROKERS_MECHANISM && self.common.cluster_secret.is_some()
     }
 
-    /// Who somebody is that logged in.
+    /// Returns the principal of an authenticated user.
     pub(super) fn principal(&self, mechanism: Mechanism, user: &str, by_token: bool) -> Principal {
         match by_token {
             true => Principal::owner_of_token(user),
@@ -205,12 +208,12 @@ impl Accounts {
         }
     }
 
-    /// After how long a client has to log in again, as the settings say.
+    /// Returns the configured session lifetime, after which a client must re-authenticate.
     pub(super) fn session_max_ms(&self, mechanism: Mechanism) -> Option<u64> {
         self.settings.session_max_ms(mechanism)
     }
 
-    /// Whether the user logs in with what the cluster stores, and so can lose it.
+    /// Whether the user's credential is in the cluster metadata, and can therefore be revoked.
     pub(super) fn is_stored(&self, mechanism: Mechanism, user: &str) -> bool {
         let is_listed = mechanism == Mechanism::Plain && self.settings.plain_users.contains_key(user);
         let is_of_all = self.common.is_broker(user) || self.common.users.contains_key(user);
@@ -219,7 +222,7 @@ impl Accounts {
 }
 
 impl security::Accounts for Accounts {
-    /// Whoever is refused waits for the same arithmetic, whether there is such a user or not.
+    /// A failure costs the same PBKDF2 work whether or not the user exists, so timing does not reveal user names.
     fn plain(&self, user: &str, password: &Secret) -> Verdict {
         let of_all = || self.common.users.get(user).map(|known| &known.password);
         let listed = self.settings.plain_users.get(user).or_else(of_all);
@@ -261,7 +264,7 @@ impl security::Accounts for Accounts {
     }
 }
 
-/// Kafka's number of SCRAM-SHA-256.
+/// Kafka's ids for the SCRAM mechanisms.
 const SHA_256: i8 = 1;
 const SHA_512: i8 = 2;
 
@@ -283,7 +286,7 @@ fn credential(stored: &StoredScram) -> ScramCredential {
     ScramCredential { salt, stored_key, server_key, iterations }
 }
 
-/// What no password fits.
+/// Returns a decoy credential that matches no password.
 fn nobodys(ScramParameters { salt, iterations }: ScramParameters) -> ScramCredential {
     ScramCredential { salt, stored_key: Vec::new(), server_key: Vec::new(), iterations }
 }

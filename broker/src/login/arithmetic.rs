@@ -1,8 +1,8 @@
-//! Arithmetic that keeps a processor busy for milliseconds, and that strangers can ask for: signing a TLS handshake,
-//! stretching a password.
+//! Runs CPU-intensive cryptography that unauthenticated clients can trigger: TLS handshake signatures and PBKDF2,
+//! which take milliseconds each.
 //!
-//! It has threads of its own, few at a time and in the order in which it was asked for, so that whoever is in goes on being
-//! served however many want to come in.
+//! The work runs on separate threads, with limited concurrency and in FIFO order, so that authenticated clients are
+//! still served during a flood of new connections.
 
 use std::future::Future;
 use std::sync::LazyLock;
@@ -12,14 +12,14 @@ use raft::in_turns;
 use tokio::sync::Semaphore;
 use tokio::task::JoinError;
 
-/// Half of the processors, and one at least.
+/// One permit for every two CPUs, and at least one.
 static TURNS: LazyLock<Semaphore> =
     LazyLock::new(|| Semaphore::new((available_parallelism().map_or(1, |count| count.get()) / 2).max(1)));
 
-/// Does `work`, each of its steps when its turn comes.
+/// Runs `work`, acquiring a permit for each poll.
 ///
 /// # Errors
-/// When it panicked, or the runtime stops.
+/// If `work` panics or the runtime shuts down.
 pub(crate) async fn calculate<T: Send + 'static>(
     work: impl Future<Output = T> + Send + 'static,
 ) -> Result<T, JoinError> {
@@ -50,7 +50,7 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_crowd_has_half_of_the_processors_at_most() {
-        // As a handshake waits for the client's second message: nobody goes on before all have begun.
+        // Like a handshake waiting for the client's second message, no task continues until all have started.
         let all = Arc::new(Barrier::new(CROWD));
         let in_two_steps = |all: Arc<Barrier>| async move {
             work();

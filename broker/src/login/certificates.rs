@@ -1,8 +1,8 @@
-//! The certificates of listeners: read at the start, and again when they change.
+//! Loads listener certificates at startup and reloads them when they change.
 //!
-//! Who renews them writes one file after the other, or, as Kubernetes does, turns a link to all of them. So contents count
-//! and not times, and others are in force when they fit together and were the same twice. Connections that are open keep
-//! what they began with.
+//! A renewal writes the files one after another or, as in Kubernetes, swaps a symlink to all of them. Changes are
+//! therefore detected by content rather than modification time, and applied only once the files are consistent and
+//! unchanged between two checks. Open connections are not affected.
 
 use std::sync::{Arc, Mutex};
 
@@ -14,10 +14,10 @@ use crate::clock::wall_ms;
 use crate::config::Listener;
 use crate::mutex::lock;
 
-/// Whoever has to renew a certificate hears of it so long before, seconds.
+/// How long before a certificate expires a warning is logged, in seconds.
 const WARNING_SECONDS: i64 = 7 * 24 * 3600;
 
-/// Those of one listener.
+/// The certificates of one listener.
 pub(crate) struct Certificates {
     listener: String,
     settings: ArcSwap<TlsSettings>,
@@ -25,32 +25,32 @@ pub(crate) struct Certificates {
     last: Mutex<Last>,
 }
 
-/// What was found when somebody looked last.
+/// The result of the previous check.
 #[derive(Default)]
 struct Last {
     found: Found,
-    /// Whether it was there twice, and what follows from it was done.
+    /// Whether the same result was seen twice and has been acted on.
     is_done: bool,
-    /// Whether it was said that one expires soon.
+    /// Whether the expiry warning has been logged.
     is_expiry_told: bool,
 }
 
 #[derive(Default, PartialEq, Eq)]
 enum Found {
-    /// What is in force.
+    /// The files match the certificates in use.
     #[default]
     Same,
-    /// Others, by their digest.
+    /// The files have changed, and have this digest.
     Others([u8; 32]),
-    /// Why they are none.
+    /// The files cannot be read, for this reason.
     Wrong(String),
 }
 
 impl Certificates {
-    /// Reads them.
+    /// Loads the listener's certificates.
     ///
     /// # Errors
-    /// A sentence with the key and the cure.
+    /// A message that names the setting and the remedy.
     pub(crate) fn load(listener: &Listener, settings: TlsSettings) -> Result<Arc<Certificates>, String> {
         let name = &listener.name;
         let tls = ServerTls::load(&settings).map_err(|problem| format!("listener {name}: {problem}"))?;
@@ -66,17 +66,17 @@ impl Certificates {
         Ok(Arc::new(certificates))
     }
 
-    /// For a new connection.
+    /// Returns the current TLS configuration, for a new connection.
     pub(crate) fn tls(&self) -> Arc<ServerTls> {
         self.in_force.load_full()
     }
 
-    /// Whose they are.
+    /// Returns the listener's name.
     pub(crate) fn listener(&self) -> &str {
         &self.listener
     }
 
-    /// Takes what others are named, if somebody did so while the broker runs. Waits for the disk.
+    /// Reloads the certificates if the TLS settings were changed dynamically. Blocks on disk I/O.
     pub(crate) fn follow(&self, settings: &TlsSettings) {
         if *settings == **self.settings.load() {
             return;
@@ -87,7 +87,8 @@ impl Certificates {
         }
     }
 
-    /// Takes others when they were there the last time, too. Waits for the disk.
+    /// Checks the files, and reloads them if they have changed and are the same as in the previous check. Blocks on
+    /// disk I/O.
     pub(crate) fn look(&self) {
         let mut last = lock(&self.last);
         let found = match self.settings.load().digest() {
@@ -146,7 +147,7 @@ impl Certificates {
         }
     }
 
-    /// Clients check the name by which they come.
+    /// Warns if no certificate covers the advertised host, which clients verify.
     fn doubt_names(&self, listener: &Listener) {
         let Some((host, _)) = &listener.advertised else { return };
         let tls = self.in_force.load();

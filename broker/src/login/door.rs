@@ -1,4 +1,4 @@
-//! How one listener lets clients in.
+//! The authenticator of one listener.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::config::Listener;
 use crate::instruments::ListenerTraffic;
 use crate::principal::Principal;
 
-/// Of a listener that asks for nothing it is always open.
+/// A listener's authenticator. Without TLS and SASL, it admits every client.
 pub(crate) struct Door {
     pub(super) listener: Arc<Listener>,
     pub(super) certificates: Option<Arc<Certificates>>,
@@ -29,50 +29,50 @@ pub(crate) struct Door {
 }
 
 impl Door {
-    /// Whose it is.
     pub(crate) fn listener(&self) -> &Arc<Listener> {
         &self.listener
     }
 
-    /// The keys for a new connection, if it has to be encrypted.
+    /// Returns the TLS configuration for a new connection, if the listener uses TLS.
     pub(crate) fn tls(&self) -> Option<Arc<ServerTls>> {
         self.certificates.as_ref().map(|certificates| certificates.tls())
     }
 
-    /// Where the client's login will stand, if it has to log in.
+    /// Creates the SASL session for a new connection, if the listener uses SASL.
     pub(crate) fn session(self: &Arc<Self>, peer: SocketAddr) -> Option<Session> {
         let accounts = Arc::clone(self.accounts.as_ref()?);
         Some(Session::new(Arc::clone(self), accounts, peer))
     }
 
-    /// Who a client is that showed this certificate, or none, where nobody has to log in.
+    /// Returns the principal for a client certificate. It is anonymous if there is no certificate or the listener uses
+    /// SASL.
     ///
     /// # Errors
-    /// What to change, when the listener's rules have no name for it.
+    /// A message with the remedy, if no principal mapping rule matches.
     pub(crate) fn principal_of(&self, certificate: Option<&[u8]>) -> Result<Principal, String> {
         principal_by_certificate(&self.listener, certificate.filter(|_| self.accounts.is_none()))
     }
 
-    /// A client came in by TLS alone.
+    /// Counts a successful authentication that has no SASL session, such as one by TLS alone.
     pub(crate) fn count_entry(&self) {
         self.traffic.logins.succeeded.add(1);
         self.traffic.logins.without_renewal.add(1);
     }
 
-    /// A client could not come in, and why.
+    /// Counts and logs a failed authentication.
     pub(crate) fn refuse(&self, peer: SocketAddr, reason: &str) {
         self.traffic.logins.failed.add(1);
         self.note_refusal(peer, reason);
     }
 
-    /// Whether to write down that a client speaks something else than belongs here: one that does so comes again and again.
-    /// If so, how many from its address were not.
+    /// Rate-limits the log line for a client that uses the wrong protocol, because such clients keep reconnecting.
+    /// Returns `None` to suppress it, or else the number of lines suppressed for that address.
     pub(crate) fn note_stranger(&self, peer: SocketAddr) -> Option<u64> {
         self.refusals.note_stranger(peer.ip(), &self.listener.name, self.clock.monotonic_ms())
     }
 
-    /// Writes down why a client cannot stay, unless the same address had too many lines already. Answers after how long it
-    /// is told.
+    /// Logs why a client is rejected, subject to the per-address rate limit. Returns the delay before the response may
+    /// be sent.
     pub(crate) fn note_refusal(&self, peer: SocketAddr, reason: &str) -> Duration {
         let (about, now_ms) = ((&self.listener.name, reason), self.clock.monotonic_ms());
         let Noted { wait, line } = self.refusals.note(peer.ip(), about, self.refusal_delay, now_ms);
@@ -84,10 +84,10 @@ impl Door {
     }
 }
 
-/// Who a client is that showed this certificate, or none.
+/// Maps a client certificate to a principal, or returns the anonymous principal if there is none.
 ///
 /// # Errors
-/// What to change, when the listener's rules have no name for it.
+/// A message with the remedy, if no principal mapping rule matches.
 pub(crate) fn principal_by_certificate(listener: &Listener, certificate: Option<&[u8]>) -> Result<Principal, String> {
     let Some(certificate) = certificate else { return Ok(Principal::anonymous()) };
     let subject = CertificateFacts::read(certificate)?.subject;
@@ -98,7 +98,7 @@ pub(crate) fn principal_by_certificate(listener: &Listener, certificate: Option<
 
 #[cfg(test)]
 impl Door {
-    /// One that nobody is asked at.
+    /// Creates an authenticator without TLS or SASL.
     pub(crate) fn open(listener: Listener, clock: Clock) -> Arc<Door> {
         let traffic = ListenerTraffic::of(&listener.name);
         Arc::new(Door {

@@ -1,8 +1,9 @@
-//! Logging in by HTTP: a name and a password with every request (RFC 7617), of the same users as by PLAIN, or a token that
-//! somebody else has signed (RFC 6750), as by OAUTHBEARER.
+//! HTTP authentication: Basic (RFC 7617) with the same users as SASL PLAIN, and Bearer (RFC 6750) with the same tokens
+//! as OAUTHBEARER.
 //!
-//! Checking a password that is stored for SCRAM takes milliseconds, and clients of HTTP show theirs all the time. So what was
-//! right is remembered, by a hash with a key that nobody has, until the cluster stores something else for that user.
+//! Verifying a password against a SCRAM credential takes milliseconds, and HTTP clients send theirs with every
+//! request. Successful checks are therefore cached under an HMAC with a random key, until the user's stored
+//! credentials change.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -19,11 +20,11 @@ use crate::config::SaslSettings;
 use crate::mutex::lock;
 use crate::principal::Principal;
 
-/// Logins that are remembered. The oldest make room.
+/// The maximum number of cached credentials. The oldest are evicted.
 const KNOWN_MAX: usize = 64;
 const KEY_BYTES: usize = 32;
 
-/// How one HTTP listener lets clients in that have to log in.
+/// The authenticator of an HTTP listener that requires authentication.
 pub(crate) struct HttpDoor {
     door: Arc<Door>,
     for_loopback: HttpAccounts,
@@ -43,7 +44,8 @@ pub(crate) enum Reachability {
 
 struct HttpAccounts {
     passwords: Arc<Accounts>,
-    /// Those of the first Kafka listener that accepts tokens; otherwise the same as `passwords`, which refuses every token.
+    /// The accounts of the first Kafka listener that accepts tokens. If there is none, the same as `passwords`, which
+    /// rejects every token.
     tokens: Arc<Accounts>,
 }
 
@@ -57,24 +59,25 @@ impl HttpAccounts {
     }
 }
 
-/// Somebody whose password was right.
+/// A cache entry for verified credentials.
 struct Known {
     hash: Vec<u8>,
     principal: Principal,
-    /// What the cluster stored for the user then. Settings do not change.
+    /// The user's stored credentials at the time of verification. Configured accounts never change.
     stored: Option<ScramCredentials>,
 }
 
-/// What a client shows.
+/// The credentials in an `Authorization` header.
 #[derive(Debug, PartialEq, Eq)]
 enum Shown {
-    /// What a client of PLAIN would say.
+    /// The user name and password as a SASL PLAIN message.
     Password(Vec<u8>),
     Token(String),
 }
 
 impl HttpDoor {
-    /// None where nobody has to log in. `others` are the doors for Kafka's clients.
+    /// Returns `None` if the listener requires no authentication. `others` are the authenticators of the Kafka
+    /// listeners.
     pub(super) fn new(door: Arc<Door>, others: &[Arc<Door>]) -> Option<HttpDoor> {
         let common = &door.accounts.as_ref()?.common;
         let mut doors: Vec<&Arc<Door>> = others.iter().filter(|other| other.accounts.is_some()).collect();
@@ -92,7 +95,7 @@ impl HttpDoor {
         &self.door.listener.name
     }
 
-    /// Who it is that says this in the header `Authorization`, if it was right a while ago.
+    /// Returns the cached principal for an `Authorization` header, if the entry is still valid.
     pub(crate) fn recall(&self, shown: &str, from: Reachability) -> Option<Principal> {
         let hash = self.hash(shown, from)?;
         let known = lock(&self.known);
@@ -100,10 +103,10 @@ impl HttpDoor {
         (self.stored(&known.principal, from) == known.stored).then(|| known.principal.clone())
     }
 
-    /// The same of somebody who is not known yet.
+    /// Verifies an `Authorization` header that is not cached.
     ///
     /// # Errors
-    /// After which time the client may be told that it is nobody.
+    /// The delay before the failure may be reported to the client.
     pub(crate) async fn check(&self, peer: SocketAddr, shown: &str, from: Reachability) -> Result<Principal, Duration> {
         let HttpAccounts { passwords, tokens } = self.accounts(from);
         let (mechanism, message, accounts) = match Shown::parse(shown) {
@@ -114,7 +117,7 @@ impl HttpDoor {
             }
             None => return Err(self.refuse(peer, "the client sent neither Basic credentials nor a bearer token")),
         };
-        // The Kafka listeners run the same exchange, so HTTP cannot accept a principal that they refuse.
+        // The Kafka listeners run the same exchange, so HTTP cannot accept a principal that they reject.
         let checked = calculate(async move {
             let mut exchange = Exchange::new(mechanism);
             let mut step = exchange.next(&message, &*accounts);
@@ -128,20 +131,20 @@ impl HttpDoor {
                 Step::Challenge(_) => Err("the SASL exchange did not complete".to_owned()),
             }
         });
-        // A panic in it was reported by the panic hook already.
+        // The panic hook has already reported any panic.
         let checked =
             checked.await.unwrap_or_else(|_| Err("internal error while verifying the credentials".to_owned()));
         let user = checked.map_err(|reason| self.refuse(peer, &reason))?;
         self.door.count_entry();
         let principal = passwords.principal(mechanism, &user, false);
-        // Tokens end, and are checked in no time.
+        // Tokens are not cached, because they expire and are cheap to verify.
         if mechanism == Mechanism::Plain {
             self.remember(shown, from, &principal);
         }
         Ok(principal)
     }
 
-    /// A client could not come in, and why. Answers after how long it may be told.
+    /// Counts and logs a failed authentication. Returns the delay before the response may be sent.
     pub(crate) fn refuse(&self, peer: SocketAddr, reason: &str) -> Duration {
         self.door.traffic.logins.failed.add(1);
         self.door.note_refusal(peer, reason)
@@ -162,7 +165,7 @@ impl HttpDoor {
         is_stored.then(|| accounts.common.stored(principal.name())).flatten()
     }
 
-    /// None if the system has no random bytes: then nothing is remembered.
+    /// Returns the cache key, or `None` if the system cannot supply random bytes, which disables the cache.
     fn hash(&self, shown: &str, from: Reachability) -> Option<Vec<u8>> {
         if self.key.get().is_none() {
             let mut key = [0; KEY_BYTES];

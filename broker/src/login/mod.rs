@@ -1,8 +1,7 @@
-//! Who comes in, and as whom: certificates, accounts, and logins while they last.
+//! Client authentication: listener certificates, accounts and SASL sessions.
 //!
-//! Each listener has a [`Door`], which is made at the start and says what is asked of a client there. What both ends of a
-//! connection say to each other is in the crate `security`; here is what only a broker knows: whose password is which, and
-//! what was refused to whom.
+//! Each listener has an authenticator ([`Door`]), created at startup. The TLS and SASL protocols are in the `security`
+//! crate. This module holds the broker's side: credential lookup and the tracking of failed attempts.
 
 mod accounts;
 mod arithmetic;
@@ -32,20 +31,20 @@ pub(crate) use http_door::{HttpDoor, Reachability};
 pub(crate) use renewal::{fetch_keys, renew};
 pub(crate) use session::{Choice, Reply, Session, Standing};
 
-/// The doors of all listeners, and what they have in common.
+/// The authenticators and certificates of all listeners.
 pub(crate) struct Logins {
     doors: Vec<Arc<Door>>,
-    /// Of listeners for HTTP that ask who somebody is.
+    /// The authenticators of the HTTP listeners that require authentication.
     by_http: Vec<Arc<HttpDoor>>,
     inner: Arc<Door>,
-    /// Those of controllers, too.
+    /// Includes the certificates of controller listeners.
     certificates: Vec<Arc<Certificates>>,
 }
 
-/// Reads the certificates of all listeners, and looks whether files with the keys of tokens are what they should be.
+/// Loads the certificates of all listeners, and validates any JWKS files.
 ///
 /// # Errors
-/// A sentence with the listener, the key and the cure.
+/// A message that names the listener, the setting and the remedy.
 pub(crate) fn load_certificates(config: &BrokerConfig) -> Result<Vec<Arc<Certificates>>, String> {
     for listener in &config.listeners {
         let bearer = listener.security.sasl.as_ref().and_then(|sasl| sasl.bearer.as_ref());
@@ -56,7 +55,7 @@ pub(crate) fn load_certificates(config: &BrokerConfig) -> Result<Vec<Arc<Certifi
     tls_settings(config)?.into_iter().map(load).collect()
 }
 
-/// Where the certificates of all listeners are.
+/// Returns the TLS settings of all listeners that use TLS.
 fn tls_settings(config: &BrokerConfig) -> Result<Vec<(Listener, TlsSettings)>, String> {
     let of_clients = config.listeners.iter().chain(config.http_listeners().map(|http| &http.listener));
     let named = of_clients.filter_map(|listener| Some(((**listener).clone(), listener.security.tls.clone()?)));
@@ -64,7 +63,7 @@ fn tls_settings(config: &BrokerConfig) -> Result<Vec<(Listener, TlsSettings)>, S
     let Some(membership) = &config.membership else { return Ok(found) };
     for listener in membership.listeners() {
         let Some(settings) = listener.security.tls.clone() else { continue };
-        // Without a secret they know each other by their certificates alone.
+        // Without a secret, nodes authenticate each other only by certificate.
         let hosts = || membership.nodes.iter().map(|node| node.host.clone()).collect();
         let by_certificate = membership.secret.is_none() && membership.requires_certificates;
         let settings = if by_certificate { settings.of_nodes(hosts()) } else { Ok(settings) };
@@ -75,9 +74,9 @@ fn tls_settings(config: &BrokerConfig) -> Result<Vec<(Listener, TlsSettings)>, S
 }
 
 impl Logins {
-    /// Looks for other certificates: other files, if the configuration names them, or others in the same. Waits for the disk.
+    /// Reloads certificates whose settings or file contents have changed. Blocks on disk I/O.
     fn look(&self, config: &BrokerConfig) {
-        // What is wrong with it was told whoever changed it.
+        // Any error was already reported to the client that changed the configuration.
         let named = tls_settings(config).unwrap_or_default();
         for certificates in &self.certificates {
             if let Some((_, settings)) = named.iter().find(|(listener, _)| listener.name == certificates.listener()) {
@@ -87,7 +86,7 @@ impl Logins {
         }
     }
 
-    /// With the listeners that `partitions` are configured with, and the certificates that were loaded for them.
+    /// Creates authenticators for the listeners in the configuration of `partitions`, using the loaded `certificates`.
     pub(crate) fn new(certificates: Vec<Arc<Certificates>>, partitions: &Arc<Partitions>) -> Arc<Logins> {
         let config = Arc::clone(&partitions.config());
         let common = Arc::new(CommonAccounts::new(partitions, &config));
@@ -119,22 +118,22 @@ impl Logins {
         Arc::new(Logins { doors, by_http, inner, certificates })
     }
 
-    /// Asks for nothing: for those who have shown elsewhere who they are.
+    /// Returns an authenticator without TLS or SASL, for requests that were authenticated elsewhere.
     pub(crate) fn inner_door(&self) -> &Arc<Door> {
         &self.inner
     }
 
-    /// How clients log in to the HTTP listener of that name, if they have to.
+    /// Returns the authenticator of the named HTTP listener, if it requires authentication.
     pub(crate) fn by_http(&self, listener: &str) -> Option<&Arc<HttpDoor>> {
         self.by_http.iter().find(|login| login.listener() == listener)
     }
 
-    /// In the order of `listeners`.
+    /// Returns the authenticators in the order of `listeners`.
     pub(crate) fn doors(&self) -> &[Arc<Door>] {
         &self.doors
     }
 
-    /// Of all listeners that have some.
+    /// Returns the certificates of all TLS listeners.
     pub(crate) fn certificates(&self) -> &[Arc<Certificates>] {
         &self.certificates
     }

@@ -1,8 +1,9 @@
-//! Logins that failed, by the address that they came from. All are counted, a few are written down, and who goes on failing
-//! is answered ever later.
+//! Tracks failed authentications by source address, to rate-limit their log lines and to delay responses
+//! progressively.
 //!
-//! Clients try again at once, and one that is set up wrongly uses up what may be written of its address in a second. Whoever
-//! then corrects it, and has made another mistake, looks for that in the log: so what was not said yet has lines of its own.
+//! Clients retry immediately, so a misconfigured client uses up its address's log allowance within a second. New
+//! failure reasons get a separate allowance, so that a user who fixes one mistake and makes another still finds it in
+//! the log.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -12,33 +13,33 @@ use std::time::Duration;
 
 use crate::mutex::lock;
 
-/// Addresses that are remembered at a time.
+/// The maximum number of tracked addresses.
 const ADDRESSES_MAX: usize = 10_000;
-/// Lines about one address at once.
+/// The burst of log lines allowed per address.
 const LINES_MAX: u64 = 5;
-/// Lines about it that say something else than the last ones did.
+/// The additional burst allowed for lines with a new reason.
 const NEWS_MAX: u64 = 20;
-/// After which there is one more.
+/// The interval at which each allowance gains one line.
 const LINE_MS: u64 = 10_000;
-/// However many guesses came before, an answer waits no longer: who only mistyped a password waits for it, too.
+/// The maximum accumulated delay. It is capped because a user who merely mistyped a password waits too.
 const WAIT_MAX_MS: u64 = 5_000;
 
-/// Whose logins failed of late.
+/// Recent authentication failures, by address.
 #[derive(Default)]
 pub(super) struct Refusals(Mutex<HashMap<IpAddr, Refused>>);
 
 struct Refused {
-    /// When the last answer leaves.
+    /// The time at which the last delayed response is due.
     answered_ms: u64,
     of_logins: Lines,
     of_strangers: Lines,
 }
 
-/// What may still be written.
+/// The log rate limit of one address.
 struct Lines {
     of_any: Allowance,
     of_news: Allowance,
-    /// What the last ones were about, by its hash.
+    /// Hashes of the most recently logged reasons.
     told: VecDeque<u64>,
     untold: u64,
 }
@@ -49,18 +50,18 @@ struct Allowance {
     filled_ms: u64,
 }
 
-/// What becomes of a login that failed.
+/// How to handle a failed authentication.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Noted {
-    /// For how long it goes unanswered.
+    /// The delay before responding.
     pub(super) wait: Duration,
-    /// If a line is written: how many before it were not.
+    /// `None` to suppress the log line, or else the number of lines suppressed before it.
     pub(super) line: Option<u64>,
 }
 
 impl Refusals {
-    /// One more from that address, and what is said `about` it. Answers to it leave `delay` after each other, so that guessing
-    /// on many connections is no faster than on one.
+    /// Records a failure from `ip`, with `about` identifying the reason. Responses to one address are spaced `delay`
+    /// apart, so that guessing on many connections is no faster than on one.
     pub(super) fn note(&self, ip: IpAddr, about: impl Hash, delay: Duration, now_ms: u64) -> Noted {
         let delay_ms = u64::try_from(delay.as_millis()).unwrap_or(u64::MAX);
         let latest_ms = now_ms.saturating_add(WAIT_MAX_MS.max(delay_ms));
@@ -71,7 +72,8 @@ impl Refusals {
         })
     }
 
-    /// Somebody there speaks something else than belongs here, which delays nobody's login. As [`Noted::line`].
+    /// Records a client that uses the wrong protocol, which adds no authentication delay. The result is as for
+    /// [`Noted::line`].
     pub(super) fn note_stranger(&self, ip: IpAddr, about: impl Hash, now_ms: u64) -> Option<u64> {
         self.with(ip, now_ms, |refused| refused.of_strangers.next(about, now_ms))
     }
@@ -99,7 +101,7 @@ impl Refusals {
 }
 
 impl Lines {
-    /// Whether one is written: if so, how many before it were not.
+    /// Returns `None` to suppress the line, or else the number of lines suppressed before it.
     fn next(&mut self, about: impl Hash, now_ms: u64) -> Option<u64> {
         let mut hasher = DefaultHasher::new();
         about.hash(&mut hasher);
@@ -134,7 +136,7 @@ impl Refused {
     }
 }
 
-/// Who has one address of IPv6 has all that begin like it.
+/// Groups IPv6 addresses by /64 prefix, because one host can use the whole prefix.
 fn origin(ip: IpAddr) -> IpAddr {
     match ip.to_canonical() {
         IpAddr::V6(ip) => {
@@ -169,7 +171,7 @@ mod tests {
         let (refusals, ip) = (Refusals::default(), IpAddr::from([127, 0, 0, 1]));
         let lines = |about: &str| (0..50).filter(|_| refusals.note(ip, about, DELAY, 1_000).line.is_some()).count();
         assert_eq!(["mechanism", "password", "mechanism", "certificate"].map(lines), [LINES_MAX as usize, 1, 0, 1]);
-        // Names that somebody makes up are news as well.
+        // Made-up user names also count as new reasons.
         let made_up = (0..1_000).filter(|name| refusals.note(ip, name, DELAY, 1_000).line.is_some()).count();
         assert_eq!(made_up as u64, NEWS_MAX - 2);
     }

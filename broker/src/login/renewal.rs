@@ -1,4 +1,4 @@
-//! What a login rests on and others renew: certificates in files, keys of those who sign tokens.
+//! Background refresh of listener certificates and OAuth signing keys (JWKS).
 
 use std::future::pending;
 use std::sync::Arc;
@@ -14,15 +14,15 @@ use super::Logins;
 use super::token_keys::TokenKeys;
 use crate::partition::Partitions;
 
-/// Between two looks at certificates.
+/// The interval between checks of the certificate files.
 const LOOK_INTERVAL: Duration = Duration::from_secs(10);
-/// The same when somebody says that there are others.
+/// The shorter delay before the next check after a SIGHUP or a metadata change.
 const HURRY: Duration = Duration::from_secs(1);
-/// Between two looks whether the keys of tokens are fresh.
+/// The interval between checks whether the JWKS is due for a refresh.
 const KEYS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Looks for other certificates, now and then, at each SIGHUP and when `images` of the metadata change, and for other keys when
-/// that is due. Runs until `stop` changes.
+/// Checks for new certificates periodically, on SIGHUP and when `images` changes, and refreshes the JWKS when it is
+/// due. Runs until `stop` changes.
 pub(crate) async fn renew(
     logins: Arc<Logins>,
     partitions: Arc<Partitions>,
@@ -43,20 +43,20 @@ async fn renew_certificates(
     mut images: watch::Receiver<Arc<Image>>,
     mut stop: watch::Receiver<bool>,
 ) {
-    // Without certificates the signal ends the process, as it always does.
+    // Only a broker with certificates handles SIGHUP. Otherwise the signal terminates the process as usual.
     let mut hangups = signal(SignalKind::hangup()).ok();
     let mut pause = LOOK_INTERVAL;
     loop {
         tokio::select! {
             () = sleep(pause) => pause = LOOK_INTERVAL,
             () = next(&mut hangups) => pause = HURRY,
-            // Somebody may have named another store, or the same again, which is how Kafka is told to read it. Most changes
-            // are about something else, so they are waited for now and then.
+            // A dynamic config change may name a new store, or the same one again, which is how Kafka is asked to
+            // reload. Most metadata changes are unrelated, so ignore them while a check is already pending.
             Ok(()) = images.changed(), if pause != HURRY => pause = HURRY,
             _ = stop.changed() => return,
         }
         let (logins, config) = (Arc::clone(&logins), Arc::clone(&partitions.config()));
-        // A panic in it was reported by the panic hook already.
+        // The panic hook has already reported any panic.
         let _ = spawn_blocking(move || logins.look(&config)).await;
     }
 }
@@ -68,8 +68,8 @@ async fn next(signals: &mut Option<Signal>) {
     }
 }
 
-/// Asks for the keys of all who sign tokens, so that the first clients are not refused for want of them. Whoever does not
-/// answer is asked again.
+/// Fetches every listener's JWKS, so that the first clients are not rejected for lack of keys. A failed fetch is
+/// retried later.
 pub(crate) async fn fetch_keys(logins: &Logins) {
     for keys in token_keys(logins) {
         keys.refresh_if_due().await;

@@ -1,7 +1,8 @@
-//! One client's login, and for how long it holds (KIP-43, KIP-152, KIP-368).
+//! The SASL authentication and session lifetime of one connection (KIP-43, KIP-152, KIP-368).
 //!
-//! A client names a mechanism, and then both sides say what the mechanism wants, in Kafka's frames or, as before KIP-152, in
-//! bare ones. Where sessions end it does the same again before that, between its other requests, and stays who it is.
+//! The client selects a mechanism with SaslHandshake. The SASL messages are then exchanged in SaslAuthenticate
+//! requests or, as before KIP-152, as raw frames. If the session has a limited lifetime, the client re-authenticates
+//! between its other requests before it expires, and must keep the same principal.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,90 +18,91 @@ use super::door::Door;
 use crate::mutex::lock;
 use crate::principal::Principal;
 
-/// From this version of SaslHandshake on the mechanism's messages have Kafka's framing.
+/// From this SaslHandshake version on, SASL messages are wrapped in Kafka requests.
 const FIRST_FRAMED_VERSION: i16 = 1;
-/// A client logs in again no sooner after the last time, as in Kafka.
+/// The minimum interval between re-authentications, as in Kafka.
 const RENEWAL_MIN_MS: u64 = 1_000;
-/// Characters of a mechanism that nobody knows, in the log.
+/// The maximum number of characters logged of an unsupported mechanism's name.
 const MECHANISM_SHOWN_MAX: usize = 100;
 
-/// In place of the end of a session: nobody has logged in.
+/// A sentinel for `ends_ms`: the client has not authenticated.
 const NOBODY: u64 = 0;
-/// The same, and what comes next has no header.
+/// A sentinel for `ends_ms`: the client has not authenticated, and sends raw SASL frames without a request header.
 const BARE: u64 = 1;
 const FOREVER: u64 = u64::MAX;
 
-/// A connection to a listener with SASL. What it is asked comes one after the other.
+/// The SASL state of one connection. Its methods are called sequentially.
 pub(crate) struct Session {
     door: Arc<Door>,
     accounts: Arc<Accounts>,
     peer: SocketAddr,
-    /// When it ends, by the broker's clock, or one of the above.
+    /// The session's expiry on the broker's monotonic clock, or one of the sentinels above.
     ends_ms: AtomicU64,
-    /// Who logged in. That never changes.
+    /// The authenticated identity, which never changes once set.
     login: OnceLock<Login>,
     talk: Mutex<Talk>,
-    /// When the client asked last to log in again; 0 is never.
+    /// The time of the last re-authentication request; 0 if there was none.
     renewed_ms: AtomicU64,
-    /// Up to which entry of the metadata log the user had what he logged in with.
+    /// The metadata log index at which the user's credential was last known to exist.
     seen_index: AtomicU64,
 }
 
 struct Login {
     principal: Principal,
     mechanism: Mechanism,
-    /// Whether the cluster stores what he logged in with, and may lose it.
+    /// Whether the credential is in the cluster metadata, and can therefore be revoked.
     is_stored: bool,
 }
 
-/// Where a login stands.
+/// The state of the SASL exchange.
 #[derive(Default)]
 enum Talk {
     #[default]
     None,
     Under(Mechanism, Box<Exchange>),
-    /// The client was told that the mechanism is there, and cannot have it.
+    /// The handshake succeeded, but the next message fails with this error, because re-authentication cannot change
+    /// the mechanism.
     Doomed(String),
 }
 
-/// What becomes of a request.
+/// Whether the session allows serving a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Standing {
-    /// It is served.
+    /// The session is valid.
     In,
-    /// Nobody has logged in.
+    /// The client has not authenticated.
     Stranger,
-    /// The client should have logged in again.
+    /// The session expired without re-authentication.
     Expired,
-    /// What it logged in with was taken away.
+    /// The client's credential was deleted.
     Revoked,
 }
 
-/// What becomes of a client's wish for a mechanism.
+/// The result of a SaslHandshake request.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Choice {
     Granted,
-    /// Logging in again has no use now.
+    /// Re-authentication is not allowed now.
     Illegal,
-    /// The listener does not have it. That is said after a while, and the connection ends.
+    /// The mechanism is not enabled. The response is sent after this delay, and the connection is closed.
     Unsupported(Duration),
 }
 
-/// What is answered to a message of a mechanism.
+/// The response to a SASL message.
 pub(crate) enum Reply {
     Challenge(Vec<u8>),
-    /// The client is who it says, for so many milliseconds; 0 is for ever.
+    /// Authentication succeeded. A `lifetime_ms` of 0 means that the session never expires.
     LoggedIn {
         answer: Vec<u8>,
         principal: Principal,
         lifetime_ms: i64,
     },
-    /// It is not. That is said after a while, and the connection ends.
+    /// Authentication failed. `told` is sent after the delay `wait`, and the connection is closed.
     Refused {
         told: String,
         wait: Duration,
     },
-    /// No mechanism was chosen.
+    /// No mechanism has been selected.
     Illegal,
 }
 
@@ -118,22 +120,22 @@ impl Session {
         }
     }
 
-    /// Whether anybody has logged in.
+    /// Whether the client has authenticated at least once.
     pub(crate) fn has_begun(&self) -> bool {
         self.login.get().is_some()
     }
 
-    /// Whether the next frame is a message of the mechanism and nothing else.
+    /// Whether the next frame is a raw SASL message without a request header.
     pub(crate) fn takes_bare_messages(&self) -> bool {
         self.ends_ms.load(Ordering::Relaxed) == BARE
     }
 
-    /// What a frame may have before anybody has logged in.
+    /// Returns the maximum frame size before authentication.
     pub(crate) fn receive_max_bytes(&self) -> usize {
         self.accounts.receive_max_bytes()
     }
 
-    /// The mechanisms there are.
+    /// Returns the names of the enabled mechanisms.
     pub(crate) fn mechanisms(&self) -> Vec<String> {
         self.accounts.mechanisms().iter().map(|mechanism| mechanism.name().to_owned()).collect()
     }
@@ -153,7 +155,7 @@ impl Session {
         }
     }
 
-    /// Costs a look while nothing changes in the cluster.
+    /// Checks that the credential still exists. This is only an index comparison while the metadata is unchanged.
     fn is_still_stored(&self, login: &Login) -> bool {
         let index = self.accounts.common.applied_index();
         if self.seen_index.load(Ordering::Relaxed) == index {
@@ -166,7 +168,7 @@ impl Session {
         is_stored
     }
 
-    /// The client asks to log in by `mechanism`, in a version of SaslHandshake.
+    /// Handles a SaslHandshake request of `version` for `mechanism`.
     pub(crate) fn choose(&self, mechanism: &str, version: i16, is_peer: bool) -> Choice {
         let (login, is_framed) = (self.login.get(), version >= FIRST_FRAMED_VERSION);
         if login.is_some() && !(is_framed && self.may_renew()) {
@@ -178,7 +180,7 @@ impl Session {
         };
         let Some(wanted) = mechanism.parse::<Mechanism>().ok().filter(is_there) else {
             let known = self.mechanisms().join(", ");
-            // A stranger's word must not end the line.
+            // Escape the untrusted name, so that it cannot inject a line break into the log.
             let asked: String = mechanism.escape_debug().take(MECHANISM_SHOWN_MAX).collect();
             let reason = format!(
                 "the client requested SASL mechanism {asked}, but the enabled mechanisms are {known}: set the \
@@ -200,7 +202,8 @@ impl Session {
         Choice::Granted
     }
 
-    /// Whether logging in again changes anything: not where sessions last for ever, and not all the time.
+    /// Whether to allow re-authentication now. It is rejected if the session never expires, or if the last attempt was
+    /// too recent.
     fn may_renew(&self) -> bool {
         let now_ms = self.door.clock.monotonic_ms().max(1);
         let renewed_ms = self.renewed_ms.load(Ordering::Relaxed);
@@ -212,7 +215,8 @@ impl Session {
         may
     }
 
-    /// The client's next message. `knows_renewal`: whether it is told how long its session lasts.
+    /// Processes the client's next SASL message. `knows_renewal` is whether the response can carry the session
+    /// lifetime.
     pub(crate) async fn hear(&self, message: Bytes, knows_renewal: bool) -> Reply {
         let (mechanism, mut exchange) = match std::mem::take(&mut *lock(&self.talk)) {
             Talk::None => return Reply::Illegal,
@@ -242,17 +246,18 @@ impl Session {
                 }
             }
             Ok((_, Step::Failed { told, reason })) => self.refused(told, &reason),
-            // A panic in it was reported by the panic hook already.
+            // The panic hook has already reported any panic.
             Err(_) => {
                 self.refused("Authentication failed".to_owned(), "internal error while verifying the credentials")
             }
         }
     }
 
-    /// Somebody has shown who he is. Answers for how long that is good.
+    /// Starts or renews the session after a successful exchange. Returns the principal and the session lifetime in
+    /// milliseconds.
     ///
     /// # Errors
-    /// What the client is told when it was somebody else before.
+    /// The message for the client, if re-authentication would change the principal.
     fn begin(
         &self,
         mechanism: Mechanism,
@@ -276,7 +281,7 @@ impl Session {
             let _ = self.login.set(Login { principal: principal.clone(), mechanism, is_stored });
         }
         let now = self.door.clock.now();
-        // What has just run out, by a clock that may differ a little, is still good for once.
+        // A credential that has just expired, perhaps because of clock skew, still gets a minimal session.
         let left = expires_unix_ms.map(|end| u64::try_from(end.saturating_sub(now.wall_ms)).unwrap_or(0).max(1));
         let lifetime_ms = left.into_iter().chain(self.accounts.session_max_ms(mechanism)).min();
         let ends_ms = lifetime_ms.map_or(FOREVER, |ms| now.monotonic_ms.saturating_add(ms).max(BARE + 1));
@@ -288,7 +293,8 @@ impl Session {
         Reply::Refused { told, wait: self.refuse(reason) }
     }
 
-    /// Notes that the client cannot stay, and why. Answers after how long it is told.
+    /// Counts and logs a failed authentication or re-authentication. Returns the delay before the response may be
+    /// sent.
     pub(crate) fn refuse(&self, reason: &str) -> Duration {
         let logins = &self.door.traffic.logins;
         if self.has_begun() {
@@ -299,7 +305,7 @@ impl Session {
         self.door.note_refusal(self.peer, reason)
     }
 
-    /// Notes that the connection ends with its session, and why.
+    /// Counts and logs a connection that is closed because its session has ended.
     pub(crate) fn end(&self, reason: &str) {
         self.door.traffic.logins.expired.add(1);
         self.door.note_refusal(self.peer, reason);
@@ -307,7 +313,8 @@ impl Session {
 }
 
 impl Drop for Session {
-    /// Some clients close the connection instead of acknowledging that their token was refused.
+    /// Logs a pending failure, because some clients close the connection instead of acknowledging that their token was
+    /// rejected.
     fn drop(&mut self) {
         if let Talk::Under(_, exchange) = &*lock(&self.talk)
             && let Some(reason) = exchange.pending_refusal()

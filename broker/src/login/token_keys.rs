@@ -12,9 +12,9 @@ use tracing::warn;
 use super::arithmetic::calculate;
 use crate::clock::wall_ms;
 
-/// Any client can cause a refresh, so those are at least this far apart.
+/// The minimum interval between on-demand refreshes, which any client can trigger.
 const ON_DEMAND_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a login waits for a refresh. The whole login has 10 s.
+/// How long an authentication waits for a refresh. The whole authentication times out after 10 s.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The token keys of one listener.
@@ -27,7 +27,7 @@ pub(super) struct TokenKeys {
 #[derive(Default)]
 struct LastRefresh {
     started: Option<Instant>,
-    /// The failure that was logged, if it failed.
+    /// The error that was logged, if the refresh failed.
     problem: Option<String>,
 }
 
@@ -50,7 +50,8 @@ impl TokenKeys {
             return;
         }
         let keys = Arc::clone(self);
-        // In a task of its own, so that the lock is held to the end of the refresh if the login is cancelled.
+        // Use a separate task, so that the lock is held until the refresh ends even if the authentication is
+        // cancelled.
         let refreshed = tokio::spawn(async move {
             let mut last = keys.last.lock().await;
             match last.started {
@@ -60,14 +61,14 @@ impl TokenKeys {
             }
             keys.refresh(&mut last).await;
         });
-        // Without newer keys the token is refused, with the reason in the log.
+        // On timeout, the token is rejected and the reason is logged.
         let _ = timeout(WAIT_MAX, refreshed).await;
     }
 
     async fn refresh(self: &Arc<Self>, last: &mut LastRefresh) {
         last.started = Some(Instant::now());
         let keys = Arc::clone(self);
-        // A panic in it was reported by the panic hook already.
+        // The panic hook has already reported any panic.
         let problem = spawn_blocking(move || keys.verifier.refresh(wall_ms())).await.unwrap_or(Ok(())).err();
         if let Some(problem) = problem.as_ref().filter(|problem| last.problem.as_ref() != Some(problem)) {
             warn!("failed to refresh the JWKS: {problem}");

@@ -1,15 +1,15 @@
-//! A request as brokers hand it on to each other, in Kafka's Envelope.
+//! Serializes registry requests and responses for forwarding between brokers in Kafka's Envelope API.
 
 use bytes::Bytes;
 use protocol::messages::EnvelopeResponse;
 use registry::{MEDIA_TYPE, Request, Response};
 use serde::{Deserialize, Serialize};
 
-/// What a client asks of the Schema Registry. Every body there is text.
+/// An HTTP request to the Schema Registry. All of its API's bodies are text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Asked {
     pub(crate) method: String,
-    /// Still percent-encoded, as the query is.
+    /// The path and query are still percent-encoded.
     pub(crate) path: String,
     pub(crate) query: String,
     pub(crate) accept: Option<String>,
@@ -52,18 +52,18 @@ impl Asked {
         }
     }
 
-    /// For the broker that can answer it.
+    /// Serializes the request for forwarding.
     pub(super) fn written(&self) -> Bytes {
-        // Texts and numbers always have a form in JSON.
+        // Serializing strings and numbers cannot fail.
         serde_json::to_vec(self).unwrap_or_default().into()
     }
 
-    /// The reverse of [`Asked::written`]; nothing if it is something else.
+    /// The inverse of [`Asked::written`]. Returns `None` for any other data.
     pub(crate) fn read(written: &[u8]) -> Option<Asked> {
         serde_json::from_slice(written).ok()
     }
 
-    /// Whether the answer can never be another, if there is one: ids stay with their schemas.
+    /// Whether this is a lookup by schema id. A successful response never changes, because ids are never reassigned.
     pub(super) fn is_about_an_id(&self) -> bool {
         let id = self.path.strip_prefix("/schemas/ids/").unwrap_or_default();
         let id = id.strip_suffix("/schema").unwrap_or(id);
@@ -71,14 +71,14 @@ impl Asked {
     }
 }
 
-/// An answer on its way back.
+/// Serializes the response to a forwarded request.
 pub(crate) fn response_data(response: &Response) -> Bytes {
     let Response { status, content_type, body } = response.clone();
     let answered = Answered { status, content_type: content_type.to_owned(), body };
     serde_json::to_vec(&answered).unwrap_or_default().into()
 }
 
-/// What another broker answered.
+/// Parses another broker's response to a forwarded request.
 pub(super) fn response_of(envelope: EnvelopeResponse) -> Option<Response> {
     let answered: Answered = serde_json::from_slice(envelope.response_data.as_deref()?).ok()?;
     let types = [MEDIA_TYPE, "application/vnd.schemaregistry+json", "application/json", "text/plain", ""];

@@ -1,4 +1,4 @@
-//! What one topic `_schemas` says, as far as this broker has read it.
+//! The registry state that this broker has loaded from the `_schemas` topic.
 
 use std::sync::atomic::{AtomicI32, AtomicI64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
@@ -17,21 +17,21 @@ use crate::memory::{Memory, StateAccount, StateKind};
 use crate::panics;
 use crate::partition::Partition;
 
-/// How much of the log is read at a time, bytes.
+/// The maximum bytes read from the log at a time.
 const READ_BYTES: usize = 1 << 20;
 
-/// Nothing is read but when somebody asks.
+/// The state loaded from one incarnation of `_schemas`. The log is read only on demand.
 pub(super) struct Known {
     pub(super) topic_id: Uuid,
     registry: RwLock<Registry>,
-    /// Where to read on.
+    /// The next offset to read.
     next_offset: AtomicI64,
-    /// In which epoch the record before that was written.
+    /// The leader epoch of the record before `next_offset`.
     epoch: AtomicI32,
-    /// One reads for all who wait.
+    /// Lets one task read the log while the others wait.
     reading: Mutex<()>,
     memory: Arc<Memory>,
-    /// Where the registry's state is charged.
+    /// The memory account that the registry's state is charged to.
     pub(super) account: StateAccount,
 }
 
@@ -67,23 +67,24 @@ impl Known {
         self.next_offset.load(Ordering::Acquire)
     }
 
-    /// Whether it knows what the log does not have: an unclean election took it away, and others may have written since.
+    /// Whether the state includes records that the log no longer has: an unclean election truncated them, and other
+    /// records may have replaced them.
     pub(super) fn is_ahead_of(&self, partition: &Partition) -> bool {
         let next = self.next_offset.load(Ordering::Acquire);
         let is_same = || next == 0 || partition.epoch_of(next - 1) == self.epoch.load(Ordering::Acquire);
         next > partition.log_end_offset() || !is_same()
     }
 
-    /// Everything before `next` is known.
+    /// Records that everything before `next` has been applied.
     fn go_to(&self, next: i64, partition: &Partition) {
         self.epoch.store(partition.epoch_of(next - 1), Ordering::Release);
         self.next_offset.store(next, Ordering::Release);
     }
 
-    /// Reads what has been committed since.
+    /// Applies all records up to the high watermark.
     ///
     /// # Errors
-    /// The log's, or that it is damaged.
+    /// If the log cannot be read or is corrupt.
     pub(super) async fn catch_up(self: &Arc<Self>, partition: &Arc<Partition>) -> Result<(), PartitionError> {
         if self.next_offset.load(Ordering::Acquire) >= partition.high_watermark() {
             return Ok(());
@@ -97,17 +98,17 @@ impl Known {
             let records =
                 panics::uncontained(partition.read_all(next.max(partition.log_start_offset()), READ_BYTES)).await?;
             let (known, log) = (Arc::clone(self), Arc::clone(partition));
-            // Many schemas take long, and a worker has others to serve.
+            // Applying many schemas is slow, so keep it off the async workers.
             let taken = panics::spawn_blocking(move || known.take(&records, end, &log));
             let read_to = taken.await.unwrap_or(Err(PartitionError::Closed))?;
             if read_to <= next {
-                // Compaction has left nothing up to there.
+                // Compaction has removed every record up to `end`.
                 self.go_to(end, partition);
             }
         }
     }
 
-    /// Answers up to where it came.
+    /// Applies the batches below `end`. Returns the next offset to read.
     fn take(&self, records: &Records, end: i64, partition: &Partition) -> Result<i64, PartitionError> {
         let mut registry = self.registry.write().map_err(|_| PartitionError::Closed)?;
         for chunk in records.chunks() {

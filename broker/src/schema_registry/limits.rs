@@ -1,4 +1,4 @@
-//! The memory that the registry may use for a request.
+//! Memory limits for Schema Registry requests.
 
 use std::sync::Arc;
 

@@ -1,9 +1,10 @@
-//! The Schema Registry on this broker. The crate `registry` has its rules; here is where its topic is read and written.
+//! Hosts the Schema Registry. The `registry` crate implements its logic; this module reads and writes the `_schemas`
+//! topic.
 //!
-//! Nothing runs and nothing is kept until somebody asks. Then `_schemas` is read to its end, and before each answer what has
-//! come since. The broker that leads the topic's one partition writes, a request after the other, so that no id is given
-//! twice. The others answer what can never change, hand everything else on to it, and answer what they know while there is
-//! nobody to hand it on to.
+//! No state is loaded until the first request. The topic is then read to its end, and new records are applied before
+//! each response. Only the leader of the topic's single partition writes, one request at a time, so that no id is
+//! issued twice. Other brokers answer immutable lookups locally and forward everything else to the leader. If the
+//! leader is unavailable, they answer reads from their local state.
 
 mod asked;
 mod known;
@@ -41,32 +42,32 @@ use workers::Workers;
 pub(crate) use asked::{Asked, response_data};
 pub(crate) use workers::internal_error;
 
-/// For how long a request waits for somebody who can answer it: longer than others need to take over from a dead leader.
+/// How long a request waits for a broker that can handle it. This is longer than a leader failover.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Before it looks again, unless the cluster changes sooner.
+/// The backoff between attempts. A metadata change ends it early.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Batches whose records are looked at for their schemas at a time.
+/// The maximum number of batches decompressed concurrently for validation.
 const UNPACKED_MAX: usize = 2;
-/// How long a record may take to be on all replicas.
+/// The timeout for a write to be committed.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The registry of the cluster, as this broker has it.
+/// This broker's instance of the cluster's Schema Registry.
 pub(crate) struct SchemaRegistry {
     cluster: Arc<Cluster>,
     groups: Arc<Groups>,
     known: std::sync::Mutex<Option<Arc<Known>>>,
-    /// Whoever writes has seen all that was written.
+    /// Serializes writes, so that each writer sees all earlier writes.
     writing: Arc<Mutex<()>>,
-    /// For looking into batches.
+    /// Limits concurrent batch decompression.
     unpacking: Semaphore,
     workers: Workers,
 }
 
-/// What there is by now, for whoever reads many records.
+/// A handle to the loaded schemas, for decoding many records.
 pub(crate) struct Schemas(Arc<Known>);
 
 impl Schemas {
-    /// The schema that a record names.
+    /// Looks up a schema by id.
     pub(crate) fn get(&self, id: SchemaId) -> Option<Arc<Schema>> {
         self.0.registry().schema(id)
     }
@@ -85,7 +86,7 @@ impl Schemas {
     }
 }
 
-/// Nobody can answer now; who looks again finds somebody.
+/// The request cannot be handled now and should be retried.
 struct NotNow;
 
 impl From<PartitionError> for NotNow {
@@ -114,7 +115,7 @@ impl SchemaRegistry {
         self.workers.has_large_response(path)
     }
 
-    /// Answers a client.
+    /// Handles a client's request, retrying until `PATIENCE` elapses.
     pub(crate) async fn answer(&self, asked: &Asked, caller: Caller<'_>) -> Response {
         let mut images = self.cluster.followed();
         let answered = async {
@@ -123,7 +124,7 @@ impl SchemaRegistry {
                 if let Ok(response) = self.look(asked, caller).await {
                     return response;
                 }
-                // If nothing changes it is looked all the same.
+                // Retry after the backoff even if the metadata has not changed.
                 let _ = timeout(PAUSE, images.changed()).await;
             }
         };
@@ -154,14 +155,14 @@ impl SchemaRegistry {
         let leader = topic.partition(0).map_or(NO_LEADER, |partition| partition.leader);
         let patience = if here.is_some() { PATIENCE / 4 } else { PATIENCE };
         let there = self.hand_on(leader, asked, caller, patience).await;
-        // What is missing here may be there.
+        // A local error is not final: the leader may have what this replica lacks.
         there.or(here.filter(|response| response.status < 400)).ok_or(NotNow)
     }
 
-    /// Answers what another broker has handed on, or was asked here, if this broker leads.
+    /// Handles a forwarded or local request as the leader of `_schemas`.
     ///
     /// # Errors
-    /// `NOT_LEADER_OR_FOLLOWER`: the other one looks again.
+    /// `NOT_LEADER_OR_FOLLOWER` if the caller should retry, or `REQUEST_TIMED_OUT`.
     pub(crate) async fn answer_as_leader(&self, asked: &Asked, caller: Caller<'_>) -> Result<Response, ErrorCode> {
         let image = self.cluster.image();
         let topic = image.topic(SCHEMAS_TOPIC).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
@@ -170,7 +171,7 @@ impl SchemaRegistry {
         answered.map_err(|_| ErrorCode::REQUEST_TIMED_OUT)?.map_err(|NotNow| ErrorCode::NOT_LEADER_OR_FOLLOWER)
     }
 
-    /// There is no topic yet, and there need not be one for whoever only reads.
+    /// Handles a request while `_schemas` does not exist. Only a write creates the topic.
     async fn begin(&self, asked: &Asked, caller: Caller<'_>) -> Result<Response, NotNow> {
         let nothing = Known::new(protocol::Uuid::default(), self.settings(), self.cluster.memory());
         if let Outcome::Answer(response) = self.ask(&nothing, asked, caller, false).await {
@@ -178,7 +179,7 @@ impl SchemaRegistry {
         }
         match uncontained(self.cluster.internal_topic(SCHEMAS_TOPIC)).await {
             Ok(_) => Err(NotNow),
-            // The cluster has no controller for a moment, or this broker has not heard of the topic yet.
+            // The cluster briefly has no controller, or this broker has not yet seen the topic.
             Err(code) if code.is_retriable() => Err(NotNow),
             Err(code) => {
                 let why = format!("The topic _schemas could not be created: {code}");
@@ -198,7 +199,7 @@ impl SchemaRegistry {
         known.catch_up(partition).await?;
         if let Outcome::Answer(mut response) = self.ask(&known, asked, caller, false).await {
             if response.status >= 400 && partition.high_watermark() < partition.log_end_offset() {
-                // A new leader does not know yet that the last records are committed.
+                // A new leader's high watermark may not yet cover the last committed records.
                 self.settle(partition).await?;
                 known.catch_up(partition).await?;
                 match self.ask(&known, asked, caller, false).await {
@@ -207,18 +208,19 @@ impl SchemaRegistry {
                 }
             }
             if asked.method != "GET" {
-                // It may be known and not safe yet: somebody else has just registered it.
+                // A concurrent request may have just registered the schema. Wait until its write is committed.
                 drop(self.writing.lock().await);
             }
             return Ok(response);
         }
         let turn = Arc::clone(&self.writing).lock_owned().await;
         let leader_epoch = partition.leader_epoch();
-        // What the leader before wrote last counts too.
+        // Include the previous leader's last writes.
         self.settle(partition).await?;
         known.catch_up(partition).await?;
         let next_offset = known.next_offset();
-        // Whoever else begins to write after this writes a record before he decides anything, and `next_offset` is taken.
+        // A registry that becomes the writer after this check writes a record before it decides anything, so the
+        // append at `next_offset` then fails.
         if let Some(other) = uncontained(self.other_writer()).await? {
             let why = format!(
                 "The Schema Registry at {other} writes to the same topic; send the request there, or stop it so that \
@@ -237,14 +239,15 @@ impl SchemaRegistry {
         }
     }
 
-    /// Waits until all that the log has is committed.
+    /// Waits until the whole log is committed.
     async fn settle(&self, partition: &Arc<Partition>) -> Result<(), NotNow> {
         let Some(committed) = partition.until_committed(partition.leader_epoch()) else { return Ok(()) };
         let committed = timeout(PATIENCE, committed).await;
         committed.ok().and_then(Result::ok).and_then(Result::ok).ok_or(NotNow)
     }
 
-    /// Writes what was decided, and waits until it is committed. Answers what the client is told if it is not.
+    /// Appends the records at `next_offset` and waits for them to be committed. Returns `None` on success, or else an
+    /// error response.
     async fn write(
         &self,
         partition: &Arc<Partition>,
@@ -258,7 +261,8 @@ impl SchemaRegistry {
             batch.append(now_ms, Some(&record.key), record.value.as_deref(), &[]);
         }
         let batch: Bytes = batch.build().into();
-        // Whoever asked may leave. The turn is over when it is known what the log has, or the next one would decide without it.
+        // The client may disconnect and cancel this future. The write lock must be held until the append's result is
+        // known, or the next writer would not see these records.
         let log = Arc::clone(partition);
         let appending =
             tokio::spawn(async move { (log.append_internal_at(next_offset, batch, leader_epoch).await, turn) });
@@ -276,7 +280,8 @@ impl SchemaRegistry {
         };
         let why = match timeout(COMMIT_TIMEOUT, committed).await {
             Ok(Ok(Ok(()))) => return Ok(None),
-            // Another leads, and whoever asks again finds what was kept; or others have to come back first, and nothing was written.
+            // Retry. After a leader change, the retry finds any records that survived. With too few in-sync replicas,
+            // nothing was written.
             Ok(Ok(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::NOT_ENOUGH_REPLICAS)) | Err(_)) => {
                 return Err(NotNow);
             }
@@ -286,7 +291,7 @@ impl SchemaRegistry {
         Ok(Some(Response::error(500, 50002, &format!("Register operation timed out: {why}"))))
     }
 
-    /// Asks the broker that leads. Nothing if it cannot be reached, or does not lead any more.
+    /// Forwards a request to the leader. Returns `None` if it is unreachable or no longer the leader.
     async fn hand_on(&self, leader: i32, asked: &Asked, caller: Caller<'_>, patience: Duration) -> Option<Response> {
         if leader == NO_LEADER || leader == self.cluster.node_id() {
             return None;
@@ -335,7 +340,7 @@ impl SchemaRegistry {
         Outcome::Answer(Response::error(403, 40301, &format!("{who} is not authorized to perform this operation")))
     }
 
-    /// Whether this broker knows that a subject has a schema. It may be so and not be known here yet.
+    /// Whether the schema is registered under `subject` in the local state, which may lag behind the leader.
     async fn is_registered(&self, subject: &str, id: SchemaId) -> bool {
         let image = self.cluster.image();
         let Some(topic) = image.topic(SCHEMAS_TOPIC) else { return false };
@@ -344,7 +349,7 @@ impl SchemaRegistry {
         known.catch_up(&partition).await.is_ok() && known.registry().is_registered(subject, id)
     }
 
-    /// The schemas that records name; nothing if this broker has no copy of their topic.
+    /// Returns the current schemas, or `None` if this broker has no readable replica of `_schemas`.
     pub(crate) async fn schemas(&self) -> Option<Schemas> {
         let image = self.cluster.image();
         let topic = image.topic(SCHEMAS_TOPIC)?;
@@ -355,7 +360,8 @@ impl SchemaRegistry {
         Some(Schemas(known))
     }
 
-    /// What this broker knows of a topic, which may be another one than before.
+    /// Returns the state for `topic`. It is reset if the topic was recreated, the log was truncated, or a panic broke
+    /// it.
     fn known(&self, topic: &Topic, partition: Option<&Arc<Partition>>) -> Arc<Known> {
         let mut known = lock(&self.known);
         let is_good = |old: &&Arc<Known>| {

@@ -1,5 +1,5 @@
-//! Registries of others on the same topic, as while people move from one to the other. Two that write would give one id to
-//! two schemas, so this one does not write while another does.
+//! Detects other Schema Registries that use the same topic, as during a migration. Two writers could give one id to
+//! two schemas, so this registry does not write while another may.
 
 use bytes::Bytes;
 use client::ClientError;
@@ -12,11 +12,11 @@ use state::group::{GroupRequest, GroupResponse};
 use super::{NotNow, SchemaRegistry};
 use crate::cluster::Answers;
 
-/// The group in which they agree who writes, and its type.
+/// The group in which other registries elect their leader, and its protocol type.
 const GROUP: &str = "schema-registry";
 const PROTOCOL_TYPE: &str = "sr";
 
-/// What each says of itself there.
+/// The metadata of a member of that group.
 #[derive(Deserialize)]
 struct Member {
     host: String,
@@ -28,7 +28,8 @@ struct Member {
 }
 
 impl SchemaRegistry {
-    /// Where another registry is that may write, if there is one. Nobody writes while that cannot be found out.
+    /// Returns the URL of another registry that is eligible to write, if any. Fails, blocking writes, while the group
+    /// cannot be described.
     pub(super) async fn other_writer(&self) -> Result<Option<String>, NotNow> {
         if self.cluster.image().topic(OFFSETS_TOPIC).is_none() {
             return Ok(None);
@@ -64,7 +65,7 @@ impl SchemaRegistry {
 
 fn writer(metadata: &Bytes) -> Option<String> {
     if metadata.is_empty() {
-        // They agree on it right now.
+        // The group is rebalancing.
         return Some("an unknown address".to_owned());
     }
     let member: Member = serde_json::from_slice(metadata).ok()?;

@@ -1,21 +1,22 @@
-//! Who may do what with a subject: whoever may do it with the topic whose records it describes.
+//! Authorizes access to a subject with the ACLs of the topic that it describes.
 
 use registry::{Operation as Action, Right};
 use state::acl::{Operation, Resource};
 
 use crate::access::{Access, Caller};
 
-/// The topic of a subject, by the naming that clients have unless they are told otherwise: `orders-value` is of `orders`.
-/// Subjects that are named after a record are taken for a topic of that name, so that rules for a prefix fit them.
+/// Returns a subject's topic under the default naming strategy: `orders-value` belongs to `orders`. A subject named
+/// after a record type is treated as a topic of that name, so that prefixed ACLs can match it.
 pub(super) fn topic_of(subject: &str) -> &str {
-    // A context stands in front: `:.staging:orders-value`.
+    // Strip the context prefix, as in `:.staging:orders-value`.
     let name = subject.strip_prefix(':').and_then(|rest| rest.split_once(':')).map_or(subject, |(_, name)| name);
     name.strip_suffix("-value").or_else(|| name.strip_suffix("-key")).unwrap_or(name)
 }
 
-/// Whether the caller has a right.
+/// Whether the caller has the given permission.
 pub(super) fn has(access: &Access, caller: Caller<'_>, right: &Right) -> bool {
-    // Producers and consumers look schemas up, and may describe their topics. The rest is what it is with topics.
+    // Reading needs only Describe, which producers and consumers have on their topics. The other actions map to the
+    // matching topic operations.
     let (of_topic, of_cluster) = match right.operation {
         Action::Read => (Operation::Describe, Operation::Describe),
         Action::Write => (Operation::Write, Operation::Alter),
@@ -26,7 +27,7 @@ pub(super) fn has(access: &Access, caller: Caller<'_>, right: &Right) -> bool {
     let may_see = |subject: &String| access.may_see(caller, of_topic, Resource::topic(topic_of(subject)));
     match right.subjects.first() {
         None => access.may(caller, of_cluster, Resource::CLUSTER),
-        // Told once, of the first of them.
+        // Access to any subject is enough. A denial is logged once, for the first subject.
         Some(first) => {
             right.subjects.iter().any(may_see) || access.may(caller, of_topic, Resource::topic(topic_of(first)))
         }

@@ -1,4 +1,5 @@
-//! Topics whose records need a schema: who writes one without is told, before a consumer stumbles over it.
+//! Broker-side schema validation: rejects produced records without a registered schema before they can break a
+//! consumer.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -19,28 +20,28 @@ use crate::error::AppendFailure;
 use crate::memory::Memory;
 use crate::principal::Principal;
 
-/// Records that are told of one by one.
+/// The maximum number of records reported individually.
 const TOLD_MAX: usize = 100;
-/// Different schemas in one batch.
+/// The maximum number of distinct schemas in one batch.
 const SCHEMAS_MAX: usize = 1000;
-/// As the registry writes it.
+/// The registry's name for the default context.
 const DEFAULT_CONTEXT: &str = ".";
 
-/// Keys or values.
+/// The key or the value of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Part {
     Key,
     Value,
 }
 
-/// Which schema a part of a record names; none if it names none.
+/// A record's index, one of its parts, and the schema id that the part references, if any.
 type Named = (i32, Part, Option<SchemaId>);
 
 impl SchemaRegistry {
-    /// Looks whether the records of a batch have the schemas that their topic wants.
+    /// Checks that the records of a batch reference the schemas that the topic requires.
     ///
     /// # Errors
-    /// `INVALID_RECORD` with each record that has none, and why.
+    /// `INVALID_RECORD`, with the reason for each rejected record.
     pub(crate) async fn check(
         &self,
         topic: &str,
@@ -49,7 +50,7 @@ impl SchemaRegistry {
         api_key: i16,
     ) -> Result<(), AppendFailure> {
         let unpacked = {
-            // Few at a time: each may take much memory.
+            // Limit concurrency, because a decompressed batch can be large.
             let _turn = self.unpacking.acquire().await;
             let (batch, memory) = (batch.clone(), Arc::clone(self.cluster.memory()));
             crate::panics::spawn_blocking(move || named(&batch, wanted, &memory)).await
@@ -87,12 +88,12 @@ impl SchemaRegistry {
              confluent.value.schema.validation and confluent.key.schema.validation",
             first.as_deref().unwrap_or_default()
         );
-        // librdkafka shows its users the code alone.
+        // Log the reason too, because librdkafka shows its users only the error code.
         tracing::warn!("{message}");
         Err(AppendFailure { code: ErrorCode::INVALID_RECORD, message: Some(message), records: refused })
     }
 
-    /// The subjects that have a schema; none if nobody knows it.
+    /// Returns the subjects under which a schema is registered; empty for an unknown id.
     async fn subjects_of(&self, id: SchemaId, api_key: i16) -> Result<Vec<String>, AppendFailure> {
         #[derive(Deserialize)]
         struct Place {
@@ -112,7 +113,7 @@ impl SchemaRegistry {
         }
     }
 
-    /// Asks as the broker itself, which may see everything.
+    /// Queries the registry as the broker principal, which may read everything.
     async fn list<T: DeserializeOwned>(&self, path: &str, api_key: i16) -> Result<Vec<T>, AppendFailure> {
         let asked = Asked::get(path.to_owned());
         let broker = Principal::broker();
@@ -121,7 +122,7 @@ impl SchemaRegistry {
         match response.status {
             200 => Ok(serde_json::from_str(&response.body).unwrap_or_default()),
             404 => Ok(Vec::new()),
-            // Producers try again.
+            // This error is retriable for producers.
             _ => Err(AppendFailure::code(ErrorCode::NOT_LEADER_OR_FOLLOWER)),
         }
     }
@@ -143,7 +144,7 @@ impl Part {
     }
 }
 
-/// The schemas that records name. What is null needs none.
+/// Returns the schema ids that the batch's keys and values reference. Null keys and values need none.
 fn named(batch: &[u8], wanted: SchemaValidation, memory: &Memory) -> Result<Vec<Named>, AppendFailure> {
     let corrupt =
         |error: protocol::records::BatchError| AppendFailure::new(ErrorCode::CORRUPT_MESSAGE, error.to_string());
@@ -152,7 +153,7 @@ fn named(batch: &[u8], wanted: SchemaValidation, memory: &Memory) -> Result<Vec<
         DecompressError::Batch(error) => corrupt(error),
         DecompressError::Spill(_) => AppendFailure::new(ErrorCode::KAFKA_STORAGE_ERROR, error.to_string()),
     })?;
-    // Of millions of small records a few are enough to refuse the batch.
+    // A batch can hold millions of small records, and a few per schema id are enough to reject it.
     let mut seen: HashMap<(Part, Option<SchemaId>), usize> = HashMap::new();
     let mut named = Vec::new();
     let mut add = |index, part, id| {

@@ -261,7 +261,7 @@ impl Search {
         Ok(())
     }
 
-    /// A part of each partition. Answers whether something was found that is not told.
+    /// Scans up to `width` offsets of each partition. Returns whether the limit cut off any matches.
     async fn round(
         &self,
         spans: &mut BTreeMap<i32, Range<i64>>,
@@ -305,14 +305,14 @@ impl Search {
         Ok(round.is_cut)
     }
 
-    /// The topic with those who lead it now.
+    /// Returns the topic's current metadata, including its partition leaders.
     pub(super) fn topic_now(&self) -> Result<Arc<Topic>, Problem> {
         let topic = self.asker.image().topic_by_id(self.topic.id).map(Arc::clone);
         topic.ok_or_else(|| Problem::of(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None))
     }
 }
 
-/// Offsets that are still to be looked at.
+/// Returns the number of offsets left to scan.
 fn ahead(spans: &BTreeMap<i32, Range<i64>>) -> i64 {
     spans.values().map(|span| span.end - span.start).sum()
 }
@@ -321,7 +321,7 @@ fn ahead(spans: &BTreeMap<i32, Range<i64>>) -> i64 {
 mod tests {
     use super::*;
 
-    /// The offsets that are kept of these, and whether others were left out.
+    /// Returns the offsets that a round keeps, and whether any were dropped.
     fn kept(direction: Direction, offsets: &[i64]) -> (Vec<i64>, bool) {
         let mut round = Round::new(2, direction);
         for offset in offsets {

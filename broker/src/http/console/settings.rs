@@ -1,4 +1,4 @@
-//! The settings of a broker, and a topic's: what each is, what it would be without this topic's own value, and what it means.
+//! Broker and topic settings for the console, with their values, defaults and documentation.
 
 use std::collections::BTreeMap;
 
@@ -13,16 +13,16 @@ use super::asker::Asker;
 use super::{Problem, checked};
 use crate::config;
 
-/// The type of a topic's settings.
+/// The config resource type of a topic.
 const TOPIC: i8 = 2;
-/// What was set for the topic itself, among the sources of a value.
+/// The config sources DYNAMIC_TOPIC_CONFIG and DEFAULT_CONFIG.
 const OF_TOPIC: i8 = 1;
 const OF_KAFKA: i8 = 5;
 /// The resource type of a broker, and the sources of its dynamic settings.
 const BROKER: i8 = 4;
 const DYNAMIC_BROKER: i8 = 2;
 const DYNAMIC_CLUSTER: i8 = 3;
-/// What IncrementalAlterConfigs does with a setting.
+/// The operations of IncrementalAlterConfigs.
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 
@@ -32,7 +32,7 @@ pub(super) async fn list(asker: &Asker, name: &str) -> Result<Vec<Value>, Proble
     let request =
         DescribeConfigsRequest { resources: vec![resource], include_synonyms: false, include_documentation: true };
     let answer = asker.ask(&request).await?;
-    // Kafka's synonyms do not always tell what holds without the topic's own value.
+    // Kafka's synonyms do not always include the value that would apply without the topic's override.
     let usual = config::describe_topic(&asker.broker().config(), &Default::default());
     let usual: BTreeMap<String, Option<String>> =
         usual.into_iter().map(|config| (config.name.to_string(), config.value)).collect();
@@ -91,7 +91,7 @@ pub(super) async fn of_broker(asker: &Asker, id: &str) -> Result<Value, Problem>
     Ok(json!({ "id": broker_id, "settings": result.configs.into_iter().map(row).collect::<Vec<_>>() }))
 }
 
-/// `PATCH /api/topics/NAME/settings`: sets some, and takes back those that are null; all or none.
+/// `PATCH /api/topics/NAME/settings`: atomically sets the given overrides, and deletes those that are null.
 pub(super) async fn alter(asker: &Asker, name: &str, body: &[u8]) -> Result<Value, Problem> {
     let settings: BTreeMap<String, Option<String>> =
         serde_json::from_slice(body).map_err(|error| Problem::invalid(error.to_string()))?;

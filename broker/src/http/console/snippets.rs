@@ -1,4 +1,4 @@
-//! `GET /api/snippets`: what to write into a program so that it finds this broker, by the address that leads here.
+//! `GET /api/snippets`: sample client code and settings for connecting to this broker.
 
 use protocol::ErrorCode;
 use serde_json::{Value, json};
@@ -11,14 +11,14 @@ use super::values::Query;
 use crate::config::Listener;
 
 const TOPIC: &str = "orders";
-/// Brokers that a program is told of. It needs one that answers, and learns of the others there.
+/// The maximum number of bootstrap servers. A client needs only one that responds to discover the rest.
 const BROKERS_MAX: usize = 3;
 
-/// `host` is by what name the browser came, perhaps with a port.
+/// `host` is the request's `Host` header, which may include a port.
 pub(super) fn list(asker: &Asker, host: Option<&str>, query: &Query) -> Result<Value, Problem> {
     let config = asker.broker().config();
     let came_by = without_port(host.unwrap_or("localhost"));
-    // What is advertised to those who come by another name may lead nowhere for this one.
+    // A listener advertised under a different host name may be unreachable for this user.
     let distance = |listener: &Listener| match &listener.advertised {
         Some((host, _)) if host.eq_ignore_ascii_case(came_by) => 0,
         None => 1,
@@ -39,7 +39,7 @@ pub(super) fn list(asker: &Asker, host: Option<&str>, query: &Query) -> Result<V
     let login = match &listener.security.sasl {
         Some(sasl) => {
             let user = Some(&asker.client().principal).filter(|user| !user.is_anonymous()).map(|user| user.name());
-            // Those have no other password there.
+            // Users from a listener's JAAS config can authenticate there only with PLAIN.
             let is_of_plain = user.is_some_and(|user| sasl.plain_users.contains_key(user));
             let names = sasl.mechanisms.iter().map(|mechanism| mechanism.name());
             let mechanism = if is_of_plain { Some("PLAIN") } else { snippets::mechanism(names) };
@@ -69,7 +69,7 @@ pub(super) fn list(asker: &Asker, host: Option<&str>, query: &Query) -> Result<V
     }))
 }
 
-/// This broker and a few others, as clients of that listener find them.
+/// Returns the addresses of this broker and a few others on `listener`.
 fn brokers(asker: &Asker, listener: &Listener, came_by: &str) -> Vec<String> {
     let (image, own) = (asker.image(), asker.broker().node_id());
     let others = image.brokers().filter(|broker| broker.broker_id != own && !broker.fenced);
@@ -78,7 +78,7 @@ fn brokers(asker: &Asker, listener: &Listener, came_by: &str) -> Vec<String> {
     [brokers_own(asker, listener, came_by)].into_iter().chain(others).take(BROKERS_MAX).collect()
 }
 
-/// As it is advertised, or else by the name by which somebody came here, as Kafka's clients are told.
+/// Returns this broker's advertised address, or else the host that the browser used, as for Kafka clients.
 fn brokers_own(asker: &Asker, listener: &Listener, came_by: &str) -> String {
     let image = asker.image();
     let opened = image.broker(asker.broker().node_id()).and_then(|broker| broker.listener(&listener.name));
@@ -92,7 +92,7 @@ fn address(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// The host of a header Host, without the brackets of an address.
+/// Strips the port and any IPv6 brackets from a `Host` header.
 fn without_port(host: &str) -> &str {
     match host.strip_prefix('[') {
         Some(host) => host.split(']').next().unwrap_or_default(),

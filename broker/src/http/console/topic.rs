@@ -1,4 +1,4 @@
-//! `/api/topics/NAME`: one topic, its partitions and settings; more partitions, fewer records, and its end.
+//! `/api/topics/NAME`: describes a topic, adds partitions, deletes records, and deletes the topic.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use super::topics::{TIMEOUT_MS, sizes};
 use super::values::Query;
 use super::{Problem, settings};
 
-/// Everything that is committed, in DeleteRecords.
+/// In DeleteRecords, -1 means the high watermark.
 const ALL: i64 = -1;
 
 /// `GET /api/topics/NAME`
@@ -52,7 +52,7 @@ struct Partitions {
     count: i32,
 }
 
-/// `POST /api/topics/NAME/partitions`: so many in all.
+/// `POST /api/topics/NAME/partitions`: raises the total number of partitions to `count`.
 pub(super) async fn grow(asker: &Asker, name: &str, body: &[u8]) -> Result<Value, Problem> {
     let Partitions { count } = serde_json::from_slice(body).map_err(|error| Problem::invalid(error.to_string()))?;
     let topic = CreatePartitionsTopic { name: name.to_owned(), count, assignments: None };
@@ -64,7 +64,8 @@ pub(super) async fn grow(asker: &Asker, name: &str, body: &[u8]) -> Result<Value
     }
 }
 
-/// `DELETE /api/topics/NAME/messages`: all records, or those of one partition, or those before an offset of it.
+/// `DELETE /api/topics/NAME/messages`: deletes all records, all records of one partition, or that partition's records
+/// before an offset.
 pub(super) async fn purge(asker: &Asker, name: &str, query: &Query) -> Result<Value, Problem> {
     query.only(&["partition", "before"])?;
     query.none_empty()?;

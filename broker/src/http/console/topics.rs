@@ -1,4 +1,4 @@
-//! `/api/topics`: what there is, and another one.
+//! `/api/topics`: lists and creates topics.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use super::Problem;
 use super::asker::{Asker, LATEST};
 use super::listing::Listing;
 
-/// For brokers to do what changes topics.
+/// The timeout of requests that modify topics.
 pub(super) const TIMEOUT_MS: i32 = 30_000;
 
 /// `GET /api/topics`
@@ -43,7 +43,7 @@ pub(super) async fn list(asker: &Asker) -> Result<Listing, Problem> {
             "offline_partitions": offline,
             "under_replicated_partitions": topic.partitions.iter().filter(is_under_replicated).count(),
             "bytes": total(sizes.get(&*topic.name)),
-            // From one look to the next that is how fast it grows.
+            // The difference between two polls gives the write rate.
             "written": total(ends),
         })
     };
@@ -82,7 +82,7 @@ pub(super) async fn create(asker: &Asker, body: &[u8]) -> Result<Value, Problem>
     }
 }
 
-/// The bytes of each partition, by topic: those of its largest replica. Without a topic, of all.
+/// Returns the size in bytes of each partition's largest replica, by topic. `None` selects all topics.
 pub(super) async fn sizes(asker: &Asker, topic: Option<&Topic>) -> BTreeMap<String, BTreeMap<i32, i64>> {
     let one = |topic: &Topic| DescribableLogDirTopic {
         topic: topic.name.to_string(),
@@ -91,7 +91,7 @@ pub(super) async fn sizes(asker: &Asker, topic: Option<&Topic>) -> BTreeMap<Stri
     let request = DescribeLogDirsRequest { topics: topic.map(|topic| vec![one(topic)]) };
     let mut sizes: BTreeMap<String, BTreeMap<i32, i64>> = BTreeMap::new();
     for broker_id in asker.brokers() {
-        // Who may not ask, or cannot be reached, is left out.
+        // Skip brokers for which the request fails.
         let Ok(answer) = asker.ask_broker(broker_id, &request).await else { continue };
         for found in answer.results.into_iter().flat_map(|dir| dir.topics) {
             let partitions = sizes.entry(found.name).or_default();

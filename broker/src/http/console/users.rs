@@ -1,4 +1,5 @@
-//! `/api/users`: who can log in with a password. None is ever told, logged or kept: only what SCRAM needs to check one.
+//! `/api/users`: manages users that authenticate with a password. Passwords are never returned, logged or stored; only
+//! the derived SCRAM credentials are kept.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +18,13 @@ use super::listing::Listing;
 use super::{Problem, checked};
 use crate::login::calculate;
 
-/// As the wire numbers them.
+/// The SCRAM mechanisms with their wire protocol ids.
 const MECHANISMS: [(i8, Mechanism); 2] = [(1, Mechanism::ScramSha256), (2, Mechanism::ScramSha512)];
-/// How often a password goes through the hash, as Kafka's tools have it.
+/// The PBKDF2 iteration count that Kafka's tools use.
 const ITERATIONS: u32 = 4096;
 const SALT_BYTES: usize = 24;
 
-/// The mechanisms of each user, by number.
+/// The mechanism ids of each user.
 type Users = BTreeMap<String, Vec<i8>>;
 
 /// `GET /api/users`
@@ -45,7 +46,7 @@ pub(super) async fn list(asker: &Asker) -> Result<Listing, Problem> {
     Ok(Listing::new(&json!({ "clients_log_in": listeners().next().is_some() }), "users", stored.iter().map(told)))
 }
 
-/// Those whose credentials the cluster keeps; all, or only one.
+/// Returns the users with SCRAM credentials in the cluster metadata: all of them, or only `name`.
 async fn stored(asker: &Asker, name: Option<&str>) -> Result<Users, Problem> {
     let users = name.map(|name| vec![UserName { name: name.to_owned() }]);
     let answer = asker.ask(&DescribeUserScramCredentialsRequest { users }).await?;
@@ -64,14 +65,14 @@ struct Given {
     password: String,
 }
 
-/// `PUT /api/users/NAME`: gives a user this password, and makes him if there is none.
+/// `PUT /api/users/NAME`: sets a user's password, creating the user if necessary.
 pub(super) async fn set(asker: &Asker, name: &str, body: &[u8]) -> Result<Value, Problem> {
-    // What the parser says of a wrong body may have the password in it.
+    // Discard the parser's error, which may contain the password.
     let given = serde_json::from_slice::<Given>(body).ok().filter(|given| !given.password.is_empty());
     let Some(Given { password }) = given else {
         return Err(Problem::invalid("the request body must be {\"password\": \"…\"} with a non-empty password"));
     };
-    // Before the arithmetic, which keeps a processor busy.
+    // Authorize before the CPU-intensive key derivation.
     asker.demand(Operation::Alter, Resource::CLUSTER)?;
     let mut salt = [0; SALT_BYTES];
     let no_salt = |error: String| {
@@ -94,7 +95,7 @@ pub(super) async fn set(asker: &Asker, name: &str, body: &[u8]) -> Result<Value,
     Ok(json!({ "name": name, "mechanisms": MECHANISMS.map(|(_, mechanism)| mechanism.name()) }))
 }
 
-/// `DELETE /api/users/NAME`: takes his passwords away. Connections that he has end.
+/// `DELETE /api/users/NAME`: deletes a user's credentials, which closes the user's connections.
 pub(super) async fn delete(asker: &Asker, name: &str) -> Result<Value, Problem> {
     let mechanisms = stored(asker, Some(name)).await?.remove(name).unwrap_or_default();
     let deletion = |mechanism| ScramCredentialDeletion { name: name.to_owned(), mechanism };

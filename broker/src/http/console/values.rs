@@ -1,4 +1,4 @@
-//! The path, query and body of a request.
+//! Parses and validates the path, query and body of a console request.
 
 use std::str::FromStr;
 
@@ -6,10 +6,11 @@ use registry::percent_decoded;
 
 use super::Problem;
 
-/// Each value of a body takes hundreds of bytes once it is parsed and translated to a Kafka request.
+/// The maximum number of JSON values in a body. Each takes hundreds of bytes once parsed and translated to a Kafka
+/// request.
 const BODY_VALUES_MAX: usize = 2000;
 
-/// Refuses a JSON body with too many values, before it is parsed.
+/// Rejects a JSON body with too many values, before it is parsed.
 pub(super) fn check_body(body: &[u8]) -> Result<(), Problem> {
     let (mut values, mut in_string, mut is_escaped) = (0, false, false);
     for byte in body {
@@ -27,8 +28,8 @@ pub(super) fn check_body(body: &[u8]) -> Result<(), Problem> {
     Err(Problem::new(413, "INVALID_REQUEST", format!("the request body has more than {BODY_VALUES_MAX} JSON values")))
 }
 
-/// The parts of a path, and what stands behind the question mark. Browsers take the names `.` and `..` out of paths: then `-` stands
-/// there for the `name` in the query.
+/// Parses the path segments and the query. Browsers remove `.` and `..` from paths, so a `-` in the name segment
+/// stands for the `name` query parameter.
 pub(super) fn address(path: &str, query: &str) -> Result<(Vec<String>, Query), Problem> {
     let (mut path, mut query) = (segments(path)?, Query::parse(query)?);
     if let Some(place) = path.get_mut(1).filter(|part| *part == "-")
@@ -42,8 +43,8 @@ pub(super) fn address(path: &str, query: &str) -> Result<(Vec<String>, Query), P
     Ok((path, query))
 }
 
-/// The parts of a path, each decoded. An empty one is what a script has made of a variable that it did not set: what stands
-/// behind it would be taken for something else.
+/// Splits and decodes a path. An empty segment is rejected: it usually comes from an unset script variable, and would
+/// shift the segments after it.
 fn segments(path: &str) -> Result<Vec<String>, Problem> {
     let parts = path.strip_suffix('/').unwrap_or(path).split('/');
     let read = |part: &str| match part {
@@ -53,20 +54,20 @@ fn segments(path: &str) -> Result<Vec<String>, Problem> {
     parts.map(read).collect()
 }
 
-/// What stands behind the question mark.
+/// The decoded query parameters.
 pub(super) struct Query(Vec<(String, String)>);
 
 impl Query {
     fn parse(text: &str) -> Result<Query, Problem> {
         let pairs = text.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            // A plus is a space here, and only here.
+            // A plus sign means a space in the query, but not in the path.
             Ok((decoded(&name.replace('+', " "))?, decoded(&value.replace('+', " "))?))
         });
         pairs.collect::<Result<_, Problem>>().map(Query)
     }
 
-    /// Refuses what the route does not know: somebody has meant something by it.
+    /// Rejects parameters that are not in `known`, rather than silently ignoring the caller's intent.
     pub(super) fn only(&self, known: &[&str]) -> Result<(), Problem> {
         match self.0.iter().find(|(name, _)| !known.contains(&name.as_str())) {
             Some((name, _)) => {
@@ -76,7 +77,7 @@ impl Query {
         }
     }
 
-    /// Refuses parameters without a value, where a missing one means everything.
+    /// Rejects empty parameters, for routes where a missing parameter selects everything.
     pub(super) fn none_empty(&self) -> Result<(), Problem> {
         match self.0.iter().find(|(_, value)| value.is_empty()) {
             Some((name, _)) => Err(Problem::invalid(format!("the parameter {name} must not be empty"))),
@@ -84,13 +85,13 @@ impl Query {
         }
     }
 
-    /// A parameter; nothing if it is missing or empty.
+    /// Returns a parameter, or `None` if it is missing or empty.
     pub(super) fn text(&self, name: &str) -> Option<&str> {
         let found = self.0.iter().find(|(other, _)| other == name).map(|(_, value)| value.as_str());
         found.filter(|value| !value.is_empty())
     }
 
-    /// The same as a number.
+    /// Parses a parameter as a number.
     pub(super) fn number<N: FromStr>(&self, name: &str) -> Result<Option<N>, Problem> {
         let read = |text: &str| {
             text.parse().map_err(|_| {
@@ -100,7 +101,7 @@ impl Query {
         self.text(name).map(read).transpose()
     }
 
-    /// Whether somebody asks for it: `true`, or `false` as when it is missing.
+    /// Parses a boolean parameter, which defaults to false.
     pub(super) fn flag(&self, name: &str) -> Result<bool, Problem> {
         match self.text(name) {
             None | Some("false") => Ok(false),
