@@ -1,9 +1,9 @@
-//! The console of any broker shows and writes what the others have.
+//! The console of any broker can read and write data on the other brokers.
 
 use crate::http_client::{Answer, send};
 use crate::nodes::{Nodes, create_topic};
 
-/// As a browser on this machine asks.
+/// Calls the console API as a local browser would.
 fn api(nodes: &Nodes, id: i32, method: &str, path: &str, body: &str) -> Answer {
     send(&nodes.up[&id].http_address(), method, &format!("/api/{path}"), body)
 }

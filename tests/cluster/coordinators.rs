@@ -1,4 +1,4 @@
-//! Groups and transactions whose coordinators die: what was committed stays so, and nothing comes twice.
+//! Group and transaction coordinator failover: commits survive, and no record is duplicated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::nodes::{Nodes, create_topic};
 const TOPIC: &str = "input";
 const PARTITIONS: i32 = 3;
 const GROUP: &str = "readers";
-/// Each broker coordinates something.
+/// Three partitions per internal topic, so that every broker is a coordinator.
 const SETTINGS: &[&str] =
     &["min.insync.replicas=2", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3"];
 
@@ -32,19 +32,19 @@ async fn ready() -> (Nodes, Cluster) {
     (nodes, cluster)
 }
 
-/// How far a group has read.
+/// A group's consumption progress.
 #[derive(Debug, Default)]
 struct Reading {
-    /// The next offset of each partition that is to be given out.
+    /// The next expected offset of each partition.
     next: BTreeMap<i32, i64>,
-    /// What the coordinator has said it will remember.
+    /// Offsets whose commit the coordinator acknowledged.
     committed: BTreeMap<i32, i64>,
-    /// Partitions that were dealt out, and of which nothing was read since.
+    /// Partitions that have not been read since they were assigned.
     dealt: BTreeSet<i32>,
 }
 
 impl Reading {
-    /// Reads on, and commits, until so many more records are committed.
+    /// Consumes and commits until `records` more records are committed.
     async fn go_on(&mut self, consumer: &mut GroupConsumer, records: i64) {
         let (begun, wanted) = (Instant::now(), self.committed.values().sum::<i64>() + records);
         let mut uncommitted = 0;
@@ -61,9 +61,10 @@ impl Reading {
                 Ok(Some(GroupEvent::Revoked(_)) | None) => {}
                 Err(error) => assert!(error.is_retriable(), "{error}"),
             }
-            // One that fails may have been remembered, or not.
+            // A failed commit may or may not have been applied.
             if uncommitted >= 10 && consumer.commit().await.is_ok() {
-                // What was dealt anew is where the group was, and not where we were.
+                // A newly assigned partition is at the group's committed offset, not at this consumer's earlier
+                // position.
                 let read = self.next.iter().filter(|(partition, _)| !self.dealt.contains(*partition));
                 self.committed.extend(read.map(|(partition, next)| (*partition, *next)));
                 uncommitted = 0;
@@ -74,7 +75,8 @@ impl Reading {
     fn take(&mut self, partition: i32, offset: i64) {
         let of = |offsets: &BTreeMap<i32, i64>| offsets.get(&partition).copied().unwrap_or(0);
         let next = of(&self.next);
-        // Whoever begins again does so where the group is, of which it may not have heard.
+        // After reassignment, the consumer resumes from the committed offset, whose acknowledgement may have been
+        // lost.
         let first = if self.dealt.remove(&partition) { of(&self.committed) } else { next };
         assert!((first..=next).contains(&offset), "{offset} of partition {partition} comes where {self:?}");
         self.next.insert(partition, offset + 1);
@@ -129,7 +131,7 @@ async fn write(producer: &mut TransactionalProducer, number: u64) -> Result<(), 
     producer.end(true).await
 }
 
-/// Whoever becomes the producer ends what the one before left open.
+/// Creates the transactional producer, which ends any transaction that its predecessor left open.
 pub(crate) async fn producer(cluster: &Cluster) -> TransactionalProducer {
     let begun = Instant::now();
     loop {
@@ -140,12 +142,12 @@ pub(crate) async fn producer(cluster: &Cluster) -> TransactionalProducer {
     }
 }
 
-/// Answers the numbers whose commit was acknowledged.
+/// Returns the numbers whose commit was acknowledged.
 async fn write_all(cluster: Cluster, written: Arc<AtomicU64>, stop: Arc<AtomicBool>) -> Vec<u64> {
     let mut acknowledged = Vec::new();
     let mut writer = producer(&cluster).await;
     while !stop.load(Ordering::Acquire) {
-        // One whose end is unknown has another number the next time.
+        // Use a new number for every attempt, because a failed transaction's outcome is unknown.
         let number = written.fetch_add(1, Ordering::AcqRel);
         match write(&mut writer, number).await {
             Ok(()) => acknowledged.push(number),

@@ -1,5 +1,5 @@
-//! Brokers that nobody reaches for a while, and who reach nobody: each has a network card of its own, whose cable is pulled.
-//! And brokers that hear the others and are not heard.
+//! Symmetric and one-way network partitions. Each broker has its own network namespace and interface, which the test
+//! can disconnect.
 
 use std::process::Command;
 use std::time::Duration;
@@ -9,14 +9,14 @@ use crate::faults::{PARTITIONS, TOPIC, loaded};
 use crate::history::{check, check_replicas};
 use crate::nodes::Nodes;
 
-/// Says that this process has a network of its own.
+/// Set when the process runs inside the test's network namespace.
 const INSIDE: &str = "OTTLA_TEST_NETWORK";
 const SUBNET: &str = "10.77.0";
 
-/// The longest that a producer may wait for a broker that others do not hear: its own patience ends after 30 s.
+/// Maximum produce stall while a broker's outgoing traffic is dropped. The producer itself times out after 30 s.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
 
-/// A switch, and three machines of which each has a cable to it.
+/// Creates a bridge and three network namespaces attached to it.
 const CABLES: &str = "
 set -e
 mount -t tmpfs none /run
@@ -33,7 +33,7 @@ for id in 1 2 3; do
     ip -n broker$id link set lo up
 done";
 
-/// Runs this test in namespaces that end with it; true for the process that is inside.
+/// Re-runs the test in temporary namespaces. Returns true in the inner process.
 fn is_inside(test: &str) -> bool {
     if std::env::var_os(INSIDE).is_some() {
         run(Command::new("sh").args(["-c", CABLES]));
@@ -55,7 +55,7 @@ fn set_cable(id: i32, state: &str) {
     run(Command::new("ip").args(["link", "set", &format!("cable{id}"), state]));
 }
 
-/// With another address for each of the others, what a broker says to them is lost on the way.
+/// Drops or restores a broker's traffic to its peers, by giving it a wrong link-layer address for each.
 fn set_voice(id: i32, is_heard: bool) {
     for other in (1..=3).filter(|other| *other != id) {
         let (network, address) = (format!("broker{id}"), format!("{SUBNET}.{other}"));
@@ -98,7 +98,8 @@ async fn a_broker_that_is_cut_off_loses_nothing_and_comes_back() {
     check_replicas(&nodes, TOPIC, PARTITIONS);
 }
 
-/// Clients hear it, and others do not: whoever waits there for records to be safe has to be sent on.
+/// Clients can reach the broker, but its peers receive nothing from it. Producers that wait for replication must be
+/// redirected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_broker_that_others_do_not_hear_keeps_no_producer_waiting() {
     if !is_inside("cut_off::a_broker_that_others_do_not_hear_keeps_no_producer_waiting") {

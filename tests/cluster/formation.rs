@@ -1,4 +1,4 @@
-//! How brokers become a cluster.
+//! Cluster bootstrap.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +32,7 @@ async fn three_brokers_are_one_cluster() {
     }
     assert!(ids.len() == 3 && ids.iter().all(|id| *id == ids[0]), "{ids:?}");
 
-    // Asked of any broker, it is there for all, and its partitions are spread over them.
+    // A topic created through any broker is visible on all of them, and its partitions are spread across them.
     create_topic(&cluster, "spread", 3, 3).await;
     for id in 1..=3 {
         let is_spread = |seen: &[Seen]| {
@@ -41,7 +41,7 @@ async fn three_brokers_are_one_cluster() {
         };
         nodes.until(id, "spread", is_spread).await;
     }
-    // So are topics that are made together.
+    // Topics created in one request are spread too.
     let topic = |number| CreatableTopic {
         name: format!("together-{number}"),
         num_partitions: 1,
@@ -65,7 +65,7 @@ async fn three_brokers_are_one_cluster() {
     }
 }
 
-/// What a broker says of a topic: its error, and its retention.
+/// Returns a topic's error code and retention setting as seen by one broker.
 async fn seen_by(broker: &Connection, topic: &str) -> (ErrorCode, Option<String>) {
     let topics = Some(vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }]);
     let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() };

@@ -1,4 +1,4 @@
-//! A broker whose disk fills up, while those of the others have room.
+//! One broker's disk fills up while the others have free space.
 
 use std::process::Command;
 
@@ -13,7 +13,7 @@ use crate::nodes::{Nodes, create_topic};
 const SMALL: i32 = 2;
 const DISK_BYTES: usize = 48 << 20;
 const RECORD_BYTES: usize = 500_000;
-/// Mounts a small disk where the broker is told to keep its data, and becomes the broker. Nobody else sees the mount.
+/// Mounts a small, private file system at `log.dirs` and then execs the broker.
 const ON_A_SMALL_DISK: &str = r#"
 size="$1"; shift
 for word; do case "$word" in log.dirs=*) dir="${word#log.dirs=}";; esac; done

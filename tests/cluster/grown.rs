@@ -1,4 +1,4 @@
-//! Internal topics that were created before all brokers were there.
+//! Internal topics that were created before all brokers had joined.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What was acknowledged against what is there.
+//! Compares acknowledged records with the contents of the logs.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +10,7 @@ use crate::load::Written;
 use crate::nodes::Nodes;
 use crate::reader::{Contents, read};
 
-/// Reads every partition, and finds each acknowledged record in its place, once.
+/// Checks that each acknowledged record is in its partition exactly once and in order.
 pub(crate) async fn check(cluster: &Cluster, topic: &str, all: &[Written]) {
     for (partition, written) in (0..).zip(all) {
         let contents = read(cluster, topic, partition).await.unwrap();
@@ -27,7 +27,7 @@ pub(crate) fn check_contents(partition: &str, contents: &Contents, acknowledged:
     assert!(there >= acknowledged, "{partition}: {acknowledged} records were acknowledged, {there} are there");
 }
 
-/// Compares the bytes of every replica's log. All brokers have stopped.
+/// Compares the bytes of every replica's log. All brokers must be stopped.
 pub(crate) fn check_replicas(nodes: &Nodes, topic: &str, partitions: i32) {
     for partition in 0..partitions {
         let logs: BTreeMap<i32, Vec<u8>> = nodes
@@ -48,7 +48,7 @@ pub(crate) fn check_replicas(nodes: &Nodes, topic: &str, partitions: i32) {
     }
 }
 
-/// The segments of a log, one behind the other: where they part may be different on each broker.
+/// Concatenates a log's segments, because segment boundaries may differ between brokers.
 fn log_bytes(dir: &Path) -> Vec<u8> {
     let files = fs::read_dir(dir).unwrap_or_else(|error| panic!("{}: {error}", dir.display()));
     let mut segments: Vec<_> = files.map(|file| file.unwrap().path()).collect();

@@ -47,7 +47,7 @@ async fn a_node_whose_flushes_hang_gives_up_leadership_and_rejoins() {
     check_replicas(&nodes, TOPIC, PARTITIONS);
 }
 
-/// Its successor fences it sooner than its lease ends, and sooner than the stall is noticed.
+/// The new controller fences the old one before its lease expires and before the stall is detected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_controller_whose_metadata_log_hangs_acknowledges_nothing_once_replaced() {
     let nodes = Nodes::start(3, &SETTINGS);

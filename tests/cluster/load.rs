@@ -1,4 +1,4 @@
-//! Writers that never tire: one for each partition, whose records are numbered.
+//! Continuous load: one producer per partition, writing sequentially numbered records.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,26 +12,26 @@ use tokio::time::{Instant, timeout};
 
 use crate::broker_process::DEADLINE;
 
-/// Between two batches of a writer: enough of them for each moment to have one, few enough for a busy machine.
+/// Delay between a producer's batches: short enough for continuous traffic, long enough for a busy machine.
 const PAUSE: Duration = Duration::from_millis(2);
-/// Without an acknowledgement: no test leaves a partition alone for longer.
+/// Maximum time without an acknowledgement. No test keeps a partition unavailable for longer.
 const PATIENCE: Duration = DEADLINE.saturating_mul(3);
-/// Records of a batch.
+/// Records per batch.
 const BATCH_RECORDS: u64 = 3;
 
-/// What a writer knows when it ends.
+/// A producer's final result.
 #[derive(Debug)]
 pub(crate) struct Written {
-    /// Records 0 to this one, exclusively, were acknowledged. The three behind them may have been written.
+    /// Records `0..acknowledged` were acknowledged. The next three may also have been written.
     pub(crate) acknowledged: u64,
     /// The longest time between two acknowledgements.
     pub(crate) longest_gap: Duration,
 }
 
-/// What the writers of a [`Load`] share.
+/// State shared by the producers of a [`Load`].
 #[derive(Default)]
 struct Control {
-    /// Between two batches of a writer.
+    /// Delay between a producer's batches.
     interval: Duration,
     is_paused: AtomicBool,
     is_stopped: AtomicBool,
@@ -42,17 +42,17 @@ pub(crate) struct Load {
     topic: &'static str,
     control: Arc<Control>,
     writers: Vec<JoinHandle<Written>>,
-    /// How many records each was acknowledged.
+    /// Acknowledged records per partition.
     acknowledged: Vec<watch::Receiver<u64>>,
 }
 
 impl Load {
-    /// Begins to write; returns when each has been acknowledged something.
+    /// Starts the producers and waits until each has received an acknowledgement.
     pub(crate) async fn start(cluster: &Cluster, topic: &'static str, partitions: i32) -> Load {
         Load::start_paced(cluster, topic, partitions, PAUSE).await
     }
 
-    /// The same with `interval` between two batches of a writer.
+    /// Like `start`, with `interval` between a producer's batches.
     pub(crate) async fn start_paced(
         cluster: &Cluster,
         topic: &'static str,
@@ -62,7 +62,7 @@ impl Load {
         let control = Arc::new(Control { interval, ..Control::default() });
         let (mut writers, mut acknowledged) = (Vec::new(), Vec::new());
         for partition in 0..partitions {
-            // Each writes again until it succeeds, and nothing comes twice: exactly what Kafka's producers promise.
+            // Idempotent producers retry until success without creating duplicates.
             let mut producer = Producer::idempotent(cluster, Codec::None).await.unwrap();
             producer.send(topic, partition, &records(0)).await.unwrap();
             let (progress, seen) = watch::channel(BATCH_RECORDS);
@@ -89,17 +89,17 @@ impl Load {
         stuck.map_or(Ok(()), |partition| Err(format!("{}-{partition} acknowledges nothing", self.topic)))
     }
 
-    /// Returns when each has been acknowledged something that it has written from now on.
+    /// Waits until each partition has acknowledged a batch sent after this call.
     pub(crate) async fn goes_on(&mut self) {
         for (partition, seen) in self.acknowledged.iter_mut().enumerate() {
-            // The next batch may be on its way already.
+            // The next batch may already be in flight.
             let wanted = *seen.borrow() + 2 * BATCH_RECORDS;
             let more = timeout(DEADLINE, seen.wait_for(|acknowledged| *acknowledged >= wanted)).await;
             more.unwrap_or_else(|_| panic!("[timeout] partition {partition}: nothing is acknowledged")).unwrap();
         }
     }
 
-    /// Ends it. Answers what became of each partition.
+    /// Stops the producers and returns the result for each partition.
     pub(crate) async fn stop(self) -> Vec<Written> {
         self.control.is_stopped.store(true, Ordering::Release);
         let mut all = Vec::new();
@@ -126,7 +126,7 @@ async fn write(
             continue;
         }
         let batch = records(written.acknowledged);
-        // The client has lost patience, and sends the same again.
+        // Resend the same batch when the client's own retries time out.
         while let Err(error) = producer.send(topic, partition, &batch).await {
             let goes_on = error.is_retriable() && last.elapsed() < PATIENCE;
             assert!(goes_on, "{topic}-{partition}, record {}: {error}", written.acknowledged);

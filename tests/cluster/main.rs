@@ -1,5 +1,5 @@
-//! Several brokers as one cluster, each a process of its own: what clients notice when one of them is killed, paused or
-//! stopped, and whether everything that was acknowledged is there afterwards, once, on every replica.
+//! Multi-process cluster tests. They check what clients observe when a broker is killed, paused or stopped, and that
+//! every acknowledged record ends up exactly once on every replica.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

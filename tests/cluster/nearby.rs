@@ -1,4 +1,5 @@
-//! Consumers that say in which rack they are: they are sent to a replica there, and it shows them what is committed (KIP-392).
+//! Fetch from follower (KIP-392): a consumer with a rack is redirected to a replica in that rack, which serves
+//! committed records.
 
 use std::process::Command;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use crate::nodes::{Nodes, create_topic};
 
 const TOPIC: &str = "near";
 const SELECTOR: &str = "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
-/// Longer than anything here takes that is told at once, and shorter than the patience of who waits for it.
+/// Longer than any prompt response takes, and shorter than the fetch's maximum wait.
 const SOON: Duration = Duration::from_secs(10);
 
 fn in_its_rack(id: i32) -> Command {
@@ -27,7 +28,7 @@ fn rack(id: i32) -> String {
     format!("rack-{id}")
 }
 
-/// What a consumer in a rack, or in none, gets from a broker.
+/// Fetches from one broker as a consumer with an optional rack.
 struct Reader {
     connection: Connection,
     topic: TopicMetadata,

@@ -1,4 +1,4 @@
-//! The processes of a cluster.
+//! Starts and controls the broker processes of a test cluster.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -18,30 +18,30 @@ use tokio::time::Instant;
 
 use crate::broker_process::{BrokerProcess, DEADLINE, OTTLA};
 
-/// Clusters that this process has started.
+/// Number of clusters that this process has started.
 static STARTED: AtomicU32 = AtomicU32::new(0);
-/// Between two looks at what the cluster says.
+/// Polling interval for cluster state.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Brokers 1, 2, 3 and so on. Each has an address of its own, so that all have Kafka's ports and keep them.
+/// Brokers with IDs from 1. Each has its own loopback address, so it can use Kafka's default ports across restarts.
 pub(crate) struct Nodes {
     pub(crate) up: BTreeMap<i32, BrokerProcess>,
-    /// Those that are killed or stopped, as they were.
+    /// Brokers that were killed or stopped, kept for restart.
     down: BTreeMap<i32, BrokerProcess>,
-    /// What clients are given.
+    /// The clients' bootstrap servers.
     pub(crate) bootstrap: String,
-    /// The program of a broker, by its id.
+    /// Returns the command that starts the broker with a given ID.
     program: fn(i32) -> Command,
     keys: Option<Keys>,
 }
 
-/// Certificates that all nodes share, and what clients know.
+/// The certificates shared by all nodes, and the client security settings.
 struct Keys {
     dir: TempDir,
     security: Arc<ClientSecurity>,
 }
 
-/// Whom [`Nodes::secured`] know, and what by.
+/// The credentials that [`Nodes::secured`] clusters accept.
 const USER: &str = "alice";
 const PASSWORD: &str = "her-secret";
 
@@ -78,12 +78,12 @@ impl Keys {
 }
 
 impl Nodes {
-    /// Starts them together, and waits until all are ready.
+    /// Starts `count` brokers concurrently and waits until all are ready.
     pub(crate) fn start(count: i32, settings: &[&str]) -> Nodes {
         Nodes::prepared(count).start_all(count, settings)
     }
 
-    /// The same with TLS, logins and ACLs, between the brokers too.
+    /// Like `start`, with TLS, authentication and ACLs, including between brokers.
     pub(crate) fn secured(count: i32, settings: &[&str]) -> Nodes {
         let mut nodes = Nodes::prepared(count);
         let hosts: Vec<String> = (1..=count).map(|id| nodes.host(id)).collect();
@@ -91,7 +91,7 @@ impl Nodes {
         nodes.start_all(count, settings)
     }
 
-    /// Starts as many, which hear of each other, and waits until all are ready.
+    /// Starts `count` brokers with a common voter list and waits until all are ready.
     pub(crate) fn start_all(self, count: i32, settings: &[&str]) -> Nodes {
         let nodes = self;
         let voters: Vec<_> = (1..=count).map(|id| format!("{id}@{}:9093", nodes.host(id))).collect();
@@ -100,20 +100,20 @@ impl Nodes {
         nodes.join(all)
     }
 
-    /// Their addresses, and nobody there yet.
+    /// Allocates addresses without starting any broker.
     pub(crate) fn prepared(count: i32) -> Nodes {
         Nodes::prepared_as(count, |_| Command::new(OTTLA))
     }
 
-    /// The same with a program for each.
+    /// Like `prepared`, with a custom command per broker.
     pub(crate) fn prepared_as(count: i32, program: fn(i32) -> Command) -> Nodes {
         let number = STARTED.fetch_add(1, Ordering::Relaxed);
-        // All of 127/8 is this machine; others that test at the same time are elsewhere in it.
+        // All of 127/8 is loopback. Concurrent tests use different subnets.
         let subnet = format!("127.{}.{}", 2 + std::process::id() % 250, number % 256);
         Nodes::at(&subnet, count, program)
     }
 
-    /// The same with addresses in `subnet`, and with programs that can have them.
+    /// Like `prepared_as`, in `subnet`. The commands must be able to bind its addresses.
     pub(crate) fn at(subnet: &str, count: i32, program: fn(i32) -> Command) -> Nodes {
         let bootstrap: Vec<_> = (1..=count).map(|id| format!("{subnet}.{id}:9092")).collect();
         Nodes { up: BTreeMap::new(), down: BTreeMap::new(), bootstrap: bootstrap.join(","), program, keys: None }
@@ -125,7 +125,7 @@ impl Nodes {
         format!("{subnet}.{id}")
     }
 
-    /// Starts more of them, each with its settings.
+    /// Starts additional brokers, each with its own settings.
     pub(crate) fn join<'s>(mut self, all: Vec<(i32, Vec<&'s str>)>) -> Nodes {
         let client_protocol = if self.keys.is_some() { "SASL_SSL" } else { "PLAINTEXT" };
         let secured = self.keys.as_ref().map(Keys::settings).unwrap_or_default();
@@ -150,7 +150,8 @@ impl Nodes {
         self
     }
 
-    /// Takes those in that were started together. If one did not come, the others' logs may say why.
+    /// Registers brokers that were started concurrently. If one failed to start, the other brokers' logs may show the
+    /// cause.
     fn came(&mut self, started: Vec<std::thread::Result<(i32, BrokerProcess)>>) {
         let failure = started.iter().find_map(|result| result.as_ref().err());
         let failure = failure.map(|panic| panic.downcast_ref::<String>().cloned().unwrap_or_default());
@@ -162,14 +163,14 @@ impl Nodes {
         self.up.extend(came);
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL.
     pub(crate) fn kill(&mut self, id: i32) {
         let mut node = self.up.remove(&id).unwrap();
         node.crash();
         self.down.insert(id, node);
     }
 
-    /// SIGTERM, and waits for its end.
+    /// Sends SIGTERM and waits for the broker to exit.
     pub(crate) fn stop(&mut self, id: i32) {
         let mut node = self.up.remove(&id).unwrap();
         let status = node.stop();
@@ -177,12 +178,12 @@ impl Nodes {
         self.down.insert(id, node);
     }
 
-    /// Starts all again that are down, together.
+    /// Restarts all stopped brokers concurrently.
     pub(crate) fn restart_all(&mut self) {
         self.restart_some(&self.down.keys().copied().collect::<Vec<_>>());
     }
 
-    /// Starts these brokers again, together.
+    /// Restarts the given brokers concurrently.
     pub(crate) fn restart_some(&mut self, ids: &[i32]) {
         let down: Vec<_> = ids.iter().map(|id| self.down.remove_entry(id).unwrap()).collect();
         let started = std::thread::scope(|scope| {
@@ -193,30 +194,30 @@ impl Nodes {
         self.came(started);
     }
 
-    /// Where each broker keeps its data, whether it runs or not.
+    /// The data directories of all brokers, running or not.
     pub(crate) fn data_dirs(&self) -> BTreeMap<i32, PathBuf> {
         self.up.iter().chain(&self.down).map(|(id, node)| (*id, node.data_dir())).collect()
     }
 
-    /// A client that knows all of them.
+    /// A client bootstrapped from all brokers.
     pub(crate) async fn client(&self) -> Cluster {
         Cluster::connect_as(&self.bootstrap, "test", self.security()).await.unwrap()
     }
 
-    /// A connection to one of them.
+    /// A connection to one broker.
     async fn connection(&self, id: i32) -> Connection {
         let address = format!("{}:9092", self.host(id));
         Connection::connect_as(&address, "test", &self.security()).await.unwrap()
     }
 
-    /// How clients connect.
+    /// The client security settings.
     fn security(&self) -> Arc<ClientSecurity> {
         self.keys.as_ref().map_or_else(ClientSecurity::plaintext, |keys| Arc::clone(&keys.security))
     }
 }
 
 impl Nodes {
-    /// The active controller, as a broker that runs sees it.
+    /// The active controller, as reported by a running broker.
     pub(crate) async fn controller(&self) -> i32 {
         let partition = RequestedPartitionData { partition_index: 0 };
         let topic_name = "__cluster_metadata".to_owned();
@@ -227,7 +228,7 @@ impl Nodes {
     }
 }
 
-/// Creates a topic; who asks next finds it wherever it asks.
+/// Creates a topic, which is then visible on every broker.
 pub(crate) async fn create_topic(cluster: &Cluster, name: &str, partitions: i32, replicas: i16) {
     let topic = CreatableTopic {
         name: name.into(),
@@ -249,7 +250,7 @@ pub(crate) struct Seen {
 }
 
 impl Nodes {
-    /// Waits until a broker that is well sees every partition of a topic as wanted.
+    /// Waits until `is_wanted` holds for the topic's partitions as seen by the healthy broker `asked`.
     pub(crate) async fn until(&self, asked: i32, topic: &str, is_wanted: impl Fn(&[Seen]) -> bool) {
         let begun = Instant::now();
         let topics = Some(vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }]);
@@ -274,7 +275,7 @@ impl Nodes {
         self.until(asked, topic, |seen| seen.iter().all(|partition| partition.isr.len() == 3)).await;
     }
 
-    /// Waits until others than `gone` lead everything.
+    /// Waits until every partition has a leader other than `gone`.
     pub(crate) async fn until_replaced(&self, gone: i32, topic: &str) {
         let is_other = |partition: &Seen| partition.leader >= 0 && partition.leader != gone;
         self.until(gone % 3 + 1, topic, |seen| seen.iter().all(is_other)).await;

@@ -1,4 +1,4 @@
-//! A broker whose data directory was put back from an older copy: it lacks what was acknowledged since, and must not lead.
+//! A broker restored from an older backup lacks acknowledged records and must not become leader.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use crate::faults::{PARTITIONS, TOPIC, loaded};
 use crate::history::{check, check_replicas};
 use crate::nodes::Nodes;
 
-/// The log of the metadata quorum, in a data directory.
+/// The metadata log's directory within a data directory.
 const METADATA: &str = "ottla-metadata";
 
 fn copy(from: &Path, to: &Path) {
@@ -16,8 +16,8 @@ fn copy(from: &Path, to: &Path) {
     assert!(copied.success(), "{} is not copied: {copied}", from.display());
 }
 
-/// All have stopped, and broker 2 has an older copy of its records when they start. Its metadata log is the newest: what a majority
-/// has voted on must not be taken from it, or the others have to start first.
+/// After a full shutdown, broker 2 starts with older partition data. It keeps its current metadata log: if it lost
+/// entries that a majority had accepted, the other brokers would have to start first.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_older_copy_takes_nothing_from_the_others() {
     let mut nodes = Nodes::start(3, &["min.insync.replicas=2"]);
@@ -30,7 +30,7 @@ async fn an_older_copy_takes_nothing_from_the_others() {
     nodes.until_in_sync(1, TOPIC).await;
     load.goes_on().await;
     let written = load.stop().await;
-    // Whoever stops last is the one whose records count.
+    // Stop broker 2 last, so that its log would be considered authoritative.
     [1, 3, 2].into_iter().for_each(|id| nodes.stop(id));
     fs::remove_dir_all(older.join(METADATA)).unwrap();
     copy(&data.join(METADATA), &older.join(METADATA));
@@ -44,7 +44,8 @@ async fn an_older_copy_takes_nothing_from_the_others() {
     check_replicas(&nodes, TOPIC, PARTITIONS);
 }
 
-/// A copy as a volume's snapshot is: of the same run that is stopped later. The others go on meanwhile.
+/// The copy is like a volume snapshot: it comes from the same incarnation that is stopped later. The other brokers
+/// keep running.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_does_not_count_as_what_the_broker_had() {
     let mut nodes = Nodes::start(3, &["min.insync.replicas=2"]);

@@ -56,7 +56,7 @@ impl Layout<'_> {
     }
 }
 
-/// What a tool prints as JSON, asked of one broker.
+/// Runs a tool against one broker and returns its JSON output.
 pub(crate) fn tool(nodes: &Nodes, broker: i32, words: &[&str]) -> Value {
     let address = format!("{}:9092", nodes.host(broker));
     let output = Command::new(OTTLA).args(words).args(["-o", "json", "-b", &address]).output().unwrap();

@@ -27,7 +27,7 @@ const CLIENT_PORT: u16 = 25392;
 const CONTROLLER_PORT: u16 = 25393;
 const HTTP_PORT: u16 = 25380;
 const REGISTRY_PORT: u16 = 25381;
-/// For a cluster to heal or a node to stop, on a machine that is busy with other tests.
+/// Timeout for a cluster to heal or a node to stop, on a machine that is busy with other tests.
 pub(crate) const HEAL_TIMEOUT: Duration = Duration::from_secs(90);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -36,7 +36,7 @@ const RESTART_BACKOFF: Duration = Duration::from_millis(500);
 /// Lines of each node's log that a failed test prints.
 const LOG_TAIL_LINES: usize = 40;
 
-/// One node: what it is started with, and its process.
+/// A node's configuration and process.
 pub(crate) struct Node {
     pub(crate) id: i32,
     pub(crate) host: String,
@@ -122,7 +122,7 @@ impl Node {
         }
     }
 
-    /// SIGTERM, which must end in a clean exit.
+    /// Sends SIGTERM and asserts a clean exit.
     pub(crate) fn stop(&mut self) {
         self.signal(Signal::TERM);
         let status = self.wait();
@@ -221,7 +221,7 @@ impl Supervisor {
         Supervisor::in_subnet(&subnet, count, program, settings)
     }
 
-    /// The same in `subnet`, the first three bytes of an address.
+    /// Like `new`, in `subnet` (the first three octets of an address).
     pub(crate) fn in_subnet(subnet: &str, count: i32, program: &Path, settings: &[&str]) -> Supervisor {
         let root = tempfile::Builder::new().prefix("ottla-cluster-").tempdir().unwrap();
         let voters: Vec<String> = (1..=count).map(|id| format!("{id}@{subnet}.{id}:{CONTROLLER_PORT}")).collect();

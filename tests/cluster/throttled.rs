@@ -1,4 +1,4 @@
-//! Partitions that move no faster than `--throttle` allows (KIP-73).
+//! Partition reassignment respects `--throttle` (KIP-73).
 
 use std::io::Write;
 use std::process::Command;
@@ -14,7 +14,7 @@ use crate::nodes::{Nodes, create_topic};
 
 const TOPIC: &str = "slow";
 
-/// What `kafka-reassign-partitions` says; it must succeed.
+/// Runs `kafka-reassign-partitions`, asserts success and returns its output.
 fn reassign(nodes: &Nodes, plan: &NamedTempFile, words: &[&str]) -> String {
     let mut tool = Command::new(OTTLA);
     tool.args(["kafka-reassign-partitions", "--bootstrap-server", &format!("{}:9092", nodes.host(1))]);
@@ -31,7 +31,7 @@ async fn a_partition_moves_as_slowly_as_it_is_told_to() {
     create_topic(&cluster, TOPIC, 1, 1).await;
     let from = cluster.topic(TOPIC).await.unwrap().leader(0).unwrap();
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
-    // More than a replica asks for at a time.
+    // Write more data than one replica fetch returns.
     let record = [OutgoingRecord { value: Some(vec![b'x'; 900_000].into()), ..Default::default() }];
     for _ in 0..4 {
         producer.send(TOPIC, 0, &record).await.unwrap();
@@ -42,12 +42,12 @@ async fn a_partition_moves_as_slowly_as_it_is_told_to() {
 
     let said = reassign(&nodes, &plan, &["--execute", "--throttle", "1"]);
     assert!(said.contains("The inter-broker throttle limit was set to 1 B/s"), "{said}");
-    // Otherwise it takes milliseconds.
+    // Without the throttle, the reassignment would take milliseconds.
     sleep(Duration::from_secs(2)).await;
     let said = reassign(&nodes, &plan, &["--verify"]);
     assert!(said.contains("is still in progress") && !said.contains("Clearing"), "{said}");
 
-    // Told another limit, as Kafka's manual says, it goes on.
+    // Raising the throttle, as Kafka's documentation describes, lets the reassignment finish.
     reassign(&nodes, &plan, &["--execute", "--additional", "--throttle", "100000000"]);
     let begun = Instant::now();
     while !reassign(&nodes, &plan, &["--verify", "--preserve-throttles"]).contains("is completed") {

@@ -1,4 +1,4 @@
-//! What whoever looks after three brokers is told when some are gone: by metrics, by `/readyz`, and by the tools.
+//! What metrics, `/readyz` and the tools report when some of three brokers are down.
 
 use std::process::Command;
 
@@ -14,7 +14,7 @@ const REPLICAS: &str = "kafka_server_replicamanager";
 const CONTROLLER: &str = "kafka_controller_kafkacontroller";
 const FETCHERS: &str = "kafka_server_replicafetchermanager";
 
-/// A metric over all brokers that run, as dashboards add it up.
+/// Sums a metric over all running brokers, as dashboards do.
 fn sum(nodes: &Nodes, name: &str) -> f64 {
     let of_one = |text: String| -> f64 {
         let lines = text.lines().filter(|line| !line.starts_with('#'));
@@ -25,7 +25,7 @@ fn sum(nodes: &Nodes, name: &str) -> f64 {
     nodes.up.values().map(|node| of_one(get(&node.http_address(), "/metrics").body)).sum()
 }
 
-/// Waits until the sums are as wanted.
+/// Waits until the summed metrics have the expected values.
 async fn until(nodes: &Nodes, wanted: &[(String, f64)]) {
     let begun = Instant::now();
     for (name, value) in wanted {
@@ -40,7 +40,7 @@ async fn until(nodes: &Nodes, wanted: &[(String, f64)]) {
     }
 }
 
-/// Waits until a counter has come so far: it is behind what clients see by a moment.
+/// Waits until a counter reaches `least`. Counters lag slightly behind what clients observe.
 async fn until_counted(nodes: &Nodes, name: &str, least: f64) {
     let begun = Instant::now();
     while sum(nodes, name) < least {
@@ -49,20 +49,20 @@ async fn until_counted(nodes: &Nodes, name: &str, least: f64) {
     }
 }
 
-/// What a tool prints about the cluster, asked of broker 1.
+/// Runs a tool against broker 1 and returns its output.
 fn tool(nodes: &Nodes, words: &[&str]) -> String {
     let output = Command::new(OTTLA).args(words).args(["-b", &format!("{}:9092", nodes.host(1))]).output().unwrap();
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// The doctor's line of a check, which is as good as it says.
+/// Returns the doctor's line for `check`, which must have the given level.
 fn finding(nodes: &Nodes, level: &str, check: &str) -> String {
     let report = tool(nodes, &["doctor", "--read-only"]);
     let is_it = |line: &&str| line.split_whitespace().take(2).eq([level, check]);
     report.lines().find(is_it).unwrap_or_else(|| panic!("no {level} {check}:\n{report}")).to_owned()
 }
 
-/// Waits until so many of the three brokers serve, and lead all partitions.
+/// Waits until `serving` of the three brokers are active and lead all partitions.
 async fn until_served_by(nodes: &Nodes, serving: f64, all: f64) {
     let lacking = if serving < 3.0 { all } else { 0.0 };
     let wanted = [
@@ -104,7 +104,7 @@ async fn lost_brokers_are_told_of_until_they_are_back() {
     let shown = tool(&nodes, &["cluster"]);
     assert!(shown.contains("fenced") && shown.contains("broker 3 is down"), "{shown}");
 
-    // One of three is no majority.
+    // One node of three is not a majority.
     nodes.kill(2);
     until(&nodes, &[(format!("{CONTROLLER}_activecontrollercount"), 0.0), (format!("{REPLICAS}_leadercount"), 0.0)])
         .await;

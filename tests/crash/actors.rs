@@ -1,4 +1,4 @@
-//! Who works while the broker is killed: writers, a group's member, and somebody who deletes records.
+//! Clients that run while the broker is killed: producers, a group member and a DeleteRecords caller.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,12 +21,12 @@ pub(crate) const GROUP: &str = "readers";
 const RECORDS_MAX: u32 = 6;
 const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 
-/// What actors share.
+/// State shared by the clients.
 #[derive(Clone)]
 pub(crate) struct Stage {
     pub(crate) cluster: Cluster,
     pub(crate) ledger: Arc<Mutex<Ledger>>,
-    /// Once set, nobody begins anything new.
+    /// Once set, the clients start no new requests.
     pub(crate) stop: Arc<AtomicBool>,
 }
 
@@ -40,7 +40,7 @@ impl Stage {
     }
 }
 
-/// Sends batch after batch.
+/// Produces batches continuously.
 pub(crate) struct Writer {
     id: u32,
     discipline: Discipline,
@@ -54,14 +54,14 @@ impl Writer {
         let codec = any_codec(&mut random);
         let producer = match discipline {
             Discipline::Idempotent => Producer::idempotent(cluster, codec).await.unwrap(),
-            // What is in the page cache survives the process, so acks=1 is a promise here too.
+            // The page cache survives a process crash, so acks=1 writes must survive here too.
             Discipline::Retrying if random.bool() => Producer::new(cluster, Acks::Leader, codec),
             Discipline::Retrying | Discipline::Once => Producer::new(cluster, Acks::All, codec),
         };
         Writer { id, discipline, codec, producer, random }
     }
 
-    /// Works until it is over; whoever retries does so until there is an answer.
+    /// Produces until stopped. A retrying producer retries until it gets a response.
     pub(crate) async fn work(mut self, stage: Stage) -> Writer {
         while !stage.is_over() {
             let partition = self.random.i32(0..PARTITIONS);
@@ -102,7 +102,7 @@ fn batch(codec: Codec, values: impl Iterator<Item = Vec<u8>>) -> Bytes {
     builder.build().freeze()
 }
 
-/// Whether an error says only that nobody answered.
+/// Whether the error only means that no response arrived.
 pub(crate) fn is_loss(error: &ClientError) -> bool {
     matches!(
         error,
@@ -113,7 +113,7 @@ pub(crate) fn is_loss(error: &ClientError) -> bool {
     )
 }
 
-/// Before the next attempt at a broker that is not there.
+/// Backoff before retrying while the broker is down.
 pub(crate) async fn pause() {
     tokio::time::sleep(Duration::from_millis(5)).await;
 }
@@ -123,10 +123,10 @@ pub(crate) fn now_ms() -> i64 {
     i64::try_from(now.as_millis()).unwrap()
 }
 
-/// Reads as a group's member and commits what it has read. It lives through the crash, as members do.
+/// A group member that commits what it consumes and keeps running across broker crashes.
 pub(crate) struct Member {
     consumer: GroupConsumer,
-    /// Behind the records that it was given in this generation: what it commits.
+    /// The offsets to commit: the positions after the records received in this generation.
     positions: BTreeMap<i32, i64>,
     generation: i32,
 }
@@ -161,7 +161,7 @@ impl Member {
             stage.with_ledger(|ledger| ledger.committing(&self.positions));
             match self.consumer.commit().await {
                 Ok(()) => stage.with_ledger(|ledger| ledger.committed(&self.positions)),
-                // It may have been taken for dead while the broker was away.
+                // The member's session may have expired while the broker was down.
                 Err(error) if error.code().is_some() => {}
                 Err(error) => panic!("the member cannot commit: {error}"),
             }
@@ -171,7 +171,7 @@ impl Member {
 }
 
 impl Member {
-    /// In a new generation it begins again where the group had committed; what it read before is not its to commit.
+    /// In a new generation the member resumes from the committed offsets and must not commit earlier positions.
     fn note_generation(&mut self) {
         let generation = self.consumer.generation_id();
         if generation != self.generation {
@@ -181,7 +181,7 @@ impl Member {
     }
 }
 
-/// Deletes records now and then.
+/// Sends DeleteRecords requests at random intervals.
 pub(crate) async fn delete_records(stage: Stage, mut random: fastrand::Rng) {
     while !stage.is_over() {
         tokio::time::sleep(Duration::from_millis(random.u64(10..60))).await;

@@ -1,4 +1,4 @@
-//! A compacted topic, rewritten all the time: the last value of each key stays, and nothing older comes back.
+//! A continuously compacted topic: the latest value of each key must survive, and older values must not reappear.
 
 use std::collections::BTreeMap;
 
@@ -10,20 +10,20 @@ use crate::faulty::create;
 use crate::reader::{Contents, read};
 use crate::value::noise;
 
-/// Its only partition is the first.
+/// The topic, which has a single partition.
 pub(crate) const COMPACTED: &str = "compacted";
 const KEYS: u32 = 8;
 const RECORDS_MAX: u32 = 6;
-/// One record in so many deletes its key.
+/// Every Nth record is a tombstone.
 const TOMBSTONE_EVERY: u32 = 5;
-/// Says how the writer counts it; a tombstone has no value to say it.
+/// Header with the record's sequence number, because a tombstone has no value to carry it.
 const NUMBER: &str = "number";
-/// A record with this key is written before everything is read, and ends the reading.
+/// Key of the sentinel record that is written before a full read and marks its end.
 const MARK: &str = "mark";
 const PADDING_MAX: usize = 2000;
 const READINGS_MAX: u32 = 50;
 
-/// Creates it, with segments of a moment, so that the cleaner always has work.
+/// Creates the topic with very short-lived segments, so that the cleaner always has work.
 pub(crate) async fn create_compacted(cluster: &Cluster, tombstones_expire: bool) {
     let delete_retention_ms = if tombstones_expire { "0" } else { "86400000" };
     let configs = [
@@ -35,15 +35,15 @@ pub(crate) async fn create_compacted(cluster: &Cluster, tombstones_expire: bool)
     create(cluster, COMPACTED, 1, &configs).await;
 }
 
-/// What is known of one key.
+/// The producer's state for one key.
 #[derive(Debug, Default)]
 struct Key {
-    /// Numbers count from 1; zero says none.
+    /// Sequence numbers start at 1; 0 means none.
     acknowledged: u32,
     sent: u32,
 }
 
-/// A writer of keys of its own, which sends again until it is told.
+/// A producer with its own set of keys, which retries until it gets a response.
 pub(crate) struct Keeper {
     id: u32,
     producer: Producer,
@@ -51,7 +51,7 @@ pub(crate) struct Keeper {
     tombstones_expire: bool,
     random: fastrand::Rng,
     keys: BTreeMap<u32, Key>,
-    /// What an answer or a reader said of an offset stays true.
+    /// The record at each offset, as acknowledged or read. It must never change.
     places: BTreeMap<i64, (u32, u32)>,
     next: u32,
     pub(crate) acknowledged: u64,
@@ -99,7 +99,8 @@ impl Keeper {
         self
     }
 
-    /// Whoever may write a batch twice writes no key twice in it: what follows a second copy would be older.
+    /// A non-idempotent producer never repeats a key within a batch, because a duplicated batch would put an older
+    /// value after a newer one.
     fn key(&mut self, first: u32, at: u32) -> u32 {
         if self.idempotent { self.random.u32(..KEYS) } else { (first + at) % KEYS }
     }
@@ -118,7 +119,7 @@ impl Keeper {
         assert!(before.is_none_or(|before| before == record), "at {offset} stood {before:?}, and now {record:?}");
     }
 
-    /// Compares what is left of its keys with what it was promised.
+    /// Checks the surviving records of this producer's keys against its acknowledgements.
     fn check(&mut self, records: &[FetchedRecord]) {
         let mut found: BTreeMap<u32, u32> = BTreeMap::new();
         for record in records {
@@ -152,7 +153,7 @@ impl Keeper {
     }
 }
 
-/// Looks at everything, on behalf of all who write.
+/// Reads the whole topic and checks it for every producer.
 pub(crate) async fn check_compacted(cluster: &Cluster, keepers: &mut [Keeper]) -> u64 {
     let mark = OutgoingRecord { key: Some(MARK.into()), timestamp_ms: now_ms(), ..Default::default() };
     let mut producer = Producer::new(cluster, client::Acks::All, Codec::None);
@@ -168,8 +169,8 @@ pub(crate) async fn check_compacted(cluster: &Cluster, keepers: &mut [Keeper]) -
     records.len() as u64
 }
 
-/// Reads until two readings agree. Where tombstones expire at once, a reader that saw a record may miss its deletion:
-/// the record went, and the tombstone with the next pass, while it was on its way. The next reading sees neither.
+/// Reads until two consecutive passes agree. If tombstones expire immediately, a reader can see a record but miss its
+/// tombstone, because the cleaner removed both during the read. The next pass sees neither.
 async fn read_settled(cluster: &Cluster) -> Contents {
     let mut before = read(cluster, COMPACTED, 0).await.unwrap();
     for _ in 0..READINGS_MAX {
@@ -182,7 +183,7 @@ async fn read_settled(cluster: &Cluster) -> Contents {
     panic!("{COMPACTED} changes at each of {READINGS_MAX} readings, and nobody writes");
 }
 
-/// Whose key it is, and which.
+/// Parses a record's key into the producer ID and key number.
 fn owner(record: &FetchedRecord) -> Option<(u32, u32)> {
     let (id, key) = std::str::from_utf8(record.key.as_deref()?).ok()?.split_once('/')?;
     Some((id.parse().ok()?, key.parse().ok()?))
@@ -193,7 +194,7 @@ fn number(record: &FetchedRecord) -> u32 {
     std::str::from_utf8(header.unwrap_or_else(|| panic!("no number in {record:?}"))).unwrap().parse().unwrap()
 }
 
-/// The value of a number, or none for a tombstone.
+/// The value for a sequence number, or `None` for a tombstone.
 fn value(id: u32, number: u32) -> Option<Vec<u8>> {
     (!number.is_multiple_of(TOMBSTONE_EVERY)).then(|| noise(u64::from(id) << 32 | u64::from(number), PADDING_MAX))
 }

@@ -1,6 +1,6 @@
-//! What a crash leaves in files: tails that were never written whole, indexes that are behind, files that are missing.
+//! Simulates file damage from a crash: torn writes, stale indexes and missing files.
 //!
-//! Only what a broker must live with: nothing here touches records that were acknowledged.
+//! The broker must recover from all of it. Acknowledged records are never modified.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use protocol::records::{BatchBuilder, Codec};
 
-/// What was done, for the one who looks for the cause.
+/// A kind of damage, reported when a test fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Damage {
     Garbage,
@@ -45,11 +45,11 @@ const ALL: [Damage; 14] = [
 ];
 const TAILS: [Damage; 4] = [Damage::Garbage, Damage::Zeros, Damage::HalfBatch, Damage::TornBatch];
 
-/// Bytes appended to a log, at most.
+/// Maximum number of bytes appended to a log.
 const TAIL_MAX: usize = 20_000;
-/// Of a batch, in front of its records but for base offset and length.
+/// Size of a batch header, excluding the base offset and length fields.
 const HEADER_BYTES: usize = 49;
-/// Where a batch says how far its last offset is from its first.
+/// Position of `lastOffsetDelta` in a batch.
 const LAST_DELTA_AT: usize = 23;
 
 impl Damage {
@@ -57,12 +57,12 @@ impl Damage {
         ALL[random.usize(..ALL.len())]
     }
 
-    /// One that any file may suffer to which is only appended.
+    /// Picks a kind of damage that can affect any append-only file.
     pub(crate) fn any_tail(random: &mut fastrand::Rng) -> Damage {
         TAILS[random.usize(..TAILS.len())]
     }
 
-    /// Does it to a partition of the data directory; nothing if the partition has no files yet.
+    /// Applies the damage to a partition. Does nothing if the partition has no files yet.
     pub(crate) fn apply(self, data: &Path, partition: &str, random: &mut fastrand::Rng) {
         let dir = data.join(partition);
         let length = random.usize(1..TAIL_MAX);
@@ -85,7 +85,8 @@ impl Damage {
             Damage::IndexRemoved => each(&dir, ".index", random, remove),
             Damage::TimeIndexRemoved => each(&dir, ".timeindex", random, remove),
             Damage::ProducerSnapshotsRemoved => each(&dir, ".snapshot", random, remove),
-            // Below the recovery point nobody reads whole indexes at start; what is looked up with them is checked.
+            // Indexes below the recovery point are not fully read at startup; lookups through them are validated
+            // instead.
             Damage::IndexGarbage => append_to_last_of(&dir, ".index", &garbage),
             Damage::TimeIndexGarbage => append_to_last_of(&dir, ".timeindex", &garbage),
             Damage::EpochsRemoved => remove_if_there(&dir.join("leader-epoch-checkpoint")),
@@ -95,14 +96,14 @@ impl Damage {
     }
 }
 
-/// A batch that is fine, and would be the log's next.
+/// Returns a valid batch that could be the next one in the log.
 fn batch(base_offset: i64, payload: &[u8]) -> Vec<u8> {
     let mut builder = BatchBuilder::new(base_offset).codec(Codec::None, None);
     builder.append(0, None, Some(payload), &[]);
     builder.build().to_vec()
 }
 
-/// Behind the last batch of a partition's last segment, as far as that can be told.
+/// Returns the offset after the last parseable batch of the partition's last segment.
 fn next_offset(dir: &Path) -> i64 {
     let bytes = files(dir, ".log").last().map(|path| fs::read(path).unwrap()).unwrap_or_default();
     let (mut rest, mut next) = (bytes.as_slice(), 0);

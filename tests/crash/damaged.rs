@@ -1,4 +1,5 @@
-//! Damage to what was durable: the partition stays shut and says so, the others serve, and nothing is cut away.
+//! Corruption of durable data: the partition stays offline and reports the error, other partitions keep serving, and
+//! nothing is truncated.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,10 +15,10 @@ use crate::broker_process::BrokerProcess;
 use crate::faulty::{create, record, send_once};
 use crate::reader::read;
 
-/// Batches of which two do not fit into a segment.
+/// Large enough that only one batch fits in a segment.
 const BATCH_BYTES: usize = 600_000;
 const BATCHES: usize = 4;
-/// Where a batch says its format.
+/// Position of the magic byte in a batch.
 const MAGIC_AT: usize = 16;
 
 async fn filled() -> BrokerProcess {
@@ -33,7 +34,7 @@ async fn filled() -> BrokerProcess {
     broker
 }
 
-/// Any change of log starts writes the recovery points too.
+/// Forces a checkpoint: DeleteRecords also writes the recovery points.
 async fn checkpoint(cluster: &Cluster) {
     let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: 0 }];
     let topics = vec![DeleteRecordsTopic { name: "spared".into(), partitions }];
@@ -52,7 +53,8 @@ fn flip(path: &Path, position: usize) {
     fs::write(path, bytes).unwrap();
 }
 
-/// Strikes a file between a crash and a restart, looks at what the broker makes of it, mends it, and looks again.
+/// Corrupts a segment between a crash and a restart and checks the broker's behavior, then repairs the file and checks
+/// again.
 async fn strike(mut broker: BrokerProcess, segment: i64) {
     let path: PathBuf = broker.data_dir().join(format!("struck-0/{segment:020}.log"));
     broker.crash();
@@ -66,7 +68,7 @@ async fn strike(mut broker: BrokerProcess, segment: i64) {
     assert_eq!(refused.code(), Some(ErrorCode::KAFKA_STORAGE_ERROR), "{refused}");
     assert_eq!(read(&cluster, "spared", 0).await.unwrap().records.len(), BATCHES);
     send_once(&cluster, "spared", b"more").await.unwrap();
-    // Not even by a clean stop, after which the next start believes what it finds.
+    // A graceful stop must not mark the directory clean, because the next start would skip recovery.
     broker.stop();
     assert!(!broker.data_dir().join(".kafka_cleanshutdown").exists(), "a damaged log is no clean directory");
     assert!(fs::read(&path).unwrap() == struck, "the damaged file was changed");
@@ -90,7 +92,7 @@ async fn damage_below_the_recovery_point_shuts_the_partition() {
     strike(broker, BATCHES as i64 - 1).await;
 }
 
-/// Segments before the recovery point are not read at start, so this one is found when somebody asks for it.
+/// Segments below the recovery point are not read at startup, so this corruption is detected by a fetch.
 #[tokio::test]
 async fn damage_that_a_reader_finds_is_an_error_and_not_silence() {
     let mut broker = filled().await;

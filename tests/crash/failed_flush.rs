@@ -1,5 +1,5 @@
-//! A flush that fails is the last one: what is on the disk can be read, and nobody is told that more is, until a
-//! restart has found out what there is.
+//! After a failed flush, the broker still serves flushed data but acknowledges no writes until a restart has recovered
+//! the logs.
 
 use bytes::Bytes;
 use client::{Acks, Cluster, Producer};
@@ -40,7 +40,7 @@ async fn one_failed_flush_stops_the_whole_directory() {
     assert_eq!(refused.code(), Some(ErrorCode::KAFKA_STORAGE_ERROR), "{refused}");
     fault.end();
 
-    // Acknowledged or not, flushed or not, with a file already or without: the disk is well again, and not believed.
+    // The disk works again, but writes are still rejected for every acks level and partition state.
     for partition in 0..3 {
         for acks in [Acks::Leader, Acks::All] {
             let batch = plain(b"refused");
@@ -89,7 +89,7 @@ async fn a_failed_flush_of_the_metadata_log_ends_the_broker() {
     assert!(answer.is_err() || answer.unwrap().topics[0].error_code.is_error(), "nothing was decided");
     broker.await_line(&["ERROR", "failed to write the metadata log", "check the disk (dmesg)"]);
     broker.await_line(&["ERROR", "the metadata log stopped"]);
-    // It ends by itself, and strace with it.
+    // The broker exits by itself, and strace exits with it.
     assert_eq!(broker.stop().code(), Some(1), "whoever watches over it must see that it failed");
     fault.end();
     assert!(!broker.data_dir().join(".kafka_cleanshutdown").exists());

@@ -1,4 +1,4 @@
-//! A disk that strace makes slow or sick, for as long as a test wants.
+//! Injects disk delays and errors with strace.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -13,22 +13,23 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::broker_process::BrokerProcess;
 
-/// Letting go of a broker that runs takes milliseconds.
+/// Timeout for strace to detach, which normally takes milliseconds.
 const LETTING_GO: Duration = Duration::from_secs(10);
 
-/// What a broker's calls to the disk meet while this exists.
+/// A fault injected into a broker's system calls until this is dropped.
 pub(crate) struct Fault {
     strace: Child,
 }
 
 impl Fault {
-    /// From here on, for `path` or for every file, as strace's `inject=` says it: `fdatasync:error=EIO`. Nothing where
-    /// strace is missing or may not trace, which only a machine that decides about changes must not lack.
+    /// Starts injecting for `path`, or for all files. `injection` uses strace's `inject=` syntax, such as
+    /// `fdatasync:error=EIO`. Returns `None` if strace is missing or not permitted to trace, which is not allowed in
+    /// CI.
     pub(crate) fn begin(broker: &BrokerProcess, injection: &str, path: Option<&Path>) -> Option<Fault> {
         Fault::attach(broker.id(), injection, path)
     }
 
-    /// The same for the process with this id.
+    /// Like `begin`, for the process `pid`.
     pub(crate) fn attach(pid: u32, injection: &str, path: Option<&Path>) -> Option<Fault> {
         let (calls, _) = injection.split_once(':').expect("calls, and what becomes of them");
         let mut command = Command::new("strace");
@@ -41,7 +42,7 @@ impl Fault {
             let mut said = String::new();
             let mut lines = BufReader::new(strace.stderr.take().expect("it is piped"));
             lines.read_line(&mut said)?;
-            // It names the threads that come and go; nobody may be kept waiting for that.
+            // Drain strace's messages about threads, so that it never blocks on the pipe.
             std::thread::spawn(move || for _ in lines.lines() {});
             if said.contains("attached") { Ok(Fault { strace }) } else { Err(std::io::Error::other(said)) }
         });
@@ -52,23 +53,23 @@ impl Fault {
         attached.ok()
     }
 
-    /// Ends it after the broker was sent SIGKILL, which strace would otherwise delay for as long as it delays a call.
+    /// Kills strace after the broker was sent SIGKILL. Otherwise strace would hold up the exit for the injected delay.
     #[allow(dead_code, reason = "tests of several brokers use it")]
     pub(crate) fn end_after_kill(mut self) {
         let _ = self.strace.kill();
     }
 
-    /// The disk is well again.
+    /// Removes the fault.
     pub(crate) fn end(self) {}
 }
 
 impl Drop for Fault {
     fn drop(&mut self) {
         if let Some(id) = i32::try_from(self.strace.id()).ok().and_then(Pid::from_raw) {
-            // It lets go of the broker; killed outright, it might leave a call undone.
+            // SIGTERM lets strace detach cleanly; SIGKILL could leave a system call unfinished.
             let _ = kill_process(id, Signal::TERM);
         }
-        // It can wait for ever for a thread of a program that ends at the same moment; killed, it holds up nobody.
+        // strace can hang on a thread of a process that is exiting, so kill it after a timeout.
         let deadline = Instant::now() + LETTING_GO;
         while self.strace.try_wait().is_ok_and(|ended| ended.is_none()) && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(5));
@@ -95,12 +96,12 @@ pub(crate) async fn create(cluster: &Cluster, name: &str, partitions: i32, confi
     assert!(answer.topics.iter().all(|topic| !topic.error_code.is_error()), "{answer:?}");
 }
 
-/// A record of so many bytes.
+/// A record with a value of `bytes` bytes.
 pub(crate) fn record(bytes: usize) -> OutgoingRecord {
     OutgoingRecord { value: Some(vec![b'x'; bytes].into()), timestamp_ms: 1, ..Default::default() }
 }
 
-/// Sends one record with acks=all, once, whatever the answer is.
+/// Sends one record with acks=all, without retries.
 pub(crate) async fn send_once(cluster: &Cluster, topic: &str, value: &[u8]) -> Result<Written, ClientError> {
     let mut batch = BatchBuilder::new(0).codec(Codec::None, None);
     batch.append(1, None, Some(value), &[]);

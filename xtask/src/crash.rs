@@ -1,16 +1,16 @@
-//! The long runs of the tests that kill brokers: `cargo xtask crash 10000`, and of several as one cluster
-//! `cargo xtask crash cluster 300`. `cargo xtask crash disks 200` gives a cluster disk and operator faults.
+//! Long runs of the fault-injection tests. `cargo xtask crash 10000` kills a single broker, `cargo xtask crash cluster
+//! 300` injects faults into a cluster, and `cargo xtask crash disks 200` injects disk and operator faults.
 
 use std::process::Command;
 
 use crate::paths;
 
-/// A test binary, a test in it, and how many faults it has when no number is given.
+/// Test binary, test name and default number of faults.
 const ALONE: (&str, &str, &str) = ("crash", "killed_again_and_again", "10000");
 const CLUSTER: (&str, &str, &str) = ("cluster", "nothing_is_lost_in_a_storm", "300");
 const DISKS: (&str, &str, &str) = ("cluster", "disk_faults", "200");
 
-/// Kills brokers so often, of the profile that is nearly as fast as release. `OTTLA_SEED` picks where to begin.
+/// Runs the test with a profile that is nearly as fast as release. `OTTLA_SEED` sets the first seed.
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let ((binary, test, faults), rest) = match args {
         [word, rest @ ..] if word == "cluster" => (CLUSTER, rest),

@@ -1,10 +1,11 @@
-//! `cargo xtask gate`: what a request costs the broker, as a ratio to the machine's own limit; `benches/src/gate.rs` measures.
+//! `cargo xtask gate`: checks the broker's per-request cost relative to the baseline server. See
+//! `benches/src/gate.rs`.
 
 use std::process::Command;
 
 use crate::{image, paths, test::process};
 
-/// With musl's tools the image's program is measured, which the test command has built already.
+/// If the musl toolchain is installed, measures the image's binary, which `cargo xtask test` has already built.
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     if !args.is_empty() {
         return Err("usage: cargo xtask gate".into());

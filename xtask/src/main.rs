@@ -1,11 +1,11 @@
-//! The project's own commands, run as `cargo xtask <command>`.
+//! Development commands, run as `cargo xtask <command>`.
 //!
-//! `oracle` starts a real Apache Kafka and its tools, `tidy` checks the rules of the house, `test` is the one
-//! command that decides whether a change is good, `image` builds the container image, `crash` kills a broker thousands
-//! of times. It uses only std and libraries for gzip, tar and SHA-256: it compiles in seconds on a new machine, and it must
-//! not depend on the crates it judges.
+//! `oracle` runs a real Apache Kafka and its tools, `tidy` checks repository conventions, `test` runs all checks
+//! required for a change, `image` builds the container image and `crash` runs long crash tests. [`main`] lists all
+//! commands.
 //!
-//! Start at [`main`]: one line per command.
+//! The crate uses only std and libraries for gzip, tar and SHA-256, so that it compiles in seconds. It must not depend
+//! on the crates that it checks.
 
 mod crash;
 mod dist;

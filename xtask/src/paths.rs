@@ -1,4 +1,4 @@
-//! Where things are: the repository, and the build directory that every command writes into.
+//! Paths of the repository and the target directory.
 
 use std::path::PathBuf;
 

@@ -21,7 +21,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         cargo.args(["--config", &format!("profile.dev.package.{package}.opt-level=0")]);
     }
     cargo.args(["test", "--locked", "--package", "raft", "--test", "simulation", "--", "--nocapture"]);
-    // Other flags would rebuild everything in the usual directory.
+    // Use a separate target directory, because different `RUSTFLAGS` would invalidate the usual one.
     cargo.env("RUSTFLAGS", RUSTFLAGS).env("CARGO_TARGET_DIR", paths::target().join("simulation"));
     match cargo.current_dir(paths::root()).status() {
         Ok(status) if status.success() => Ok(()),

@@ -12,7 +12,8 @@ use crate::workload::{BUSY_TOPIC, SETTINGS, changes, image};
 const DRILL: Duration = Duration::from_secs(4);
 const DRILL_TOPIC: &str = "made-in-the-drill";
 
-/// Runs the clone and changes topics on it. Whether it serves or refuses, production must not notice.
+/// Runs the clone and changes topics on it. The original cluster must be unaffected, whether the clone serves or
+/// refuses.
 pub(super) async fn run_beside(production: &mut Supervisor, id: i32, backup: &Path, list: VoterList) {
     let original = production.node(id);
     let mut drill = Supervisor::new(3, &original.program, &SETTINGS);

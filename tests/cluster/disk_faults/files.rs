@@ -1,4 +1,4 @@
-//! What faults do to the files of a data directory.
+//! File-level faults in a data directory.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};

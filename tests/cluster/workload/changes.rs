@@ -36,7 +36,7 @@ const READ: i8 = 3;
 const ALLOW: i8 = 3;
 const ANY: i8 = 1;
 
-/// Something that a cluster has or has not.
+/// A piece of cluster state that is either present or absent.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fact {
     Topic(String),

@@ -1,6 +1,7 @@
-//! Clients at work on a supervised cluster, and the invariants that must hold whenever the cluster has healed.
+//! Client load on a supervised cluster, and the invariants that must hold whenever the cluster has healed.
 //!
-//! The clients are idempotent acks=all producers on a busy topic and on a mostly idle one, and a stream of metadata changes.
+//! The load consists of idempotent acks=all producers on a busy topic and a mostly idle topic, and a stream of
+//! metadata changes.
 
 pub(crate) mod changes;
 pub(crate) mod image;
@@ -26,9 +27,9 @@ use crate::supervisor::Supervisor;
 pub(crate) const BUSY_TOPIC: &str = "busy";
 pub(crate) const IDLE_TOPIC: &str = "idle";
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
-/// Of each of the three topics.
+/// Partition count of each of the three topics.
 pub(crate) const PARTITIONS: i32 = 3;
-/// What the nodes need for this workload. Segments roll often, and a node that returns soon leads again.
+/// Broker settings for this workload: segments roll often, and a restarted node soon regains leadership.
 pub(crate) const SETTINGS: [&str; 6] = [
     "min.insync.replicas=2",
     "offsets.topic.num.partitions=3",
@@ -38,7 +39,7 @@ pub(crate) const SETTINGS: [&str; 6] = [
     "super.users=User:ANONYMOUS",
 ];
 const BATCH_INTERVAL: Duration = Duration::from_millis(10);
-/// Reads from a random offset in each partition, which use the indexes.
+/// Number of random-offset reads per partition, which exercise the indexes.
 const SEEKS: usize = 4;
 
 pub(crate) struct Workload {

@@ -17,7 +17,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const UNIT: &str = include_str!("files/ottla.service");
 const SYSUSERS: &str = include_str!("files/sysusers.conf");
 const PROPERTIES: &str = include_str!("files/server.properties");
-/// Each shell, and where it looks for completions below an installation prefix.
+/// Each shell and its completion file, relative to the installation prefix.
 const COMPLETIONS: [(&str, &str); 3] = [
     ("bash", "share/bash-completion/completions/ottla"),
     ("fish", "share/fish/vendor_completions.d/ottla.fish"),

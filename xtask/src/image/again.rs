@@ -1,5 +1,4 @@
-//! `cargo xtask image twice`: one commit, built in two places, has to give the same bytes, so that whoever doubts an image
-//! can build it and compare.
+//! `cargo xtask image twice`: checks that the image is reproducible by building the same commit in two directories.
 
 use super::Target;
 use crate::paths;
@@ -7,18 +6,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Builds the image of the last commit once more, in a clone with a build directory of its own, and compares it with
-/// `first`, which was just built from here.
-///
-/// # Errors
-/// Where the two differ.
+/// Rebuilds the last commit's image in a clone with its own target directory. Returns an error describing the
+/// difference if it does not match `first`.
 pub(super) fn compare(first: &Path, target: Target, profile: &str) -> Result<(), String> {
     let clone = paths::target().join("image").join("again");
     remove(&clone)?;
     let (tree, build) = (clone.join("sources"), clone.join("build"));
     fs::create_dir_all(build.join("image")).map_err(|e| format!("{}: {e}", clone.display()))?;
     run(Command::new("git").args(["clone", "--quiet", "--shared"]).arg(paths::root()).arg(&tree))?;
-    // Debian's package is fetched, not built.
+    // Reuse the Debian packages, which are downloaded and not built.
     let package = Path::new("image").join(target.debian());
     run(Command::new("cp").arg("-a").arg(paths::target().join(&package)).arg(build.join(&package)))?;
     let mut again = Command::new("cargo");
@@ -33,7 +29,7 @@ pub(super) fn compare(first: &Path, target: Target, profile: &str) -> Result<(),
     result
 }
 
-/// Whether what git knows is all that there is: only that gets into the clone.
+/// Fails if the work tree has uncommitted changes, because the clone would lack them.
 pub(super) fn require_clean() -> Result<(), String> {
     let status = Command::new("git").args(["status", "--porcelain"]).current_dir(paths::root()).output();
     let status = status.map_err(|e| format!("git: {e}"))?;

@@ -1,5 +1,5 @@
-//! One tar that every loader takes: it is a docker-archive (`manifest.json`) and an OCI image layout (`index.json`) at
-//! once, and both point at the same blobs.
+//! Writes a tar file that is both a docker-archive (`manifest.json`) and an OCI image layout (`index.json`) over the
+//! same blobs, so that every container engine can load it.
 
 use super::layer::{GID, UID};
 use super::sha256;
@@ -12,25 +12,25 @@ const LAYER_TYPE: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
 const CONFIG_TYPE: &str = "application/vnd.oci.image.config.v1+json";
 const MANIFEST_TYPE: &str = "application/vnd.oci.image.manifest.v1+json";
 
-/// What the image says of itself.
+/// Image metadata.
 pub(crate) struct Facts {
-    /// As Go and containers call it: `amd64`, `arm64`.
+    /// The Go and OCI architecture name: `amd64` or `arm64`.
     pub(crate) architecture: &'static str,
     pub(crate) version: String,
     pub(crate) revision: String,
-    /// Programs of others, and their versions.
+    /// Bundled third-party programs and their versions.
     pub(crate) packaged: Vec<(&'static str, String)>,
     /// RFC 3339.
     pub(crate) created: String,
     pub(crate) mtime_s: u64,
 }
 
-/// The archive, named `ottla:VERSION` and `ottla:latest`, of an uncompressed layer.
+/// Builds the archive from an uncompressed layer, tagged `ottla:VERSION` and `ottla:latest`.
 ///
 /// # Errors
-/// None that a loader could not show; a path that does not fit into a tar header.
+/// Compression failed, or a path does not fit in a tar header.
 pub(crate) fn build(layer: &[u8], facts: &Facts) -> Result<Vec<u8>, String> {
-    // The configuration names the layer by its content, and the manifests by its compressed form.
+    // The config refers to the layer by its uncompressed digest, and the manifests by its compressed digest.
     let config = config(facts, &sha256::hex(layer));
     let layer = &gzip(layer).map_err(|e| format!("compressing the layer: {e}"))?[..];
     let layer_digest = sha256::hex(layer);
@@ -47,7 +47,7 @@ pub(crate) fn build(layer: &[u8], facts: &Facts) -> Result<Vec<u8>, String> {
     let mut tar = Tar::new(facts.mtime_s);
     let file = Access { mode: 0o644, uid: 0, gid: 0 };
     let directory = Access { mode: 0o755, uid: 0, gid: 0 };
-    // What tells the formats apart comes first, so that a loader that streams knows what it reads.
+    // Write the format markers first, so that a streaming loader can detect the format.
     tar.add("oci-layout", file, &Kind::File(b"{\"imageLayoutVersion\":\"1.0.0\"}"))?;
     tar.add("index.json", file, &Kind::File(index(facts, &manifest_digest, manifest.len()).as_bytes()))?;
     tar.add("manifest.json", file, &Kind::File(docker_manifest(facts, &config_digest, &layer_digest).as_bytes()))?;
@@ -68,7 +68,7 @@ fn gzip(layer: &[u8]) -> std::io::Result<Vec<u8>> {
     encoder.finish()
 }
 
-/// How to start it, in the form that Docker and OCI share.
+/// The image configuration, in the format shared by Docker and OCI.
 fn config(facts: &Facts, diff_id: &str) -> String {
     let packaged: String =
         facts.packaged.iter().map(|(program, version)| format!(",\"ottla.{program}.version\":\"{version}\"")).collect();
@@ -94,7 +94,7 @@ fn config(facts: &Facts, diff_id: &str) -> String {
     )
 }
 
-/// containerd reads the name from its own annotation, others the tag from the standard's.
+/// containerd reads the name from its own annotation; other engines read the tag from the standard OCI annotation.
 fn index(facts: &Facts, manifest_digest: &str, manifest_bytes: usize) -> String {
     let entry = |tag: &str| {
         format!(

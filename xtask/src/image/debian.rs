@@ -1,5 +1,5 @@
-//! What others made of the image: Debian's static programs and the public authorities that Debian trusts, fetched as packages
-//! and kept below the build directory.
+//! Third-party content of the image: Debian's static binaries and CA certificates. The packages are downloaded and
+//! cached in the target directory.
 
 use super::places::applets;
 use super::{Target, elf};
@@ -8,49 +8,49 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// A package whose one program needs no library.
+/// A package with one statically linked program.
 struct Package {
     name: &'static str,
-    /// Where the program lies in the package.
+    /// The program's path in the package.
     path: &'static str,
-    /// What it is called in the image.
+    /// The program's name in the image.
     program: &'static str,
 }
 
-/// busybox is everything that scripts around Kafka call. The shell is bash, because scripts ask for it and use it (`echo
-/// >/dev/tcp/...`), and because busybox's own shell drops variables whose names have a hyphen
-/// (`KAFKA_LISTENER_NAME_X_SCRAM-SHA-256_...`) and runs its own `nc`, which has no -z, whatever the path says.
+/// busybox provides the utilities that Kafka scripts call. The shell is bash because scripts rely on it (`echo
+/// >/dev/tcp/...`). busybox's shell also drops variables with a hyphen in the name
+/// (`KAFKA_LISTENER_NAME_X_SCRAM-SHA-256_...`) and ignores `PATH` in favor of its own `nc`, which lacks `-z`.
 const PACKAGES: [Package; 2] = [
     Package { name: "bash-static", path: "bin/bash-static", program: "bash" },
     Package { name: BUSYBOX, path: "bin/busybox", program: "busybox" },
 ];
 const BUSYBOX: &str = "busybox-static";
 
-/// Whoever asks a login service on the internet for its keys has to know who signs for it.
+/// Public CAs, needed to fetch keys from an OAuth provider over HTTPS.
 const AUTHORITIES: &str = "ca-certificates";
 
-/// A file out of a package.
+/// A file extracted from a package.
 pub(crate) struct Packaged {
     pub(crate) package: &'static str,
     pub(crate) version: String,
-    /// What people call it.
+    /// The display name.
     pub(crate) name: &'static str,
-    /// Where it lies in the image.
+    /// The path in the image.
     pub(crate) path: String,
     pub(crate) bytes: Vec<u8>,
-    /// The terms under which it may be passed on, which go with it.
+    /// The license text, which is shipped with the file.
     pub(crate) copyright: Vec<u8>,
 }
 
-/// Fetches what is not there yet.
+/// Returns the packaged files, downloading packages that are not cached.
 ///
 /// # Errors
-/// What could not be fetched, and where to put it by hand.
+/// A download failed. The message explains where to put the package manually.
 pub(super) fn gather(target: Target) -> Result<Vec<Packaged>, String> {
     PACKAGES.iter().map(|package| one(package, target)).chain([authorities(target)]).collect()
 }
 
-/// All in one file, where programs look for it. Debian's machines write it when the package is installed.
+/// Concatenates the CA certificates into the standard bundle, which Debian normally generates at install time.
 fn authorities(target: Target) -> Result<Packaged, String> {
     let (tree, version) = unpacked(AUTHORITIES, AUTHORITIES, target)?;
     let directory = tree.join("usr/share/ca-certificates/mozilla");
@@ -80,7 +80,7 @@ fn one(package: &Package, target: Target) -> Result<Packaged, String> {
     Ok(Packaged { package: package.name, version, name: package.program, path, bytes, copyright })
 }
 
-/// The package's files, and its version. `wanted` is what apt-get calls it.
+/// Returns the unpacked package's directory and version. `wanted` is the name passed to apt-get.
 fn unpacked(package: &str, wanted: &str, target: Target) -> Result<(PathBuf, String), String> {
     let cache = paths::target().join("image").join(target.debian()).join(package);
     let (tree, version_file) = (cache.join("tree"), cache.join("version"));
@@ -106,11 +106,11 @@ fn archive(cache: &Path) -> Option<PathBuf> {
     files.filter(|path| path.extension().is_some_and(|extension| extension == "deb")).max()
 }
 
-/// Downloads a package into `cache`. Where the machine's lists of packages do not have it (they are empty on a fresh
-/// machine, and know no other architecture), lists of our own are fetched: the machine's stay as they are.
+/// Downloads a package into `cache`. If the system's package lists lack it (on a fresh machine, or for a foreign
+/// architecture), fetches private lists and leaves the system's unchanged.
 fn download(package: &str, target: Target, cache: &Path) -> Result<(), String> {
     let apt = |options: &[String], words: &[&str]| {
-        // apt-get refuses packages of an architecture that the machine does not list; this run lists it.
+        // apt-get rejects architectures that are not configured, so add this one for this invocation.
         let foreign = format!("APT::Architectures::={}", target.debian());
         let mut apt = Command::new("apt-get");
         apt.args(["--quiet", "-o", &foreign, "-o", "APT::Sandbox::User=root"]).args(options).args(words);
@@ -135,8 +135,8 @@ fn download(package: &str, target: Target, cache: &Path) -> Result<(), String> {
     })
 }
 
-/// A link to an applet that is not there would be found out by a user. What cannot run here, not even in an emulator, is
-/// taken on trust: both packages are built from one source with one configuration.
+/// Checks that busybox has every applet that the image links to. The check is skipped if the binary cannot run, even
+/// under emulation, because all architectures share one source and configuration.
 fn check_applets(target: Target, busybox: &Path) -> Result<(), String> {
     let mut list = match target.emulator() {
         None => Command::new(busybox),

@@ -1,15 +1,15 @@
-//! The head of a program file: for which machine it is, and whether it needs a loader. An empty image has none.
+//! Checks an ELF header for the target architecture and static linking. The image has no dynamic loader.
 
-/// `e_machine` of the machines that there are images for.
+/// `e_machine` values of the supported architectures.
 const X86_64: u16 = 62;
 const AARCH64: u16 = 183;
-/// A program header that names the loader.
+/// The program header type that names the dynamic loader.
 const PT_INTERP: u32 = 3;
 
-/// Whether `program` runs on `target` alone, in an empty root.
+/// Checks that `program` is a static executable for `target`.
 ///
 /// # Errors
-/// Why not, in a sentence without a name.
+/// Returns the reason, phrased to follow the file name.
 pub(super) fn check(program: &[u8], target: super::Target) -> Result<(), String> {
     let broken = || "is no program file of 64 bits".to_owned();
     let at = |offset: usize, bytes: usize| program.get(offset..offset.checked_add(bytes)?);
@@ -43,7 +43,7 @@ mod tests {
     use super::super::Target;
     use super::*;
 
-    /// A file with one program header of `kind`.
+    /// An ELF file with one program header of type `kind`.
     fn program(machine: u16, kind: u32) -> Vec<u8> {
         let mut bytes = vec![0; 64 + 56];
         bytes[..6].copy_from_slice(b"\x7fELF\x02\x01");

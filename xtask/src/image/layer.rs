@@ -1,5 +1,5 @@
-//! What is in the image's one layer: the program, a shell and its tools, public authorities, the files of `docker/rootfs`,
-//! and the names and directories of `places.rs`.
+//! Builds the image's single layer: the binary, a shell and utilities, CA certificates, the files in `docker/rootfs`,
+//! and the links and directories from `places.rs`.
 
 use super::debian::Packaged;
 use super::places::{self, OWNED, WRITABLE};
@@ -9,8 +9,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-/// Who the broker runs as. Group 0 because that is the group of the arbitrary users that OpenShift, and
-/// `docker run --user`, give to a container.
+/// The broker's user. It is in group 0, as are the arbitrary UIDs assigned by OpenShift and `docker run --user`.
 pub(crate) const UID: u32 = 1001;
 pub(crate) const GID: u32 = 0;
 
@@ -20,7 +19,7 @@ enum Entry {
     Link(String),
 }
 
-/// What does not lie in the repository.
+/// Layer content that does not come from the repository.
 pub(crate) struct Programs {
     pub(crate) ottla: Vec<u8>,
     pub(crate) packaged: Vec<Packaged>,
@@ -40,7 +39,7 @@ pub(crate) fn build(programs: Programs, mtime_s: u64) -> Result<Vec<u8>, String>
         entries.insert(format!("usr/share/doc/{package}/copyright"), Entry::File(copyright));
     }
     for (from, to) in places::links() {
-        // busybox has an applet for what docker/rootfs does better.
+        // Files from `docker/rootfs` take precedence over busybox applets.
         entries.entry(from).or_insert(Entry::Link(to));
     }
     for directory in places::directories() {

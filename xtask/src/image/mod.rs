@@ -1,9 +1,8 @@
-//! `cargo xtask image`: the container image, written by our own code, so that neither a Docker engine nor a registry is
-//! needed.
+//! `cargo xtask image`: builds the container image directly, without a Docker engine or a registry.
 //!
-//! The same commit gives the same bytes: times are the commit's, entries are sorted, no path of this machine is in the
-//! program; `again.rs` proves it. Start at [`run`]; `layer.rs` and `places.rs` say what is inside, `archive.rs` in which form,
-//! `programs.rs` and `debian.rs` where the programs come from.
+//! The build is reproducible: timestamps come from the commit, entries are sorted and the binary has no local paths.
+//! `again.rs` verifies this. The entry point is [`run`]. `layer.rs` and `places.rs` define the contents, `archive.rs`
+//! the format, and `programs.rs` and `debian.rs` provide the binaries.
 
 mod again;
 mod archive;
@@ -23,11 +22,11 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// A shipped image, with its compressed layer, that is larger than this is a defect.
+/// Size limit of the shipped image, with its layer compressed.
 const IMAGE_BYTES_MAX: usize = 13 << 20;
 /// The profile of the shipped image. Every full test run builds that image, and the client suites use its program.
 const SHIPPED_PROFILE: &str = "release";
-/// For the tests that run the image.
+/// Timeout of the image tests.
 const TEST_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// A machine that the image can be for.
@@ -133,15 +132,15 @@ pub(crate) fn build_beside(package: &str) -> Result<PathBuf, String> {
 #[derive(Default)]
 struct Request {
     target: Option<Target>,
-    /// Where the layer alone goes, for the Dockerfile.
+    /// Output path for the bare layer, used by the Dockerfile.
     layer: Option<PathBuf>,
     profile: Option<String>,
-    /// Whether its program is wanted and nothing else.
+    /// Whether to build only the binary.
     program: bool,
     test: bool,
-    /// Whether it is built in two places and compared.
+    /// Whether to build twice and check reproducibility.
     twice: bool,
-    /// How long the test under load takes instead of its short form.
+    /// Duration of the load test, overriding its short default.
     load_s: Option<u64>,
 }
 
@@ -217,16 +216,16 @@ fn facts(target: Target, packaged: Vec<(&'static str, String)>) -> Facts {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         revision: git(&["rev-parse", "HEAD"]).unwrap_or_default(),
         packaged,
-        // Sources without a history, as in a Dockerfile's context, are from the beginning of time.
+        // Without Git history, as in a Docker build context, fall back to the Unix epoch.
         created: git(&date).unwrap_or_else(|| "1970-01-01T00:00:00Z".to_owned()),
         mtime_s: git(&["show", "-s", "--format=%ct"]).and_then(|text| text.parse().ok()).unwrap_or(0),
     }
 }
 
-/// Runs the image as containers really run; one of another machine runs in an emulator, without a container.
+/// Tests the image in a real container. A foreign-architecture image runs in an emulator without a container.
 fn test(path: &std::path::Path, facts: &Facts, target: Target, load_s: Option<u64>) -> Result<(), String> {
     let mut cargo = Command::new("cargo");
-    // Of the whole workspace, as every other test is built: for one package alone its libraries would be built anew.
+    // Select the whole workspace, as the other tests do. Selecting one package would rebuild its dependencies.
     cargo.args(["test", "--locked", "--workspace", "--test", "image", "--", "--test-threads", "2"]);
     cargo.current_dir(paths::root()).envs(process::LINTED);
     match target.emulator() {

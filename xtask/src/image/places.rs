@@ -1,11 +1,12 @@
-//! Where what is in the image, apart from the files: the names under which other images' users expect our program, a shell
-//! and its tools, and the directories that they mount something at.
+//! The image's symlinks and directories: the paths at which users of other Kafka images expect tools, a shell and
+//! mount points.
 
 use std::collections::BTreeMap;
 
-/// The tools' names are links to the program, which looks at the name it was called by. Where images have their tools:
+/// Directories in which Kafka images keep their tools. Each tool is a symlink to the binary, which dispatches on
+/// `argv[0]`.
 const TOOL_DIRECTORIES: [&str; 3] = ["opt/kafka/bin", "opt/bitnami/kafka/bin", "usr/bin"];
-/// Kafka's names, which exist with and without `.sh`.
+/// Kafka's tool names, linked with and without `.sh`.
 const TOOLS: &[&str] = &[
     "connect-distributed",
     "connect-mirror-maker",
@@ -58,10 +59,10 @@ const TOOLS: &[&str] = &[
     "zookeeper-server-stop",
     "zookeeper-shell",
 ];
-/// Confluent's readiness check, which never had another name.
+/// Confluent's readiness check, which has no `.sh` variant.
 const BARE_TOOLS: &[&str] = &["cub"];
 
-/// What scripts around Kafka call, and what somebody types who looks into a container.
+/// busybox applets used by Kafka scripts and for interactive debugging.
 const APPLETS: &str = "[ [[ ash awk base64 basename cat chgrp chmod chown clear cmp cp crc32 cut date dc dd df diff \
     dirname du echo ed egrep env expand expr factor fallocate false fgrep find fold free grep groups gunzip gzip head \
     hexdump hostname id ip kill killall less link ln ls md5sum mkdir mkfifo mktemp more mv nc netstat nl nproc \
@@ -70,8 +71,8 @@ const APPLETS: &str = "[ [[ ash awk base64 basename cat chgrp chmod chown clear 
     touch tr traceroute true truncate tty uname unexpand uniq unlink uptime usleep vi watch wc wget which whoami xargs \
     xxd yes zcat";
 
-/// Directories in which whoever the broker runs as may write. Everybody may: the only users in a container are those
-/// that its owner started it as, and a fresh volume takes over these permissions.
+/// World-writable directories, so that the broker can run as any user. This is safe because the operator chooses the
+/// container's only users. A new volume inherits these permissions.
 pub(crate) const WRITABLE: [&str; 9] = [
     "bitnami",
     "bitnami/kafka",
@@ -83,10 +84,10 @@ pub(crate) const WRITABLE: [&str; 9] = [
     "var/lib/zookeeper/data",
     "var/lib/zookeeper/log",
 ];
-/// Directories whose files the broker's user may replace: scripts of others write there, relative to where they are
-/// started or with `sed -i`.
+/// Directories in which the broker's user may replace files. Third-party scripts write there through relative paths or
+/// `sed -i`.
 pub(crate) const OWNED: [&str; 4] = ["etc/confluent", "etc/confluent/docker", "opt/kafka", "opt/kafka/logs"];
-/// Places to mount something at, and the usual ones.
+/// Mount points and standard directories.
 const EMPTY: [&str; 14] = [
     "bitnami/kafka/config",
     "dev",
@@ -103,7 +104,7 @@ const EMPTY: [&str; 14] = [
     "var/run",
     "var/tmp",
 ];
-/// Links that are not tools: from where, to where.
+/// Other symlinks, as (path, target).
 const LINKS: [(&str, &str); 7] = [
     ("bin", "usr/bin"),
     ("sbin", "usr/sbin"),
@@ -114,7 +115,7 @@ const LINKS: [(&str, &str); 7] = [
     ("opt/kafka/config/server.properties", "/opt/ottla/server.properties"),
 ];
 
-/// Every link, from where to where.
+/// Returns all symlinks, mapping path to target.
 pub(crate) fn links() -> BTreeMap<String, String> {
     let mut links: BTreeMap<String, String> =
         applets().map(|applet| (format!("usr/bin/{applet}"), "busybox".to_owned())).collect();
@@ -128,7 +129,7 @@ pub(crate) fn links() -> BTreeMap<String, String> {
     links
 }
 
-/// Every directory that is there for its own sake.
+/// Returns the directories that must exist even if empty.
 pub(crate) fn directories() -> impl Iterator<Item = &'static str> {
     WRITABLE.iter().chain(&OWNED).chain(&EMPTY).chain(&["tmp"]).copied()
 }
@@ -142,7 +143,7 @@ pub(crate) fn applets() -> impl Iterator<Item = &'static str> {
 mod tests {
     use super::*;
 
-    /// The program's own list of names. Read as text, since a build of the image needs no build of the tools.
+    /// The source of the binary's tool catalog. It is read as text so that xtask need not build the `cli` crate.
     const CATALOG: &str = include_str!("../../../cli/src/faces/catalog.rs");
 
     #[test]

@@ -1,4 +1,4 @@
-//! Our program, built here, statically against musl.
+//! Builds Ottla as a static musl binary.
 
 use super::{Target, debian, elf};
 use crate::paths;
@@ -6,13 +6,13 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// The program itself, as cargo is asked for it.
+/// Cargo arguments that select the `ottla` binary.
 pub(super) const OTTLA: [&str; 4] = ["-p", "ottla", "--bin", "ottla"];
 
-/// Builds the static program of `target`, and reads it.
+/// Builds the static binary for `target` and returns its contents.
 ///
 /// # Errors
-/// What is missing, and how to install it.
+/// The message names any missing tool and how to install it.
 pub(super) fn ottla(target: Target, profile: &str) -> Result<Vec<u8>, String> {
     compile(target, profile, &OTTLA)?;
     let path = directory(target, profile).join("ottla");
@@ -21,19 +21,19 @@ pub(super) fn ottla(target: Target, profile: &str) -> Result<Vec<u8>, String> {
     Ok(program)
 }
 
-/// Where the programs for `target` are.
+/// Cargo's output directory for `target` and `profile`.
 pub(super) fn directory(target: Target, profile: &str) -> PathBuf {
     paths::target().join(target.triple()).join(profile_directory(profile))
 }
 
-/// Builds what `packages` names, words of cargo's command line.
+/// Builds the targets selected by the Cargo arguments in `packages`.
 pub(super) fn compile(target: Target, profile: &str, packages: &[&str]) -> Result<(), String> {
     let triple = target.triple();
-    // Where rustup is not what installed Rust, the build itself says what is missing.
+    // Best effort: without rustup, the build itself reports a missing target.
     let _ = debian::output(Command::new("rustup").args(["target", "add", triple]).current_dir(paths::root()));
     let mut cargo = Command::new("cargo");
     cargo.args(["build", "--locked", "--profile", profile, "--target", triple]).args(packages);
-    // Whichever the profile: nobody debugs in the image, and symbols are five times the program.
+    // Strip in every profile: the image is not for debugging, and symbols are five times the size of the program.
     cargo.env(format!("CARGO_PROFILE_{}_STRIP", profile.replace('-', "_").to_uppercase()), "symbols");
     cargo.current_dir(paths::root());
     without_paths(&mut cargo, target);
@@ -50,21 +50,20 @@ pub(super) fn compile(target: Target, profile: &str, packages: &[&str]) -> Resul
     Ok(())
 }
 
-/// Where cargo puts what it builds with `profile`.
+/// The name of Cargo's output directory for `profile`.
 fn profile_directory(profile: &str) -> &str {
     if profile == "dev" { "debug" } else { profile }
 }
 
-/// The names under which sources are found in every build, whoever builds and where: panics name the file that they are
-/// in, and two builds of one commit are to be the same program.
+/// Remaps source paths to fixed prefixes. Panic messages embed file paths, which would make the build irreproducible.
 fn without_paths(cargo: &mut Command, target: Target) {
     let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
     let home = home.or_else(|| std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cargo")));
     let mut places = vec![(paths::target(), "/target"), (paths::root(), "/ottla")];
     places.extend(home.map(|home| (home, "/cargo")));
-    // As in .cargo/config.toml, which cargo does not look at for a target with flags of its own.
+    // Repeat the flags of `.cargo/config.toml`, which Cargo ignores for a target with its own flags.
     let (mut rust, mut c) = (Vec::new(), vec!["-g0".to_owned()]);
-    // The later one holds where two fit, so what lies inside comes last.
+    // The last matching prefix wins, so nested paths must come last.
     places.sort_by_key(|(place, _)| place.as_os_str().len());
     for (place, name) in places {
         rust.push(format!("--remap-path-prefix={}={name}", place.display()));

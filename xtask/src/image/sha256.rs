@@ -1,4 +1,4 @@
-//! SHA-256: the names of an image's blobs.
+//! SHA-256 digests, which name the image's blobs.
 
 use sha2::{Digest, Sha256};
 

@@ -1,18 +1,18 @@
-//! A tar archive (POSIX ustar), byte for byte the same for the same entries.
+//! A deterministic POSIX ustar writer.
 
 use std::io;
 
 use ::tar::{Builder, EntryType, Header};
 
-/// What an entry is.
+/// The type and content of an entry.
 pub(crate) enum Kind<'a> {
     Directory,
     File(&'a [u8]),
-    /// To where, relative to the link's directory or absolute.
+    /// A symlink target, either absolute or relative to the link's directory.
     Link(&'a str),
 }
 
-/// Who an entry belongs to, and who may do what with it.
+/// The owner and permissions of an entry.
 #[derive(Clone, Copy)]
 pub(crate) struct Access {
     pub(crate) mode: u32,
@@ -23,7 +23,7 @@ pub(crate) struct Access {
 /// An archive in memory; images are small.
 pub(crate) struct Tar {
     builder: Builder<Vec<u8>>,
-    /// Seconds since 1970 that every entry was last modified at.
+    /// Modification time of all entries, in Unix seconds.
     mtime_s: u64,
 }
 
@@ -61,7 +61,7 @@ impl Tar {
         self.builder.append(&header, content)
     }
 
-    /// The archive with the two empty blocks at its end.
+    /// Returns the archive, terminated by two zero blocks.
     pub(crate) fn finish(self) -> Vec<u8> {
         self.builder.into_inner().expect("writing to a Vec cannot fail")
     }

@@ -1,8 +1,8 @@
-//! `cargo xtask mutants`: whether the tests notice the bugs that lose data in other people's logs.
+//! `cargo xtask mutants`: checks that the tests detect bugs of the kinds that have lost data in other log systems.
 //!
-//! Each plant (`plants/`) breaks one line of a copy of the tree and names the one test that has to go red. A plant
-//! that no longer fits the code, or does not compile, fails the command as a surviving one does: it proves nothing.
-//! `tests/INVARIANTS.md` lists the failure mode that each mutant represents.
+//! Each mutant (`plants/`) changes one line in a copy of the tree and names the test that must fail. A mutant that no
+//! longer applies or does not compile fails the command, like one that survives. `tests/INVARIANTS.md` lists the
+//! failure mode that each mutant represents.
 
 mod plants;
 mod seed;
@@ -18,15 +18,15 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 use tree::Tree;
 
-/// The first build brings all dependencies with it.
+/// Allows for the first build, which compiles all dependencies.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(900);
-/// A narrow test takes a few seconds; a bug that makes it hang is one that it does not catch.
+/// A targeted test takes a few seconds. A mutant that makes it hang does not count as caught.
 const TEST_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The packages that are compiled on top of all others: half of the work.
+/// The packages at the top of the dependency graph, which account for half of the work.
 const UPPER: [&str; 2] = ["broker", "ottla"];
 
-/// A test binary: a package, and one of its integration tests or `lib`.
+/// A test binary: the package, and an integration test name or `lib`.
 type Target = (&'static str, &'static str);
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
@@ -48,7 +48,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     print(&rows, begun.elapsed())
 }
 
-/// Tries plants one after the other, in one copy of the tree.
+/// Tests mutants sequentially in one copy of the tree.
 fn try_all(root: &Path, scratch: &Path, times: u32, plants: Vec<&'static Plant>) -> Result<Vec<Row>, String> {
     if plants.is_empty() {
         return Ok(Vec::new());
@@ -69,7 +69,7 @@ fn try_all(root: &Path, scratch: &Path, times: u32, plants: Vec<&'static Plant>)
     Ok(rows)
 }
 
-/// How often each plant has to be caught, and the other words.
+/// Parses `--times N`, the number of runs that must catch each mutant. Also returns the remaining arguments.
 fn times(args: &[String]) -> Result<(u32, &[String]), String> {
     match args {
         [flag, number, words @ ..] if flag == "--times" => match number.parse() {
@@ -80,7 +80,7 @@ fn times(args: &[String]) -> Result<(u32, &[String]), String> {
     }
 }
 
-/// The plants whose names begin with one of the words, or all, those of one test binary together.
+/// Returns the mutants whose names start with one of `args` (all if empty), grouped by test binary.
 fn wanted(args: &[String]) -> Result<Vec<&'static Plant>, String> {
     if let Some(flag) = args.iter().find(|arg| arg.starts_with('-')) {
         return Err(format!("mutants: unknown flag {flag}; usage: cargo xtask mutants [--times N] [NAME...]"));
@@ -98,7 +98,7 @@ fn target_of(plant: &Plant) -> Target {
     (plant.package, plant.target)
 }
 
-/// What is wrong with the plants, as the code is now: a line each.
+/// Returns one message for each mutant that no longer applies to the code.
 pub(crate) fn stale(root: &Path) -> Vec<String> {
     let check = |plant: &Plant| match fs::read_to_string(root.join(plant.file)) {
         Err(error) => Some(format!("{}: {}: {error}", plant.name, plant.file)),
@@ -110,7 +110,7 @@ pub(crate) fn stale(root: &Path) -> Vec<String> {
     plants::all().filter_map(check).collect()
 }
 
-/// Names of all plants, for whoever refers to them.
+/// Returns the names of all mutants.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     plants::all().map(|plant| plant.name)
 }
@@ -119,9 +119,9 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> {
 enum Verdict {
     Caught,
     Survived,
-    /// The test did not end.
+    /// The test timed out.
     Hung,
-    /// It proves nothing.
+    /// The mutant did not compile, so it proves nothing.
     Uncompilable,
 }
 
@@ -144,17 +144,17 @@ impl Row {
     }
 }
 
-/// Where plants are tried.
+/// The workspace in which mutants are tested.
 struct Bench {
     tree: Tree,
     build: PathBuf,
     logs: PathBuf,
-    /// A test that catches a plant by luck is red for nothing some day, so it may be asked more often than once.
+    /// Runs per mutant. Repeating exposes tests that catch a mutant only by chance.
     times: u32,
 }
 
 impl Bench {
-    /// A test that is red anyway proves nothing.
+    /// Checks that the tests pass without any mutant; otherwise their failure would prove nothing.
     fn check_unplanted(&self, plants: &[&'static Plant]) -> Result<(), String> {
         let mut tests: BTreeMap<Target, Vec<&str>> = BTreeMap::new();
         for plant in plants {
@@ -194,7 +194,7 @@ impl Bench {
         Ok(Verdict::Caught)
     }
 
-    /// Compiles apart from testing, so that a compiler's error is not taken for a test's.
+    /// Builds separately, so that a compile error is not mistaken for a test failure.
     fn build(&self, target: Target, log: &Path) -> Result<(), String> {
         let mut cargo = self.cargo(target);
         cargo.arg("--no-run");
@@ -217,12 +217,12 @@ impl Bench {
             "lib" => cargo.arg("--lib"),
             name => cargo.args(["--test", name]),
         };
-        // Nobody debugs a plant, and linking is most of the time.
+        // Omit debug info: linking dominates the build time, and mutants are not debugged.
         cargo.env("CARGO_TARGET_DIR", &self.build).env("CARGO_PROFILE_DEV_DEBUG", "false");
         cargo
     }
 
-    /// How it ended, or nothing when it had to be ended.
+    /// Returns the exit status, or `None` if the command timed out.
     fn execute(&self, mut command: Command, log: &Path, timeout: Duration) -> Result<Option<ExitStatus>, String> {
         let failed = |e: std::io::Error| format!("{}: {e}", log.display());
         let out = File::create(log).map_err(failed)?;

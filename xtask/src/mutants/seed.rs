@@ -1,17 +1,17 @@
-//! What cargo built already of other people's crates, so that a copy of the tree does not begin with all of them.
+//! Seeds the mutants' target directory with compiled dependencies, to avoid a full rebuild.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-/// What a library leaves in `deps`; programs are a copy's own.
+/// Extensions of library artifacts in `deps`. Executables are not copied.
 const LIBRARIES: [&str; 4] = ["rlib", "rmeta", "so", "d"];
 
-/// Copies the libraries of one target directory into another, which then needs them no more often than that one. Only
-/// time is lost when there are none, or when cargo finds that they do not fit.
+/// Copies compiled libraries from one target directory to another. This is only an optimization: Cargo rebuilds
+/// missing or stale artifacts.
 ///
 /// # Errors
-/// A text with the path, when something is there and cannot be copied.
+/// An existing file could not be copied.
 pub(super) fn copy(from: &Path, to: &Path) -> Result<(), String> {
     let (from, to) = (from.join("debug"), to.join("debug"));
     if !from.is_dir() || to.exists() {
@@ -27,7 +27,7 @@ pub(super) fn copy(from: &Path, to: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// With the times of the files, by which cargo tells what is stale.
+/// Preserves modification times, which Cargo uses to detect stale artifacts.
 fn copy_dir(from: &Path, to: &Path, wanted: &dyn Fn(&Path) -> bool) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {

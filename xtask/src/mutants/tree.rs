@@ -1,4 +1,4 @@
-//! A copy of the work tree, in which one file at a time is broken.
+//! A copy of the work tree in which one file at a time is mutated.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,15 +10,15 @@ pub(super) struct Tree {
     root: PathBuf,
 }
 
-/// Puts the file back when dropped.
+/// Restores the original file on drop.
 pub(super) struct Planted {
     path: PathBuf,
     whole: String,
 }
 
 impl Tree {
-    /// Makes `to` a copy of what git tracks, or would track, in `from`. What is the same already is not touched, so that
-    /// cargo builds only what changed.
+    /// Copies the tracked and non-ignored files of `from` to `to`. Unchanged files are not touched, so that Cargo
+    /// rebuilds only what changed.
     pub(super) fn copy(from: &Path, to: &Path) -> Result<Tree, String> {
         let files: BTreeSet<String> = tidy::files(from)?.into_iter().filter(|file| from.join(file).is_file()).collect();
         remove_others(to, Path::new(""), &files)?;
@@ -40,7 +40,7 @@ impl Tree {
         &self.root
     }
 
-    /// Replaces the one place in `file` that reads `find`.
+    /// Replaces the single occurrence of `find` in `file`.
     pub(super) fn plant(&self, file: &str, find: &str, replace: &str) -> Result<Planted, String> {
         let path = self.root.join(file);
         let whole = fs::read_to_string(&path).map_err(|e| format!("{}: {e}", path.display()))?;

@@ -1,4 +1,4 @@
-//! Starts and stops KRaft clusters of the real thing on loopback.
+//! Starts and stops Apache Kafka KRaft clusters on loopback.
 
 use super::{Outcome, jars};
 use std::fs::{self, File};
@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// Any fixed cluster id will do: clusters never meet.
+/// A fixed cluster ID is safe because the clusters never connect to each other.
 const CLUSTER_ID: &str = "AAAAAAAAQACAAAAAAAAAAQ";
 const START_LIMIT: Duration = Duration::from_secs(90);
 const STOP_LIMIT: Duration = Duration::from_secs(15);
@@ -123,7 +123,7 @@ pub(crate) fn kill(node: &Path) -> Outcome<()> {
     Ok(())
 }
 
-/// Starts a node again that was killed, or is just being.
+/// Restarts a node that was killed and may still be exiting.
 pub(crate) fn restart(node: &Path, args: &[String]) -> Outcome<()> {
     let heap = match args {
         [] => "1g",
@@ -172,13 +172,12 @@ fn launch(jars: &Path, dir: &Path, heap: &str) -> Outcome<()> {
     let mut kafka = jars::java(jars, heap);
     kafka.arg("kafka.Kafka").arg(dir.join("server.properties"));
     kafka.stdin(Stdio::null()).stdout(log.try_clone().map_err(failed)?).stderr(log);
-    // Its own process group: Ctrl-C in the terminal that started it must not take it down.
+    // Use a separate process group, so that Ctrl-C in the launching terminal does not stop the broker.
     let child = kafka.process_group(0).spawn().map_err(|e| format!("java: {e}"))?;
     fs::write(dir.join("pid"), child.id().to_string()).map_err(failed)
 }
 
-/// A port that accepts is not yet a broker that answers: the metadata log may still be loading, so the smallest
-/// ApiVersions request decides.
+/// Waits for an ApiVersions response. An open port is not enough, because the metadata log may still be loading.
 fn wait_until_served(node: &Path, port: u16) -> Outcome<()> {
     let deadline = Instant::now() + START_LIMIT;
     while Instant::now() < deadline {
@@ -205,8 +204,8 @@ fn answers(port: u16) -> bool {
         && stream.read_exact(&mut length).is_ok()
 }
 
-/// The first of `count` consecutive ports that are free now. They are below the range from which the kernel hands out
-/// ports to outgoing connections, so nobody gets them by accident.
+/// Returns the first of `count` consecutive free ports. They are below the ephemeral range, so outgoing connections
+/// cannot take them.
 fn free_ports(count: u16) -> Outcome<u16> {
     const FIRST: u16 = 20_000;
     const LAST: u16 = 32_000;
@@ -238,7 +237,7 @@ fn pid_of(node: &Path) -> Option<u32> {
     fs::read_to_string(node.join("pid")).ok()?.trim().parse().ok()
 }
 
-/// Alive means running: a process that ended but was not yet reaped by its parent has state Z.
+/// Whether the process is running. A zombie (state Z) counts as dead.
 fn is_alive(pid: u32) -> bool {
     let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else { return false };
     let state = stat.rsplit(") ").next().and_then(|rest| rest.chars().next());

@@ -33,8 +33,8 @@ pub(crate) fn wanted_version() -> String {
     std::env::var("KAFKA_VERSION").unwrap_or_else(|_| DEFAULT_VERSION.to_owned())
 }
 
-/// The directory with the release's jars, resolved on first use. A marker written last makes an interrupted fetch
-/// start again.
+/// Returns the directory of the release's jars, downloading them on first use. A marker file is written last, so that
+/// an interrupted download is retried.
 pub(crate) fn fetch(version: &str) -> Outcome<PathBuf> {
     let dir = paths::target().join("oracle").join(version);
     let complete = dir.join(".complete");
@@ -50,7 +50,7 @@ pub(crate) fn fetch(version: &str) -> Outcome<PathBuf> {
     let mut maven = Command::new("mvn");
     maven.args(["-q", "-B", "-ntp", "-f"]).arg(work.join("pom.xml")).arg("dependency:copy-dependencies");
     maven.arg("-DincludeScope=runtime").arg(format!("-DoutputDirectory={}", dir.display()));
-    // Its colours are no part of what this command answers.
+    // Keep Maven's output, including its color codes, off this command's stdout.
     maven.stdout(std::io::stderr());
     let status = maven.status().map_err(|e| format!("mvn: {e} (Maven and a JDK, 17 or newer, are needed)"))?;
     let _ = fs::remove_dir_all(&work);
@@ -62,7 +62,8 @@ pub(crate) fn fetch(version: &str) -> Outcome<PathBuf> {
     Ok(dir)
 }
 
-/// A JVM with the release on its class path, ready for a class name and arguments. `heap` is written as for -Xmx.
+/// Returns a `java` command with the release on its classpath. The caller adds the class name and arguments. `heap`
+/// uses `-Xmx` syntax.
 pub(crate) fn java(jars: &Path, heap: &str) -> Command {
     let mut java = Command::new("java");
     java.arg(format!("-Xmx{heap}")).arg(format!("-Xms{heap}"));

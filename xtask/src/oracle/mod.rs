@@ -1,7 +1,7 @@
-//! A real Apache Kafka, from Maven Central: the oracle of schema, differential and client tests.
+//! Runs Apache Kafka from Maven Central as the reference for schema, differential and client tests.
 //!
-//! The jars are resolved once per release into `target/oracle/<version>`; `KAFKA_VERSION` picks the release. The
-//! oracle knows nothing of the broker that is compared with it.
+//! The jars are downloaded once per release into `target/oracle/<version>`; `KAFKA_VERSION` selects the release. This
+//! module does not depend on Ottla.
 
 mod cluster;
 mod jars;
@@ -28,7 +28,7 @@ usage: cargo xtask oracle <command>            (KAFKA_VERSION picks the release,
                                                (run-class CLASS ARGS... runs any class of the release)
 ";
 
-/// What went wrong, as one line for a person.
+/// A result with a one-line error message.
 type Outcome<T> = Result<T, String>;
 
 pub(crate) fn run(args: &[String]) -> Outcome<()> {

@@ -1,4 +1,4 @@
-//! Kafka's message schemas, taken out of the release's jars.
+//! Extracts Kafka's message schemas from the release jars.
 
 use super::{Outcome, jars};
 use crate::paths;
@@ -6,10 +6,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// The newest release, and the last one that still has the versions which 4.0 dropped.
+/// The newest release, and the last release with the API versions that 4.0 removed.
 const VERSIONS: [&str; 2] = ["4.3.1", "3.9.1"];
 
-/// Where messages lie inside the jars: requests and responses, and the records of Kafka's own topics.
+/// Schema directories in the jars: requests and responses, and the records of internal topics.
 const INSIDE: [&str; 2] = ["common/message", "common/metadata"];
 
 pub(crate) fn write(dir: Option<PathBuf>) -> Outcome<()> {

@@ -1,4 +1,4 @@
-//! The kafka-*.sh tools by name.
+//! Runs the `kafka-*.sh` tools by name.
 
 use super::{Outcome, jars};
 
@@ -38,7 +38,8 @@ const TOOLS: &[(&str, &str)] = &[
     ("verifiable-producer", "org.apache.kafka.tools.VerifiableProducer"),
 ];
 
-/// Runs a tool in the foreground, with its streams ours and its exit status ours. The heap is `ORACLE_HEAP`.
+/// Runs a tool in the foreground with inherited stdio and propagates its exit status. `ORACLE_HEAP` sets the heap
+/// size.
 pub(crate) fn run(args: &[String]) -> Outcome<()> {
     let Some((asked, mut rest)) = args.split_first() else {
         return Err("oracle tool: which tool?".to_owned());

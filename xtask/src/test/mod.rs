@@ -1,10 +1,11 @@
-//! `cargo xtask test`: everything that decides whether a change is good, in one command.
+//! `cargo xtask test`: runs all checks required for a change.
 //!
-//! First what compiles, with what only downloads and waits beside it; then what measures, alone; then, two at a time, the
-//! other tests and the suites of real clients against the program of the image. The output of each goes to
-//! `target/test-logs`; the screen shows one line a check, a table at the end with the slowest things, and for each
-//! failure the tail of its log with the line that reproduces it. Timeouts and listed third-party suites get one
-//! retry (`second_try.rs`). What takes too long for each run is left to `--long` (`plan.rs` says why).
+//! Compilation runs first, in parallel with checks that only download or wait. Timing-sensitive checks then run alone.
+//! The remaining tests and the client suites, which use the image's binary, run two at a time.
+//!
+//! Output goes to `target/test-logs`. The terminal shows one line per check, a summary with the slowest items, and the
+//! log tail and reproduction command of each failure. Timeouts and listed third-party suites get one retry
+//! (`second_try.rs`). Slow checks run only with `--long` (`plan.rs` gives the reasons).
 
 mod plan;
 pub(crate) mod process;
@@ -60,7 +61,7 @@ fn print_list(checks: &[Check]) {
     }
 }
 
-/// Each row in its order, all rows at the same time.
+/// Runs the rows concurrently, and the checks within a row sequentially.
 fn side_by_side<const N: usize>(rows: [Vec<&Check>; N]) -> Vec<Finished> {
     std::thread::scope(|scope| {
         let rows = rows.map(|row| scope.spawn(|| row.into_iter().map(run_one).collect::<Vec<_>>()));
@@ -68,8 +69,8 @@ fn side_by_side<const N: usize>(rows: [Vec<&Check>; N]) -> Vec<Finished> {
     })
 }
 
-/// The shared checks in their order with the client suites beside them, one at a time and then two; more of them slow each
-/// other into their time-outs on a small machine.
+/// Runs the shared checks in order alongside one client suite at a time, then two suites at a time. More concurrency
+/// causes timeouts on a small machine.
 fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, before: &[Finished]) -> Vec<Finished> {
     let (mut finished, mut waiting) = (Vec::new(), VecDeque::from(clients));
     if let Some(build) =

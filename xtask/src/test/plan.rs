@@ -1,5 +1,5 @@
-//! What is run: the checks of the workspace as a table, and one check for each script that says itself what it needs:
-//! `k8s/run`, and those of the folders in `tests/clients` and `tests/schemas`.
+//! Defines the checks: a table of workspace checks, plus one for each script that declares its own requirements
+//! (`k8s/run` and the `run` scripts under `tests/clients` and `tests/schemas`).
 
 use super::process::{LINTED, is_installed};
 use crate::{image, paths};
@@ -7,32 +7,33 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-/// The check that builds the broker which the client suites talk to.
+/// The check that builds the broker for the client suites.
 pub(crate) const BUILD: &str = "build";
 
-/// Who else is at work while a check runs.
+/// Determines which checks may run concurrently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lane {
-    /// One after the other: cargo takes all processors.
+    /// Runs sequentially, because Cargo uses all cores.
     Compile,
-    /// One after the other beside what compiles: these download, wait, and ask neither for a broker nor for speed.
+    /// Runs sequentially alongside compilation. These checks mostly download or wait, need no broker and are not
+    /// timing-sensitive.
     Beside,
-    /// Nobody: it measures time.
+    /// Runs alone, because it measures time.
     Alone,
-    /// One suite of a real client: it waits about as much as it computes.
+    /// Runs alongside one client suite. These checks wait about as much as they compute.
     Shared,
-    /// A shared check, or another suite of a real client: they wait more than they compute.
+    /// Runs alongside a shared check or another client suite. Client suites mostly wait.
     Client,
 }
 
 /// Which runs a check belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum When {
-    /// Each, `--quick` too.
+    /// Every run, including `--quick`.
     Quick,
-    /// Each but the quick ones.
+    /// Every run except `--quick`.
     Each,
-    /// `--long` alone, for this reason.
+    /// Only with `--long`, for the given reason.
     Long(&'static str),
 }
 
@@ -41,16 +42,16 @@ pub(crate) struct Check {
     pub(crate) name: String,
     pub(crate) command: Vec<String>,
     pub(crate) env: Vec<(String, String)>,
-    /// Programs without which it cannot run.
+    /// Required programs.
     pub(crate) needs: Vec<String>,
-    /// How long it takes at most on two slow processors with nothing built; more is told, and is no failure.
+    /// Expected maximum duration of a clean build on two slow cores. Exceeding it is reported but is not a failure.
     pub(crate) budget: Duration,
-    /// How long until it is ended.
+    /// Time after which the check is killed.
     pub(crate) timeout: Duration,
-    /// A script that says itself what it needs, and not one of cargo's commands.
+    /// Whether this is a script that declares its own requirements, as opposed to a Cargo command.
     pub(crate) is_script: bool,
     pub(crate) lane: Lane,
-    /// Why it is left to `--long`.
+    /// Why the check runs only with `--long`.
     pub(crate) reason: Option<String>,
 }
 
@@ -69,12 +70,12 @@ struct Row {
     when: When,
 }
 
-/// Tests that measure latency, or how much a broker gets done between two kills: they are a check of their own.
+/// Timing-sensitive tests, which measure latency or progress between kills and run as a separate check.
 const STALLED: &str = "a_stalled_fsync_delays_only_who_needs_it";
 const KILLED: &str = "killed_again_and_again";
 const KILLED_IN_TRANSACTIONS: &str = "exactly_once_through_every_kill";
 
-/// A check that hangs is ended after this many times its budget.
+/// A check is killed after this multiple of its budget.
 const TIMEOUT_BUDGETS: u32 = 4;
 
 const TABLE: &[Row] = &[
@@ -203,7 +204,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Alone,
         when: When::Each,
     },
-    // Beside the count of allocations, which the integration tests hold: what a request costs, as a ratio.
+    // Checks relative per-request cost. Allocation counts are checked by the integration tests.
     Row {
         name: "gate",
         command: &["cargo", "xtask", "gate"],
@@ -278,18 +279,18 @@ const TABLE: &[Row] = &[
     },
 ];
 
-/// Which of the checks a run is about.
+/// Selects the set of checks to run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Length {
     Quick,
     #[default]
     Ordinary,
-    /// What takes too long for each run as well.
+    /// Also includes the slow checks.
     Long,
 }
 
-/// The checks to run, in order. With `wanted`, those whose name, or its last part, starts with one of the words, however
-/// long they take; client suites then bring the build with them.
+/// Returns the checks to run, in order. A non-empty `wanted` selects checks, including slow ones, by a prefix of their
+/// name or its last component. Selecting a client suite also selects the build.
 pub(crate) fn checks(length: Length, wanted: &[String]) -> Result<Vec<Check>, String> {
     let is_due = |when: When| match when {
         When::Quick => true,
@@ -314,14 +315,14 @@ pub(crate) fn checks(length: Length, wanted: &[String]) -> Result<Vec<Check>, St
     Ok(checks)
 }
 
-/// The broker that real clients meet, and what builds it.
+/// The broker binary for the client suites, and the check that builds it.
 struct Broker {
     program: String,
     build: Check,
 }
 
-/// The shipped image's own program, so that nothing is compiled for the clients alone; where musl's tools are missing, that of
-/// `cargo build --release`.
+/// Uses the shipped image's binary to avoid an extra build. Falls back to `cargo build --release` without the musl
+/// toolchain.
 fn broker() -> Broker {
     let (program, command) = if is_installed("musl-gcc") {
         (image::program(), &["cargo", "xtask", "image", "program"][..])
@@ -357,18 +358,18 @@ fn from_row(row: &Row) -> Check {
     }
 }
 
-/// The suites of real clients, which need the broker's program.
+/// The client suites, which need the broker binary.
 fn clients(broker: &Broker) -> Result<Vec<Check>, String> {
     let env = [("OTTLA_BIN".to_owned(), broker.program.clone())];
     let found = scripts("clients")?;
     Ok(found.into_iter().map(|check| Check { env: env.to_vec(), lane: Lane::Client, ..check }).collect())
 }
 
-/// One check for each `tests/<group>/<name>/run`, the longest first, so that none is left over at the end.
+/// Returns one check for each `tests/<group>/<name>/run`, longest first so that no long check runs alone at the end.
 fn scripts(group: &str) -> Result<Vec<Check>, String> {
     let dir = paths::root().join("tests").join(group);
     let failed = |e: std::io::Error| format!("{}: {e}", dir.display());
-    // A script that calls cargo finds what was compiled before.
+    // Use the same environment as earlier builds, so that a script that calls Cargo reuses their artifacts.
     let env = LINTED.map(|(key, value)| (key.to_owned(), value.to_owned()));
     let mut found = Vec::new();
     for folder in fs::read_dir(&dir).map_err(failed)?.flatten() {
@@ -382,8 +383,8 @@ fn scripts(group: &str) -> Result<Vec<Check>, String> {
     Ok(found)
 }
 
-/// A script's second and third line say what it needs and how long it takes at most: `# needs: go git` and `# budget: 120`.
-/// The fourth may say why it is left to `--long`: `# long: it takes an hour`.
+/// Creates a check from a script's header. Lines 2 and 3 declare its requirements and time budget: `# needs: go git`
+/// and `# budget: 120`. An optional fourth line restricts it to `--long`: `# long: it takes an hour`.
 fn scripted(name: String, script: &Path) -> Result<Check, String> {
     let text = fs::read_to_string(script).map_err(|e| format!("{}: {e}", script.display()))?;
     let header = |key: &str| text.lines().take(5).find_map(|line| line.strip_prefix("# ")?.strip_prefix(key));

@@ -1,4 +1,4 @@
-//! Runs one check: its output into a log, its time bounded, its counts read from what it printed.
+//! Runs one check with a timeout, logs its output and parses its test counts.
 
 use super::plan::Check;
 use super::summary::{Counts, Finished, Verdict};
@@ -9,13 +9,13 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// With these, what cargo compiles for tests is linted on the way, and a warning is an error: compiling everything once more
-/// for `cargo clippy` takes minutes.
+/// Runs Clippy with `-Dwarnings` as part of the test build. A separate `cargo clippy` would recompile everything,
+/// which takes minutes.
 pub(crate) const LINTED: [(&str, &str); 2] =
     [("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"), ("CLIPPY_ARGS", "-Dwarnings")];
 
 const POLL: Duration = Duration::from_millis(50);
-/// Between the polite signal and the other one.
+/// Time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(10);
 
 pub(crate) fn run(check: &Check) -> Finished {
@@ -53,27 +53,27 @@ fn spawn(check: &Check, log: &Path) -> Result<Child, String> {
     let err = out.try_clone().map_err(|e| format!("{}: {e}", log.display()))?;
     let words: Vec<&str> = check.command.iter().map(String::as_str).collect();
     let (program, args) = match &words[..] {
-        // This program: cargo would wait for whoever compiles.
+        // Re-execute this binary directly, because Cargo would block on the build lock.
         ["cargo", "xtask", args @ ..] => (this_program()?, args),
         [program, args @ ..] => (PathBuf::from(program), args),
         [] => return Err("an empty command".to_owned()),
     };
     let mut command = Command::new(&program);
     command.args(args).envs(check.env.iter().map(|(key, value)| (key, value))).current_dir(paths::root());
-    // What cargo sets for the C parts of ours is not for what a script compiles.
+    // Do not pass the C build flags that Cargo sets for this workspace on to scripts.
     command.env_remove("MAKEFLAGS").env_remove("CFLAGS");
     command.stdin(Stdio::null()).stdout(out).stderr(err);
     command.spawn().map_err(|e| format!("{}: {e}", program.display()))
 }
 
-/// Where this program is, or the one that took its place when cargo linked it anew.
+/// Returns the path of this executable, even if Cargo has since replaced the file.
 fn this_program() -> Result<PathBuf, String> {
     let path = std::env::current_exe().map_err(|e| e.to_string())?;
     let is_gone = path.to_str().and_then(|path| path.strip_suffix(" (deleted)"));
     Ok(is_gone.map_or_else(|| path.clone(), PathBuf::from))
 }
 
-/// How it ended, or nothing when it had to be ended.
+/// Returns the exit status, or `None` if the child timed out and was killed.
 pub(crate) fn wait(mut child: Child, timeout: Duration) -> Result<Option<ExitStatus>, String> {
     let deadline = Instant::now() + timeout;
     loop {
@@ -87,8 +87,8 @@ pub(crate) fn wait(mut child: Child, timeout: Duration) -> Result<Option<ExitSta
     Ok(None)
 }
 
-/// Ends a process with everything it started. Children share our terminal and its Ctrl-C, so there is no process group
-/// to signal: the tree is read from /proc.
+/// Kills a process and its descendants, which are found through `/proc`. Children share this process group so that
+/// Ctrl-C reaches them, so the group cannot be signaled.
 fn end(child: &mut Child) {
     let family = descendants(child.id());
     signal(&family, "TERM");
@@ -126,13 +126,14 @@ fn over_budget(took: Duration, budget: Duration) -> String {
     if took <= budget { String::new() } else { format!("over its budget of {} s", budget.as_secs()) }
 }
 
-/// The test binaries that cargo ran, each with its time: `Running tests/a.rs (…)`, and later `…; finished in 1.20s`.
+/// Parses each test binary's duration from Cargo's `Running tests/a.rs (…)` and `…; finished in 1.20s` lines.
 fn parts(text: &str) -> Vec<(String, Duration)> {
     let mut parts = Vec::new();
     let mut binary = None;
     for line in text.lines() {
         if let Some(running) = line.trim_start().strip_prefix("Running ") {
-            // `(target/debug/deps/broker-0123456789abcdef)` tells packages apart, whose `unittests src/lib.rs` are alike.
+            // The name in `(target/debug/deps/broker-0123456789abcdef)` distinguishes packages, which all print
+            // `unittests src/lib.rs`.
             let program = running.rsplit('/').next().and_then(|file| file.rsplit_once('-')).map(|(name, _)| name);
             binary = program.map(|program| format!("{program} {}", running.split(" (").next().unwrap_or_default()));
         } else if let Some((_, time)) = line.rsplit_once("; finished in ")
@@ -145,7 +146,7 @@ fn parts(text: &str) -> Vec<(String, Duration)> {
     parts
 }
 
-/// Counts as cargo's test harness prints them, and as our client suites do.
+/// Parses the test counts printed by Cargo's test harness and by the client suites.
 fn counts(text: &str) -> Counts {
     let mut sum = Counts::default();
     for line in text.lines() {

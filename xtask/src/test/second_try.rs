@@ -77,15 +77,15 @@ fn has_only_timed_out(test: &str, log: &str) -> bool {
         && panics.all(|(_, message)| message.contains(TIMEOUT_MARKER))
 }
 
-/// The names under each binary's last "failures:", if these tests are all that was wrong: every other binary compiled,
-/// ran to its end, and was green.
+/// Returns the failed test names listed under each binary's last "failures:". Returns `None` if there was any other
+/// failure, such as a compile error or a crashed binary.
 fn red_tests(text: &str) -> Option<Vec<String>> {
     let lines_with = |start: &str| text.lines().filter(|line| line.starts_with(start)).count();
     let binaries = lines_with("error: test failed, to rerun pass");
     if binaries == 0 || binaries != lines_with("test result: FAILED") || lines_with("error: could not compile") > 0 {
         return None;
     }
-    // Cargo's last word, which it has only when it was told not to stop at the first red binary.
+    // Cargo prints this final line only with `--no-fail-fast`.
     if lines_with(&format!("error: {binaries} target")) != 1 {
         return None;
     }

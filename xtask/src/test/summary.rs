@@ -1,13 +1,13 @@
-//! What a run says: one line a check, the table, and the failures with their last words.
+//! Prints a run's results: one line per check, a summary table and the log tail of each failure.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// What the log of a first try ends in, when there was a second.
+/// File name suffix for the log of the first attempt of a retried check.
 pub(super) const FIRST_LOG: &str = "first.log";
 
-/// How many of the slowest things are named.
+/// Number of slowest items to list.
 const SLOWEST: usize = 10;
 
 /// Lines of a failed check's log that are shown.
@@ -41,7 +41,7 @@ pub(crate) enum Verdict {
     Failed,
     /// Killed because it ran too long.
     Killed,
-    /// Something it needs is not on this machine.
+    /// A required program is not installed.
     Missing,
     Skipped,
 }
@@ -51,7 +51,7 @@ pub(crate) struct Finished {
     pub(crate) verdict: Verdict,
     pub(crate) counts: Counts,
     pub(crate) took: Duration,
-    /// What it ran, each with its time, as far as its log tells.
+    /// Durations of the check's test binaries, parsed from its log.
     pub(crate) parts: Vec<(String, Duration)>,
     pub(crate) remark: String,
     pub(crate) log: Option<PathBuf>,
@@ -76,7 +76,7 @@ impl Finished {
         }
     }
 
-    /// In CI every tool is there, or the run proves nothing.
+    /// In CI, a check that did not run counts as a failure, because every tool must be installed there.
     pub(super) fn is_failure(&self) -> bool {
         match self.verdict {
             Verdict::Passed | Verdict::Flaky => false,
@@ -97,7 +97,7 @@ pub(crate) fn print_line(done: &Finished) {
     println!("{:<28} {verdict:<8} {:>7.1} s  {}", done.name, done.took.as_secs_f64(), done.remark);
 }
 
-/// The table, then each failure; an error when there is one.
+/// Prints the summary table and each failure. Returns an error if any check failed.
 pub(crate) fn print(all: &[Finished], took: Duration) -> Result<(), String> {
     println!("\n{:<28} {:>8} {:>8} {:>8} {:>8} {:>9}", "check", "passed", "flaky", "failed", "skipped", "seconds");
     for done in all {
@@ -131,7 +131,7 @@ pub(crate) fn print(all: &[Finished], took: Duration) -> Result<(), String> {
     Err(format!("{} of {} checks failed", failures.len(), all.len()))
 }
 
-/// What took longest: test binaries by themselves, and of each check what they leave over, which is compiling as a rule.
+/// Returns the slowest items: individual test binaries, and each check's remaining time, which is usually compilation.
 fn slowest(all: &[Finished]) -> Vec<(String, Duration)> {
     let mut found = Vec::new();
     for done in all {

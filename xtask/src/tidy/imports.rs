@@ -1,4 +1,4 @@
-//! The import table: which crate may know which, and what it must never see. ARCHITECTURE.md says why.
+//! Checks each crate's allowed dependencies and forbidden APIs. `ARCHITECTURE.md` gives the rationale.
 
 use super::rust_source::RustSource;
 use std::fs;
@@ -6,17 +6,18 @@ use std::path::Path;
 
 struct Row {
     name: &'static str,
-    /// Crates of this workspace it may depend on.
+    /// Workspace crates that the crate may depend on.
     may_import: &'static [&'static str],
-    /// Words that must not occur in its code; a dependency of that name is refused as well.
+    /// Strings that must not occur in the crate's code or as dependency names.
     never_sees: &'static [&'static str],
 }
 
 const CLOCKS: [&str; 2] = ["Instant::now", "SystemTime"];
-/// Asks for keys, tokens and schemas over HTTP, and so is the one file of `security` that knows sockets and a deadline.
+/// Fetches keys, tokens and schemas over HTTP, and is therefore the only file in `security` allowed to use sockets and
+/// clocks.
 const HTTP_CLIENT: &str = "security/src/http/mod.rs";
 
-/// One row a crate. Dependencies of tests are free: a test may drive a crate from above.
+/// One row per crate. Dev-dependencies are unrestricted, so that a test can drive a crate through higher layers.
 const TABLE: &[Row] = &[
     Row { name: "protocol", may_import: &[], never_sees: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]] },
     Row {
@@ -91,11 +92,11 @@ pub(crate) fn check(root: &Path) -> Result<Vec<String>, String> {
     Ok(broken)
 }
 
-/// Looks for what a crate must never see in one of its files.
+/// Checks one source file for its crate's forbidden strings.
 pub(crate) fn check_source(file: &str, source: &RustSource<'_>, broken: &mut Vec<String>) {
     let Some((crate_name, _)) = file.split_once("/src/") else { return };
     let Some(row) = TABLE.iter().find(|row| row.name == crate_name) else { return };
-    // The tables of this program name the words they forbid.
+    // xtask's own tables contain the forbidden strings.
     if crate_name == "xtask" || file == HTTP_CLIENT {
         return;
     }
@@ -120,7 +121,7 @@ fn dependencies(manifest: &str) -> Vec<&str> {
     names
 }
 
-/// A new crate needs a row before it needs code.
+/// Reports workspace members that have no row in the table.
 fn unknown_members(root: &Path) -> Result<Vec<String>, String> {
     let manifest = fs::read_to_string(root.join("Cargo.toml")).map_err(|e| format!("Cargo.toml: {e}"))?;
     let members = manifest.lines().find_map(|line| line.strip_prefix("members = [")).unwrap_or_default();

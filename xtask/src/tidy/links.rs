@@ -1,11 +1,11 @@
-//! Links in Markdown pages: a relative one leads to a file or directory that is there, and to a heading in it.
+//! Checks that relative links in Markdown pages point to existing files, directories and headings.
 
 use std::collections::HashMap;
 use std::fs;
 use std::path::Path;
 
 pub(super) fn check(root: &Path, files: &[String]) -> Vec<String> {
-    // git goes on listing what was deleted and not staged yet.
+    // Git still lists files whose deletion is not staged.
     let there: Vec<&str> = files.iter().map(String::as_str).filter(|file| root.join(file).exists()).collect();
     check_pages(&there, |file| fs::read_to_string(root.join(file)).ok())
 }
@@ -37,7 +37,7 @@ fn dead_end(page: &str, link: &str, files: &[&str], pages: &HashMap<&str, String
     (!anchors(text).iter().any(|known| known == anchor)).then(|| format!("{file} has no such heading"))
 }
 
-/// The path from the root that a link means on a page.
+/// Resolves a link on `page` to a path relative to the repository root.
 fn resolve(page: &str, path: &str) -> String {
     let mut parts: Vec<&str> = page.split('/').collect();
     parts.pop();
@@ -55,7 +55,7 @@ fn leaves_the_repository(link: &str) -> bool {
     link.contains("://") || link.starts_with("mailto:")
 }
 
-/// Lines outside of code blocks with their numbers, without what is code in them.
+/// Returns the numbered lines outside code blocks, with inline code removed.
 fn prose(text: &str) -> impl Iterator<Item = (usize, String)> {
     let mut in_block = false;
     text.lines().enumerate().filter_map(move |(index, line)| {
@@ -69,7 +69,7 @@ fn targets(line: &str) -> impl Iterator<Item = &str> {
     line.split("](").skip(1).filter_map(|rest| rest.split([')', ' ']).next())
 }
 
-/// What GitHub calls the headings of a page.
+/// Returns the anchors that GitHub generates for a page's headings.
 fn anchors(text: &str) -> Vec<String> {
     let mut seen: HashMap<String, usize> = HashMap::new();
     let mut in_block = false;

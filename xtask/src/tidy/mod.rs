@@ -1,8 +1,7 @@
-//! The rules of the house, as far as a program can check them: who may import whom, among the crates and inside the
-//! broker, how long a file may be, what it may be called, which words do not belong in a finished tree, whether the tests
-//! that tests/INVARIANTS.md names are there, and whether links between pages lead somewhere.
+//! Checks repository conventions: dependencies between crates and broker modules, file length and names, forbidden
+//! words, the tests named in `tests/INVARIANTS.md`, and Markdown links.
 //!
-//! Every file that git tracks or would track is looked at, so a rule is broken before the commit and not after it.
+//! Untracked files are checked too unless they are ignored, so that violations show up before the commit.
 
 mod imports;
 mod links;
@@ -19,10 +18,10 @@ use std::process::Command;
 /// Lines of code in one file; comments, blank lines and tests do not count.
 const CODE_LINES_MAX: usize = 600;
 
-/// Names that say nothing about what is inside.
+/// File names that do not describe their contents.
 const BANNED_NAMES: [&str; 8] = ["utils", "util", "helpers", "helper", "common", "misc", "impls", "manager"];
 
-/// Work that was left for later. Spelled in two halves so that this file passes its own check.
+/// Markers of unfinished work, split in two so that this file passes its own check.
 const UNFINISHED: [&str; 5] = [
     concat!("FIX", "ME"),
     concat!("TO", "DO"),
@@ -31,11 +30,11 @@ const UNFINISHED: [&str; 5] = [
     concat!("unimple", "mented!("),
 ];
 
-/// Directories of the machine on which somebody happened to work.
+/// Paths that are specific to a developer's machine.
 const FOREIGN_PATHS: [&str; 4] =
     [concat!("/ro", "ot/"), concat!("/ho", "me/"), concat!("/wo", "rk/"), concat!("../", "shared")];
 
-/// Text files in which the words above are looked for.
+/// Extensions of the files that are searched for the strings above.
 const TEXT: [&str; 14] =
     ["rs", "toml", "md", "go", "py", "js", "java", "sh", "json", "yml", "yaml", "txt", "properties", "xml"];
 
@@ -107,7 +106,7 @@ fn check_words(file: &str, text: &str, broken: &mut Vec<String>) {
     }
 }
 
-/// A lock file pins versions and checksums; the registry is the business of whoever installs.
+/// A lock file may pin versions and checksums, but the choice of registry is left to the user.
 fn check_lock(file: &str, text: &str, broken: &mut Vec<String>) {
     if file.ends_with("package-lock.json") && text.contains("\"resolved\"") {
         broken.push(format!("{file}: names a registry host; write it with omit-lockfile-registry-resolved"));
@@ -121,12 +120,12 @@ fn check_size(file: &str, source: &RustSource<'_>, broken: &mut Vec<String>) {
     }
 }
 
-/// A handler that the dispatch table does not name is dead code that looks alive.
+/// Reports handlers that are missing from the dispatch table and are therefore dead code.
 fn check_handlers(root: &Path, broken: &mut Vec<String>) -> Result<(), String> {
     let handlers = root.join("broker/src/handlers");
     let Ok(found) = fs::read_dir(&handlers) else { return Ok(()) };
     let mut table = String::new();
-    // A request that holds another one is opened before somebody handles it.
+    // Requests that wrap another request are unwrapped in `inside.rs` before dispatch.
     for file in ["broker/src/dispatch.rs", "broker/src/dispatch/inside.rs"] {
         table += &fs::read_to_string(root.join(file)).map_err(|e| format!("{file}: {e}"))?;
     }
@@ -140,7 +139,7 @@ fn check_handlers(root: &Path, broken: &mut Vec<String>) -> Result<(), String> {
     Ok(())
 }
 
-/// A file of shared pieces has no entry point of its own.
+/// Whether the file contains only shared code and no handler.
 fn serves_no_request(file: &Path) -> bool {
     fs::read_to_string(file).is_ok_and(|text| !text.contains("fn handle"))
 }

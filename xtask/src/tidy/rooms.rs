@@ -1,5 +1,5 @@
-//! The floors inside `broker/src`: a room, which is a top module with all below it, names others only from lower floors.
-//! ARCHITECTURE.md says what lives where.
+//! Checks the layering of `broker/src`: a top-level module may refer only to modules in lower layers.
+//! `ARCHITECTURE.md` describes the modules.
 
 use super::rust_source::RustSource;
 use std::fs;
@@ -7,7 +7,7 @@ use std::path::Path;
 
 const SOURCE: &str = "broker/src/";
 
-/// Rooms by floor, the lowest first. Rooms of one floor do not know each other.
+/// Modules by layer, lowest first. Modules in the same layer must not refer to each other.
 const FLOORS: &[&[&str]] = &[
     &[
         "clock",
@@ -61,7 +61,7 @@ fn check_file(file: &str, source: &RustSource<'_>, broken: &mut Vec<String>) {
         return;
     };
     for (number, named) in named_rooms(source) {
-        // What is no room is an item of lib.rs, which is above all.
+        // Any other name is an item of `lib.rs`, which is above all layers.
         let (named_floor, named) = find(&named).unwrap_or((FLOORS.len(), "lib"));
         if named != room && named_floor >= floor {
             broken.push(format!("{file}:{number}: {room} must not know {named}, which is not on a lower floor"));
@@ -73,7 +73,7 @@ fn find(name: &str) -> Option<(usize, &'static str)> {
     FLOORS.iter().enumerate().find_map(|(floor, rooms)| Some((floor, *rooms.iter().find(|room| **room == name)?)))
 }
 
-/// What follows each `crate::` in the code, with its line: one name, or all that a brace holds.
+/// Returns the module names that follow `crate::`, including those in brace groups, with their line numbers.
 fn named_rooms(source: &RustSource<'_>) -> Vec<(usize, String)> {
     let (numbers, lines): (Vec<usize>, Vec<&str>) = source.code_lines().unzip();
     let code = lines.join("\n");
@@ -87,7 +87,7 @@ fn named_rooms(source: &RustSource<'_>) -> Vec<(usize, String)> {
     found
 }
 
-/// The first word of each path in a group whose brace was just opened.
+/// Returns the first segment of each path in a brace group. `group` starts after the opening brace.
 fn first_words(group: &str) -> Vec<&str> {
     let mut words = Vec::new();
     let mut depth = 0;

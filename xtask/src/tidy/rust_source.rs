@@ -1,4 +1,4 @@
-//! What counts as code in a Rust file.
+//! Extracts the non-test code lines of a Rust file.
 
 /// A Rust file, seen line by line without comments, blank lines and tests.
 pub(crate) struct RustSource<'a> {
@@ -43,7 +43,7 @@ fn code(text: &str) -> Vec<(usize, &str)> {
     found
 }
 
-/// Passes over the item after an attribute. rustfmt puts the brace that closes an item where the item began.
+/// Skips the item after an attribute. Relies on rustfmt aligning the closing brace with the start of the item.
 fn skip_item<'a>(lines: &mut impl Iterator<Item = (usize, &'a str)>, indent: usize) {
     for (_, line) in lines {
         let depth = line.len() - line.trim_start().len();

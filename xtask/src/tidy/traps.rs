@@ -1,4 +1,4 @@
-//! `tests/INVARIANTS.md` against the code: every test and every plant it names has to exist, and every plant has its row.
+//! Checks that every test and mutant named in `tests/INVARIANTS.md` exists, and that every mutant has a row there.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::mutants;
 
 const PAGE: &str = "tests/INVARIANTS.md";
-/// Cells of a row, from its first bar: nothing, the trap, what is done, tests, plants.
+/// Cell indexes after splitting a row at `|`: empty, failure mode, mitigation, tests, mutants.
 const TESTS: usize = 3;
 const PLANTS: usize = 4;
 
@@ -37,7 +37,7 @@ fn check_page(page: &str, read: impl Fn(&str) -> Option<String>) -> Vec<String> 
     broken
 }
 
-/// A cell names files, and behind each the tests in it.
+/// Checks a cell that lists files, each followed by tests in that file.
 fn check_tests(cell: &str, read: &impl Fn(&str) -> Option<String>, place: &str, broken: &mut Vec<String>) {
     let mut file: Option<(&str, String)> = None;
     for word in quoted(cell) {

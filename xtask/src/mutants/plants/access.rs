@@ -1,4 +1,4 @@
-//! Bugs in who may do what.
+//! Mutants in authorization.
 
 use super::Plant;
 

@@ -1,4 +1,4 @@
-//! Bugs between the logs and whoever waits for them.
+//! Mutants in the broker, between the logs and the requests that wait on them.
 
 use super::Plant;
 

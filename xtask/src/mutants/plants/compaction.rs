@@ -1,4 +1,4 @@
-//! Bugs in compaction.
+//! Mutants in log compaction.
 
 use super::Plant;
 

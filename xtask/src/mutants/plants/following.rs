@@ -1,4 +1,4 @@
-//! Bugs in logs that followers keep.
+//! Mutants in follower logs.
 
 use super::Plant;
 

@@ -1,4 +1,4 @@
-//! Bugs in who comes in, and for how long.
+//! Mutants in authentication and session expiry.
 
 use super::Plant;
 

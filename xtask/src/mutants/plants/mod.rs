@@ -1,5 +1,5 @@
-//! The bugs that are planted, and who has to notice: a file for each crate, and one each for compaction, transactions, logs
-//! of followers, access rules and logins.
+//! The mutants and the tests that must catch them. There is one file per crate, plus files for compaction,
+//! transactions, follower logs, authorization and authentication.
 
 mod access;
 mod broker;
@@ -12,22 +12,22 @@ mod state;
 mod storage;
 mod transactions;
 
-/// One bug. `cargo test -p <package> --test <target> <test>` has to go red on it; the target `lib` is `--lib`.
+/// A mutant, which must make `cargo test -p <package> --test <target> <test>` fail. The target `lib` means `--lib`.
 #[derive(Debug)]
 pub(super) struct Plant {
     pub(super) name: &'static str,
     pub(super) file: &'static str,
-    /// Stands exactly once in the file.
+    /// The text to replace, which must occur exactly once in the file.
     pub(super) find: &'static str,
     pub(super) replace: &'static str,
     pub(super) package: &'static str,
     pub(super) target: &'static str,
     pub(super) test: &'static str,
-    /// What it costs whoever ships it.
+    /// The consequence of this bug in production.
     pub(super) why: &'static str,
 }
 
-/// All of them.
+/// Returns all mutants.
 pub(super) fn all() -> impl Iterator<Item = &'static Plant> {
     let crates = [protocol::PLANTS, storage::PLANTS, state::PLANTS, raft::PLANTS, broker::PLANTS];
     let subjects = [compaction::PLANTS, following::PLANTS, transactions::PLANTS, access::PLANTS, logins::PLANTS];

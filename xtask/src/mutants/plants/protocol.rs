@@ -1,4 +1,4 @@
-//! Bugs on the wire.
+//! Mutants in the wire protocol.
 
 use super::Plant;
 

@@ -1,4 +1,4 @@
-//! Bugs in the metadata log.
+//! Mutants in the metadata log.
 
 use super::Plant;
 

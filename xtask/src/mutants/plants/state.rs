@@ -1,4 +1,4 @@
-//! Bugs in decisions: metadata and groups.
+//! Mutants in the metadata and group state machines.
 
 use super::Plant;
 

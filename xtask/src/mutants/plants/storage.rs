@@ -1,4 +1,4 @@
-//! Bugs in logs.
+//! Mutants in log storage.
 
 use super::Plant;
 

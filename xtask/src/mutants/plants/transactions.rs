@@ -1,4 +1,4 @@
-//! Bugs in transactions: epochs, decisions, markers.
+//! Mutants in transactions: epochs, commit decisions and markers.
 
 use super::Plant;
 
