@@ -1,4 +1,4 @@
-//! The one program: a broker, and the tools that talk to it. What it was asked to do is in the `cli` crate.
+//! The `ottla` binary, which contains the broker and the command-line tools. The `cli` crate parses the arguments.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -8,20 +8,21 @@ use std::ptr::null_mut;
 use broker::config::ConfigInput;
 use cli::Invocation;
 
-/// Gives memory back after load; the C library's allocator, and musl's above all, keeps it or takes a lock for it.
+/// jemalloc returns memory to the OS after a load peak. The C library's allocator, especially musl's, either keeps the
+/// memory or needs a lock.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Two arenas are enough for the threads we have and waste little. A thread keeps what it freed for itself only up to 4 KB:
-/// a batch is allocated by one thread and freed by another, and each would keep dozens of each size. A thread in the
-/// background returns unused pages after a second, where the default waits ten and only while somebody allocates.
+/// The jemalloc configuration. Two arenas are enough for the broker's threads and waste little memory. Thread caches
+/// hold only allocations up to 4 KB, because a batch is allocated by one thread and freed by another, and each would
+/// otherwise cache dozens per size class. A background thread releases unused pages after one second; the default
+/// waits ten seconds and only runs during allocation.
 ///
-/// What takes less memory costs more CPU: with one arena threads wait for it, and single records cost twice as much;
-/// so does producing with `dirty_decay_ms:0`, and an arena of their own for large buffers
-/// (`oversize_threshold:16384`) costs three times as much.
-//
-// jemalloc reads this symbol, a C string, when it starts. Exporting one is the whole of the unsafety: nothing else may
-// define the name, and the text must end in a zero.
+/// Settings that save more memory cost CPU. With one arena, threads contend for it and single records cost twice as
+/// much. `dirty_decay_ms:0` doubles the cost of producing, and a separate arena for large buffers
+/// (`oversize_threshold:16384`) triples it.
+// jemalloc reads this symbol as a C string at startup. Exporting it is sound as long as nothing else defines the name
+// and the text is NUL-terminated.
 #[allow(unsafe_code)]
 #[unsafe(export_name = "_rjem_malloc_conf")]
 pub static MALLOC_CONF: &[u8; 86] =
@@ -51,7 +52,7 @@ fn purge_allocator() {
     }
 }
 
-/// What a tool that prepares something for a broker has to know of it.
+/// Loads the broker's settings for the tools that need them.
 fn broker_settings(file: Option<PathBuf>) -> Result<BTreeMap<String, String>, String> {
     ConfigInput::of_process(Vec::new(), file).settings().map_err(|error| error.to_string())
 }

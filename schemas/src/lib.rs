@@ -1,7 +1,7 @@
-//! THE SCHEMAS: Avro, JSON Schema and Protobuf as the Java libraries read, print and compare them.
+//! Parses, prints and compares Avro, JSON Schema and Protobuf schemas as the Java libraries do. Does no I/O.
 //!
-//! What a schema is printed as decides which id it gets, and ids stay in people's topics for ever. So the texts are those
-//! of Java, to the byte, and so are the verdicts on what may follow a schema. Nothing here does I/O.
+//! A schema's printed form determines its ID, and IDs are stored in records permanently. Printed texts must therefore
+//! match Java's byte for byte, and compatibility results must match too.
 
 pub mod avro;
 mod budget;
@@ -18,14 +18,14 @@ pub use avro::LogicalScope;
 pub use budget::{Budget, allocation_bytes};
 pub use tags::{Entity, Tagged};
 
-/// Larger schemas are refused, bytes: of one text, and of all texts that it refers to.
+/// The maximum size of a schema, including all schemas that it references.
 pub const TEXT_MAX_BYTES: usize = 1024 * 1024;
 
-/// The stack that a thread has to have for the deepest schemas that are taken. A debug build, even with the optimisation that
-/// this crate gets in the workspace, needs more.
+/// The stack size that a thread needs for the deepest accepted schemas. Debug builds need more, even with the
+/// optimization that the workspace enables for this crate.
 pub const STACK_BYTES: usize = if cfg!(debug_assertions) { 4 * 1024 * 1024 } else { 1024 * 1024 };
 
-/// The three kinds of schemas.
+/// A schema language.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Kind {
     /// Apache Avro.
@@ -37,7 +37,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// As the registry writes it.
+    /// The `schemaType` name in the REST API.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Avro => "AVRO",
@@ -46,31 +46,31 @@ impl Kind {
         }
     }
 
-    /// By the registry's name for it.
+    /// Parses a `schemaType` name.
     pub fn named(name: &str) -> Option<Kind> {
         [Kind::Avro, Kind::Json, Kind::Protobuf].into_iter().find(|kind| kind.name() == name)
     }
 }
 
-/// A schema that another refers to. A list of them has all, those of theirs too; whoever is referred to comes first.
+/// A referenced schema. A list of imports includes transitive references, with dependencies before their dependents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Import {
-    /// The name by which it is referred to: a full name in Avro, a `$ref` in JSON Schema, a path in Protobuf.
+    /// The reference name: a full name in Avro, a `$ref` in JSON Schema, a path in Protobuf.
     pub name: String,
-    /// Its text.
+    /// The text of the referenced schema.
     pub text: String,
 }
 
-/// How closely a text is looked at.
+/// How strictly a schema is validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Strictness {
-    /// What is registered anew: names and default values have to be right.
+    /// For new registrations: names and default values must be valid.
     New,
-    /// What is looked up or was stored by somebody else: whatever can be understood.
+    /// For lookups and already stored schemas: accepts anything that can be parsed.
     Known,
 }
 
-/// Why a text is no schema: a sentence with the place.
+/// An error in a schema or payload: a message that includes the location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Invalid(pub String);
 
@@ -82,24 +82,22 @@ impl fmt::Display for Invalid {
 
 impl std::error::Error for Invalid {}
 
-/// One reason why a schema cannot read what another has written.
+/// One reason why a reader schema cannot read data written with a writer schema.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// The library's name for it, such as `READER_FIELD_MISSING_DEFAULT_VALUE`.
+    /// The Java library's error type, such as `READER_FIELD_MISSING_DEFAULT_VALUE`.
     pub error_type: &'static str,
-    /// The library's sentence. Its first `%s` stands for whether the reader is the new schema or the old one, its second
-    /// for what the writer is; a property's name may have more of them, which stay.
+    /// The Java library's message. The caller replaces the first `%s` with "new" or "old" for the reader, and the
+    /// second for the writer. Any further `%s` comes from a property name and must stay.
     pub description: String,
-    /// What Avro's library says besides.
+    /// The additional detail that Avro's library reports.
     pub additional_info: Option<String>,
-    /// Which change would pass, in our words.
+    /// A suggested fix. Confluent has no equivalent.
     pub advice: Option<String>,
 }
 
-/// Whether a text may be as long as it is. The canonical text of a schema may be longer than the one that was read.
-///
-/// # Errors
-/// When it may not.
+/// Checks a schema and its imports against the size limit. A canonical text may be longer than the original, so it
+/// needs its own check.
 pub fn check_size(text: &str, imports: &[Import]) -> Result<(), Invalid> {
     let bytes = input_bytes(text, imports);
     if bytes > TEXT_MAX_BYTES {
@@ -125,7 +123,7 @@ pub fn without_bom(text: &str) -> &str {
     text.strip_prefix('\u{feff}').unwrap_or(text)
 }
 
-/// A schema that was understood.
+/// A parsed schema.
 #[derive(Clone, Debug)]
 pub enum Schema {
     /// Apache Avro.
@@ -137,10 +135,10 @@ pub enum Schema {
 }
 
 impl Schema {
-    /// Reads a text.
+    /// Parses a schema.
     ///
     /// # Errors
-    /// When it is no schema of this kind, refers to what `imports` lacks, or passes a limit.
+    /// The text is not a valid schema of this kind, refers to something missing from `imports`, or exceeds a limit.
     pub fn parse(kind: Kind, text: &str, imports: &[Import], strictness: Strictness) -> Result<Schema, Invalid> {
         check_size(text, imports)?;
         let text = without_bom(text);
@@ -151,7 +149,7 @@ impl Schema {
         })
     }
 
-    /// Which kind it is.
+    /// The schema's language.
     pub fn kind(&self) -> Kind {
         match self {
             Schema::Avro(_) => Kind::Avro,
@@ -170,7 +168,7 @@ impl Schema {
             }
     }
 
-    /// The canonical text, by which schemas are told apart.
+    /// The canonical text, which determines the schema's identity.
     pub fn text(&self) -> String {
         match self {
             Schema::Avro(schema) => schema.text(),
@@ -179,7 +177,7 @@ impl Schema {
         }
     }
 
-    /// The canonical text of the normalized schema, in which what makes no difference has one form.
+    /// The normalized text, in which cosmetic differences are removed.
     pub fn normalized_text(&self) -> String {
         match self {
             Schema::Avro(schema) => schema.normalized_text(),
@@ -188,7 +186,8 @@ impl Schema {
         }
     }
 
-    /// The text in a format that clients ask for by name, such as `resolved` or `serialized`; nothing if there is none.
+    /// Returns the text in a named format such as `resolved` or `serialized`, or `None` if the format is not
+    /// available.
     pub fn formatted_text(&self, format: &str) -> Option<String> {
         match self {
             Schema::Avro(schema) => schema.formatted_text(format),
@@ -197,10 +196,10 @@ impl Schema {
         }
     }
 
-    /// What has tags in it.
+    /// Lists the tagged records and fields.
     ///
     /// # Errors
-    /// When that is too much.
+    /// The result exceeds a size limit.
     pub fn tags(&self) -> Result<Vec<Tagged>, Invalid> {
         match self {
             Schema::Avro(schema) => schema.tags(),
@@ -209,10 +208,10 @@ impl Schema {
         }
     }
 
-    /// The text with other tags. What is both added and removed is removed.
+    /// Returns the text with tags added and removed. A tag in both lists is removed.
     ///
     /// # Errors
-    /// When a path leads nowhere, or there are too many.
+    /// A path matches nothing, or there are too many changes.
     pub fn text_with_tags(&self, add: &[Tagged], remove: &[Tagged]) -> Result<String, Invalid> {
         let changes = tags::changes(add, remove)?;
         match self {
@@ -222,7 +221,7 @@ impl Schema {
         }
     }
 
-    /// Why this schema, as a reader's, cannot take over from `writer`; nothing if it can.
+    /// Returns the reasons why this schema cannot read data written with `writer`. Empty if it can.
     pub fn differences(&self, writer: &Schema) -> Vec<Difference> {
         match (self, writer) {
             (Schema::Avro(reader), Schema::Avro(writer)) => reader.differences(writer),
@@ -237,7 +236,8 @@ impl Schema {
         }
     }
 
-    /// The same under the registry's policy LENIENT, by which JSON Schema's open models may gain optional properties.
+    /// Like `differences`, but with the LENIENT policy, under which an open JSON Schema content model may gain
+    /// optional properties.
     pub fn lenient_differences(&self, writer: &Schema) -> Vec<Difference> {
         match (self, writer) {
             (Schema::Json(reader), Schema::Json(writer)) => reader.lenient_differences(writer),
@@ -245,10 +245,10 @@ impl Schema {
         }
     }
 
-    /// A payload as JSON text, without what stands before it in a record. Protobuf's is of the message at `indexes`.
+    /// Decodes a payload, without its wire format prefix, to JSON. For Protobuf, `indexes` selects the message.
     ///
     /// # Errors
-    /// When the payload was not written with this schema, or exceeds [`Budget::for_input`].
+    /// The payload does not match this schema, or exceeds [`Budget::for_input`].
     pub fn decode(&self, indexes: &[usize], payload: &[u8]) -> Result<String, Invalid> {
         self.decode_within(indexes, payload, &Budget::for_input(payload.len()))
     }
@@ -283,10 +283,10 @@ impl Schema {
         }
     }
 
-    /// JSON text as a payload, the reverse of [`Schema::decode`].
+    /// Encodes JSON as a payload. The inverse of [`Schema::decode`].
     ///
     /// # Errors
-    /// When the text does not fit the schema: where, and what was wanted.
+    /// The JSON does not match the schema. The message gives the location and what was expected.
     pub fn encode(&self, indexes: &[usize], json: &str) -> Result<Vec<u8>, Invalid> {
         self.encode_within(indexes, json, &Budget::for_input(json.len()))
     }

@@ -1,4 +1,4 @@
-//! Tags that stand in a schema, on its records and their fields. Rules of clients apply to what has a certain tag.
+//! Tags embedded in a schema, on records and fields. Client-side rules select their targets by tag.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;
@@ -6,24 +6,24 @@ use std::fmt;
 use crate::Invalid;
 use crate::document::Value;
 
-/// The property that holds them in Avro and JSON Schema.
+/// The property that holds tags in Avro and JSON Schema.
 pub(crate) const PROPERTY: &str = "confluent:tags";
-/// More changes at once are refused: each has to be looked for.
+/// The maximum number of changes per request, because each requires a search.
 const CHANGES_MAX: usize = 4096;
-/// Of all paths together that are told: a long name stands in the path of everything below it.
+/// The maximum total size of the listed paths and tags. A long name is repeated in every path below it.
 const PATHS_MAX_BYTES: usize = 4 * crate::TEXT_MAX_BYTES;
 
-/// What can have tags.
+/// The kind of element that carries tags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Entity {
-    /// A record of Avro, an object of JSON Schema, a message of Protobuf.
+    /// An Avro record, a JSON Schema object or a Protobuf message.
     Record,
-    /// A field of one of them.
+    /// A field or property.
     Field,
 }
 
 impl Entity {
-    /// As the registry writes it.
+    /// The `entityType` name in the REST API.
     pub fn name(self) -> &'static str {
         match self {
             Entity::Record => "sr_record",
@@ -31,7 +31,7 @@ impl Entity {
         }
     }
 
-    /// By the registry's name for it.
+    /// Parses an `entityType` name.
     pub fn named(name: &str) -> Option<Entity> {
         [Entity::Record, Entity::Field].into_iter().find(|entity| entity.name() == name)
     }
@@ -40,15 +40,15 @@ impl Entity {
 /// The tags of one record or field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tagged {
-    /// Which of the two it is.
+    /// Whether the element is a record or a field.
     pub entity: Entity,
-    /// The way to it, with dots: `com.acme.Order.id` in Avro, `object.id` in JSON Schema, `Order.id` in Protobuf.
+    /// The dotted path: `com.acme.Order.id` in Avro, `object.id` in JSON Schema, `Order.id` in Protobuf.
     pub path: String,
-    /// In their order, each once.
+    /// The tags in order, without duplicates.
     pub tags: Vec<String>,
 }
 
-/// The way to a record or a field, as far as somebody has come.
+/// The path to the current element during a traversal.
 pub(crate) struct Path<'a> {
     pub(crate) before: Option<&'a Path<'a>>,
     pub(crate) name: &'a str,
@@ -63,7 +63,7 @@ impl fmt::Display for Path<'_> {
     }
 }
 
-/// A list of what has tags, while it is made.
+/// Collects tagged elements within a size limit.
 #[derive(Default)]
 pub(crate) struct Found {
     tagged: Vec<Tagged>,
@@ -90,7 +90,7 @@ impl Found {
     }
 }
 
-/// What becomes of the tags of one record or field.
+/// The tags to add to and remove from one record or field.
 #[derive(Clone, Debug)]
 pub(crate) struct Change {
     pub(crate) entity: Entity,
@@ -104,12 +104,12 @@ impl Change {
         Invalid(format!("No matching path '{}' found in the schema", self.path))
     }
 
-    /// The tags afterwards: what is added and removed is removed.
+    /// Returns the resulting tags. A tag that is both added and removed is removed.
     pub(crate) fn apply(&self, earlier: impl Iterator<Item = String>) -> Vec<String> {
         distinct(earlier.chain(self.add.iter().cloned()).filter(|tag| !self.remove.contains(tag)))
     }
 
-    /// The same for what has its tags in a property.
+    /// Applies the change to an object that holds its tags in a property.
     pub(crate) fn apply_to(&self, target: &mut Value) -> Result<(), Invalid> {
         let Value::Object(members) = target else { return Err(self.error()) };
         let place = members.iter().position(|(name, _)| name == PROPERTY);
@@ -131,11 +131,10 @@ impl Change {
     }
 }
 
-/// What two lists say of each record or field, in the order of the first, and then of the second. A leading dot in a path
-/// does not count.
+/// Groups additions and removals by element, in order of first appearance. A leading dot in a path is ignored.
 ///
 /// # Errors
-/// When there are more than [`CHANGES_MAX`].
+/// More than [`CHANGES_MAX`] elements are changed.
 pub(crate) fn changes(add: &[Tagged], remove: &[Tagged]) -> Result<Vec<Change>, Invalid> {
     let mut places: HashMap<(Entity, &str), usize> = HashMap::new();
     let mut changes: Vec<Change> = Vec::new();
@@ -157,12 +156,12 @@ pub(crate) fn changes(add: &[Tagged], remove: &[Tagged]) -> Result<Vec<Change>, 
     Ok(changes)
 }
 
-/// The tags in a property; none if it has none, or something else.
+/// Returns the tags in a property. Empty if the property is absent or not an array.
 pub(crate) fn of_property(property: Option<&Value>) -> Vec<String> {
     distinct(property.and_then(Value::as_array).unwrap_or_default().iter().map(scalar))
 }
 
-/// Each tag where it comes first.
+/// Removes duplicates, keeping the first occurrence.
 pub(crate) fn distinct(tags: impl Iterator<Item = String>) -> Vec<String> {
     let mut seen = HashSet::new();
     tags.filter(|tag| seen.insert(tag.clone())).collect()

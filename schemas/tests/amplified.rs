@@ -1,6 +1,7 @@
-//! No schema or payload overflows the stack, or takes much more memory than its length explains.
+//! Checks that no schema or payload overflows the stack or uses memory out of proportion to its size.
 //!
-//! `INPUT_MAX_BYTES=1048576` runs the shapes up to the largest schema, and `--nocapture` shows what each takes.
+//! `INPUT_MAX_BYTES=1048576` runs the shapes up to the maximum schema size, and `--nocapture` shows the memory use of
+//! each.
 
 #[path = "../../fuzz/src/generated.rs"]
 mod generated;
@@ -12,12 +13,12 @@ use heap::{freed_bytes, peak_bytes};
 use schemas::{Kind, Schema, Strictness, TEXT_MAX_BYTES};
 
 const MIB: usize = 1 << 20;
-/// What the broker's threads have in a release build, whose frames are smaller than these.
+/// The stack size of broker threads in a release build, whose frames are smaller than this test's.
 const STACK_BYTES: usize = MIB;
-/// Around the limits on depth, which are 32, 64, 100, 200, 256, 400 and 1000 levels of different things.
+/// Depths around the various nesting limits: 32, 64, 100, 200, 256, 400 and 1000.
 const DEPTHS: [usize; 8] = [15, 31, 60, 125, 190, 248, 330, 2000];
 
-/// The limit on one operation. The pattern cache of the process is part of it.
+/// The memory limit for one operation, including the process-wide pattern cache.
 fn allowed_bytes(input_bytes: usize) -> usize {
     16 * MIB + 24 * input_bytes
 }
@@ -27,7 +28,7 @@ fn exercise(shape: &Shape, text: &str, payload: &[u8]) -> (usize, &'static str) 
     let parse = |text: &str, strictness| Schema::parse(shape.kind, text, &[], strictness);
     let (bytes, _) = peak_bytes(|| parse(text, Strictness::New).is_ok());
     let mut peaks = vec![(bytes, "parse")];
-    // What is imported, or was stored earlier, has not passed the checks of a new schema.
+    // Imported and previously stored schemas have not passed the checks for new schemas.
     if let Ok(schema) = parse(text, Strictness::Known) {
         let other = parse(
             &text.replace("string", "integer").replace(r#""p"#, r#""q"#).replace("qrop", "prop"),

@@ -1,16 +1,16 @@
-//! The deepest schemas that are taken fit into the stack that a broker's threads have.
+//! Checks that the deepest accepted schemas fit in the stack of a broker thread.
 
 use schemas::{Entity, Import, Kind, STACK_BYTES, Schema, Strictness, Tagged};
 
-/// The rest is for the callers.
+/// The other half is reserved for callers.
 const STACK_FOR_SCHEMAS_BYTES: usize = STACK_BYTES / 2;
 
-/// `open` as often as it is taken, around `inner`.
+/// Wraps `inner` in `depth` levels of `open` and `close`.
 fn nested(open: &str, inner: &str, close: &str, depth: usize) -> String {
     [&open.repeat(depth), inner, &close.repeat(depth)].concat()
 }
 
-/// Does all that can be done with a schema, and says whether it is one.
+/// Runs every operation on two schemas. Returns whether both were accepted.
 fn works(kind: Kind, old: &str, new: &str) -> bool {
     let parse = |text: &str| Schema::parse(kind, text, &[] as &[Import], Strictness::New);
     let (Ok(old), Ok(new)) = (parse(old), parse(new)) else { return false };
@@ -25,7 +25,7 @@ fn works(kind: Kind, old: &str, new: &str) -> bool {
     true
 }
 
-/// Tries a schema as deep as it is taken, with a difference at its bottom.
+/// Tests a schema at the maximum accepted depth, with a difference at the innermost level.
 fn try_deepest(kind: Kind, schema: impl Fn(&str, usize) -> String + Send + 'static, inner: [&'static str; 2]) {
     let thread = std::thread::Builder::new().stack_size(STACK_FOR_SCHEMAS_BYTES).spawn(move || {
         let is_taken = |depth| works(kind, &schema(inner[0], depth), &schema(inner[1], depth));
@@ -48,7 +48,7 @@ fn avro() {
         |at: usize, of: &str| format!(r#"{{"type":"record","name":"R{at}","fields":[{{"name":"f","type":{of}}}]}}"#);
     let inside = move |inner: &str, depth| (0..depth).rev().fold(inner.to_owned(), |of, at| record(at, &of));
     try_deepest(Kind::Avro, inside, types);
-    // Flat as it is sent, and deep as it is printed.
+    // A schema that is flat as submitted but deeply nested when printed.
     let flat = move |inner: &str, depth| {
         let named = (0..depth).map(|at| record(at, &format!("\"R{}\"", at + 1)));
         format!("[{},{}]", named.collect::<Vec<_>>().join(","), record(depth, inner))

@@ -1,11 +1,11 @@
-//! What the fuzzer checks, a bounded number of times: texts of the golden files, changed at random.
+//! Runs the fuzz target on a bounded number of random mutations of the golden files.
 
 #[path = "../../fuzz/src/schemas.rs"]
 mod inputs;
 
-/// Together they take a second or two.
+/// Takes one or two seconds in total.
 const COUNT: u64 = 8000;
-/// What schemas are made of, and what ends a text.
+/// Bytes for mutations: schema syntax and invalid UTF-8.
 const BYTES: &[u8] = b"{}[]\"\\:,0-1e.#/ \n;=<>anrsy\x80\xc3\xff";
 
 #[test]

@@ -1,5 +1,5 @@
-//! JSON Schema against what Confluent's registry answered: `golden/json_schema.jsonl` has a case a line, made with seeds and
-//! chosen so that each answer occurs.
+//! Compares JSON Schema results with those of Confluent Schema Registry. `golden/json_schema.jsonl` has one case per
+//! line, generated from seeds and selected to cover every kind of result.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,7 @@ fn schema(text: &str) -> Schema {
     parse(text, &[]).unwrap_or_else(|error| panic!("{text}: {error}"))
 }
 
-/// As the registry prints them.
+/// Formats differences as Confluent does.
 fn printed(differences: &[Difference]) -> Vec<String> {
     let print =
         |found: &Difference| format!("{{errorType:\"{}\", description:\"{}'}}", found.error_type, found.description);
@@ -144,7 +144,7 @@ fn properties_that_no_keyword_has_described_may_be_forbidden() {
     assert!(schema.encode(&[], r#"{"c":1}"#).is_err());
 }
 
-/// Schemas that would keep a naive reader busy for ever, or overflow its stack.
+/// Schemas that would make a naive parser hang or overflow its stack.
 #[test]
 fn hostile_schemas_take_neither_long_nor_the_stack() {
     let started = Instant::now();
@@ -188,7 +188,7 @@ fn hostile_schemas_take_neither_long_nor_the_stack() {
     assert!(started.elapsed() < Duration::from_secs(600), "{:?}", started.elapsed());
 }
 
-/// Most branches are still there, or where they were. Were each compared with each, it would be nine million pairs.
+/// Most branches are unchanged or in the same position. A pairwise comparison would take nine million steps.
 #[test]
 fn long_lists_of_branches_are_compared() {
     let list = |keyword: &str, places: &mut dyn Iterator<Item = usize>, title: &str, last: &str| {
@@ -208,7 +208,7 @@ fn long_lists_of_branches_are_compared() {
     }
 }
 
-/// Whoever sends a schema chooses the expressions, how many there are, and the names that they are tried on.
+/// The client controls the patterns, their number, and the property names that they are matched against.
 #[test]
 fn expressions_cost_as_much_as_they_take() {
     let object = |patterns: usize, properties: usize, expression: &str| {

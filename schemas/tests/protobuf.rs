@@ -1,5 +1,5 @@
-//! What Confluent's registry made of schemas, pairs of them and payloads, word for word: `protobuf/golden.jsonl` has a question
-//! and its answers in each line.
+//! Compares results for schemas, schema pairs and payloads with those of Confluent Schema Registry.
+//! `protobuf/golden.jsonl` has one input and its expected results per line.
 
 use schemas::document::Value;
 use schemas::protobuf::legacy_text;
@@ -56,14 +56,14 @@ fn bytes(text: &str) -> Vec<u8> {
     bytes
 }
 
-/// As the registry tells it, apart from which schema is the new one.
+/// Formats a difference as Confluent does, leaving the `%s` placeholders.
 fn told(difference: &Difference) -> String {
     assert!(difference.advice.as_ref().is_some_and(|advice| !advice.is_empty()), "{difference:?} has no advice");
     format!("{{errorType:\"{}\", description:\"{}\"}}", difference.error_type, difference.description)
 }
 
-/// Where the registry's answer is one that protoc would reject or read differently, `ours` has the members that replace those
-/// of `expected`. The registry's texts must still be known, because they have ids.
+/// Where protoc would reject or misread Confluent's result, the members of `ours` override those of `expected`.
+/// Confluent's texts must still be reproducible, because they have IDs.
 #[test]
 fn answers_are_those_of_the_registry() {
     let mut wrong = Vec::new();
@@ -194,7 +194,7 @@ fn little_text_cannot_make_much_work() {
     }
 }
 
-/// Every question with a few bytes of it changed: whatever the answer is, there is one.
+/// Mutates a few bytes of every case and checks that nothing panics or hangs.
 #[test]
 fn damaged_schemas_and_payloads_are_answered() {
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;

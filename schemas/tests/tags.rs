@@ -1,12 +1,13 @@
-//! Tags as Confluent's registry writes them into schemas and finds them there: `golden/tags.jsonl` has a case a line, which is of
-//! the schema before if it names none. Its library puts `package null;` into Protobuf that has no package; that was taken out.
+//! Compares tag editing and listing with Confluent Schema Registry. `golden/tags.jsonl` has one case per line; a case
+//! without a schema reuses the previous one. The `package null;` that Confluent adds to Protobuf files without a
+//! package is omitted.
 
 use schemas::document::Value;
 use schemas::{Entity, Kind, Schema, Strictness, Tagged};
 
 const GOLDEN: &str = include_str!("golden/tags.jsonl");
 
-/// `sr_field Order.id PII,PRIVATE`
+/// Parses entries such as `sr_field Order.id PII,PRIVATE`.
 fn tagged(case: &Value, name: &str) -> Vec<Tagged> {
     let list = case.get(name).and_then(Value::as_array).unwrap_or_default().iter();
     list.map(|one| {
@@ -47,7 +48,8 @@ fn tags_are_written_and_found_as_the_registry_does() {
     assert!(changed > 80 && refused > 25, "{changed} changed, {refused} refused");
 }
 
-/// As many changes as are allowed, in a message with as many fields as fit: each is found without a search.
+/// Applies the maximum number of changes to a message with very many fields, which must not need a linear search per
+/// change.
 #[test]
 fn many_fields_get_their_tags_at_once() {
     let fields: Vec<String> = (0..18_000).map(|at| format!("  int32 f{at} = {};", at + 1)).collect();

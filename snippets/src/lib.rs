@@ -1,54 +1,54 @@
-//! What to write into a program so that it finds a broker: a short example for each of the usual clients, with the address
-//! and what the listener asks for filled in. Passwords are left to whoever has them. Texts in, texts out.
+//! Generates short connection examples for common Kafka clients, with the listener's address and security settings
+//! filled in. Passwords are left as placeholders. Does no I/O.
 //!
-//! The examples lie in `templates/`, one a file. A line that begins with `@` and a word is for those ways in only, as
-//! `Access::has` knows them, and what stands in braces is filled in.
+//! Each example is a file in `templates/`. A line that starts with `@condition` is included only if `Access::has` is
+//! true for that condition, and `{name}` placeholders are substituted.
 
-/// How clients come to a broker.
+/// The settings that a client needs to connect.
 #[derive(Clone, Copy, Debug)]
 pub struct Access<'a> {
-    /// `host:port`, each.
+    /// The bootstrap servers, as `host:port`.
     pub brokers: &'a [String],
-    /// Whether they speak TLS there.
+    /// Whether the listener uses TLS.
     pub has_tls: bool,
-    /// How they say who they are.
+    /// The authentication method.
     pub login: Login<'a>,
-    /// The certificate of the authority that has signed the broker's, in PEM, if it is known.
+    /// The PEM certificate of the CA that signed the broker's certificate, if known.
     pub authority: Option<&'a str>,
-    /// Where the example writes to.
+    /// The topic that the example produces to.
     pub topic: &'a str,
 }
 
-/// How a client says who it is.
+/// How a client authenticates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Login<'a> {
-    /// It does not.
+    /// No authentication.
     Nothing,
-    /// With a name and a password.
+    /// SASL with a user name and password.
     Password {
-        /// Of SASL, as Kafka writes it.
+        /// The SASL mechanism name, as in `sasl.mechanism`.
         mechanism: &'a str,
-        /// The user's name, if it is known.
+        /// The user name, if known.
         user: Option<&'a str>,
     },
-    /// With a certificate of its own.
+    /// A TLS client certificate.
     Certificate,
 }
 
-/// What to write.
+/// A generated example.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Snippet {
-    /// One word, by which it is asked for.
+    /// The one-word name that selects the example.
     pub name: &'static str,
-    /// What it is for, as people call that.
+    /// The display name of the client or tool.
     pub title: &'static str,
-    /// What its file is usually called.
+    /// The conventional file name.
     pub file: &'static str,
-    /// What to write there.
+    /// The file's content.
     pub text: String,
 }
 
-/// Each example: its name, what it is for, its file, and what is in that.
+/// The name, title, file name and template of each example.
 const TEMPLATES: [[&str; 4]; 10] = [
     ["properties", "Kafka's tools, ottla", "client.properties", include_str!("../templates/client.properties")],
     ["java", "Java", "Produce.java", include_str!("../templates/Produce.java")],
@@ -67,26 +67,26 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     TEMPLATES.iter().map(|[name, ..]| *name)
 }
 
-/// All examples for those who come so.
+/// Generates all examples for the given connection settings.
 pub fn all(access: &Access<'_>) -> Vec<Snippet> {
     let filled =
         |[name, title, file, template]: [&'static str; 4]| Snippet { name, title, file, text: access.fill(template) };
     TEMPLATES.map(filled).into()
 }
 
-/// The mechanism to log in by, of those that a listener takes: the safest with a password. Tokens come from somebody else,
-/// who says how to get them.
+/// Picks the strongest password-based SASL mechanism that a listener offers. Token mechanisms are skipped, because
+/// obtaining a token depends on the identity provider.
 pub fn mechanism<'a>(offered: impl Iterator<Item = &'a str> + Clone) -> Option<&'a str> {
     ["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"].iter().find_map(|wanted| offered.clone().find(|name| name == wanted))
 }
 
-/// Whether a text is the same in every language, however it is quoted there.
+/// Whether the text can be embedded in any language's string literal without escaping.
 fn is_plain(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.@".contains(c))
 }
 
 impl Access<'_> {
-    /// Whether a line is for those who come so.
+    /// Evaluates a template line's condition.
     fn has(&self, condition: &str) -> bool {
         let (is_open, is_certified) = (self.login == Login::Nothing, self.login == Login::Certificate);
         match condition {
@@ -114,7 +114,7 @@ impl Access<'_> {
             let fill = |line: String, (name, value): &(&str, String)| line.replace(&format!("{{{name}}}"), value);
             let line = values.iter().fold(line.to_owned(), fill);
             match line.strip_suffix("{authority}") {
-                // A text of several lines has the indentation of its place.
+                // Indent every line of the certificate like the placeholder.
                 Some(indentation) => {
                     let authority = self.authority.unwrap_or("PASTE THE CONTENTS OF ca.pem").lines();
                     authority.for_each(|line| filled.extend([indentation, line, "\n"]));
@@ -125,7 +125,7 @@ impl Access<'_> {
         filled
     }
 
-    /// What is filled in, by name.
+    /// The placeholder names and their values.
     fn values(&self) -> [(&'static str, String); 15] {
         let (mechanism, user) = match self.login {
             Login::Password { mechanism, user } => (mechanism, user.filter(|user| is_plain(user)).unwrap_or("NAME")),
@@ -169,13 +169,13 @@ impl Access<'_> {
     }
 }
 
-/// Whether only this machine finds it.
+/// Whether the address is a loopback address.
 fn is_local(broker: &str) -> bool {
     let host = broker.rsplit_once(':').map_or(broker, |(host, _)| host);
     host.eq_ignore_ascii_case("localhost") || host.starts_with("127.") || host == "[::1]"
 }
 
-/// As containers on the same machine reach it.
+/// Rewrites a loopback address so that containers on the same host can reach it.
 fn for_containers(broker: &str) -> String {
     match broker.rsplit_once(':') {
         Some((_, port)) if is_local(broker) => format!("host.docker.internal:{port}"),

@@ -1,6 +1,5 @@
-//! URIs as Java's `URI` reads and resolves them: names and `$ref`s go through it.
+//! Parses and resolves URIs like Java's `URI`. Used for reference names and `$ref` values.
 
-/// The parts of a URI.
 #[derive(Default)]
 struct Parts<'a> {
     scheme: Option<&'a str>,
@@ -37,7 +36,7 @@ impl<'a> Parts<'a> {
         parts
     }
 
-    /// Such as `urn:example:a`, relative to which there is nothing.
+    /// Whether the URI is opaque, such as `urn:example:a`. Relative references cannot be resolved against such a URI.
     fn is_opaque(&self) -> bool {
         self.scheme.is_some() && self.authority.is_none() && !self.path.starts_with('/')
     }
@@ -51,12 +50,12 @@ impl<'a> Parts<'a> {
     }
 }
 
-/// Whether it says all by itself where it leads.
+/// Whether the URI is absolute.
 pub(super) fn has_scheme(text: &str) -> bool {
     Parts::of(text).scheme.is_some()
 }
 
-/// Whether Java reads it as a URI.
+/// Whether Java accepts the text as a URI.
 pub(super) fn is_valid(text: &str) -> bool {
     let parts = Parts::of(text);
     let has_scheme = parts.scheme.is_none_or(|scheme| {
@@ -83,7 +82,7 @@ pub(super) fn is_valid(text: &str) -> bool {
         && fits(parts.fragment.unwrap_or_default(), "?[]")
 }
 
-/// What a reference means that stands in a document with this URI.
+/// Resolves a reference against a base URI.
 pub(super) fn resolve(base: &str, reference: &str) -> String {
     let (base_parts, mut parts) = (Parts::of(base), Parts::of(reference));
     if base_parts.is_opaque() || parts.scheme.is_some() {
@@ -109,7 +108,7 @@ pub(super) fn resolve(base: &str, reference: &str) -> String {
     Parts { path: &path, ..parts }.join()
 }
 
-/// Without `.` and `..`, as far as these have something to go back from.
+/// Removes `.` and `..` segments. A `..` with no preceding segment is kept.
 fn without_dots(path: &str) -> String {
     let is_absolute = path.starts_with('/');
     let mut kept: Vec<&str> = Vec::new();
@@ -133,7 +132,7 @@ fn without_dots(path: &str) -> String {
     format!("{}{}", if is_absolute { "/" } else { "" }, kept.join("/"))
 }
 
-/// What comes before `#`, and what comes behind it.
+/// Splits a URI at `#`.
 pub(super) fn without_fragment(uri: &str) -> (&str, Option<&str>) {
     match uri.split_once('#') {
         Some((document, fragment)) => (document, Some(fragment)),

@@ -1,4 +1,4 @@
-//! The memory of a model's nodes, and the nodes that each contains.
+//! Computes the memory use and the children of model nodes.
 
 use super::model::{Kept, Named, Node, NodeId, Notes, ObjectRule, Rule};
 use crate::allocation_bytes;

@@ -1,7 +1,7 @@
-//! Which changes leave the readers of a schema in trouble, by the rules and in the words of Confluent's registry.
+//! Checks Protobuf compatibility with the rules and messages of Confluent Schema Registry.
 //!
-//! Fields are compared by their numbers, in messages of the same name; a type from another file is looked into. The types of
-//! fields that have come into a oneof are not compared, nor those of a oneof that has gone or has another name.
+//! Fields are matched by number within messages of the same name, and imported types are compared recursively. Types
+//! are not compared for fields that moved into a oneof, or for the fields of a removed or renamed oneof.
 
 use super::model::{Field, File, Label, Message, Oneof, Type};
 use super::names::{Found, Names, Scope};
@@ -10,13 +10,13 @@ use crate::Difference;
 use crate::java_order;
 use std::collections::{HashMap, HashSet};
 
-/// Messages inside each other that are compared at once; deeper ones wait for their turn.
+/// The maximum recursion depth. Deeper messages are queued and compared later.
 const NESTED_MAX: usize = 64;
-/// Fields that are compared before no message is looked into twice.
+/// After this many fields, imported messages are queued, so that each pair is compared only once more.
 const FIELDS_MAX: usize = 20_000;
-/// More are not told.
+/// The maximum number of differences reported.
 const DIFFERENCES_MAX: usize = 1000;
-/// Nor more than this many bytes of them: each may repeat a long name.
+/// The maximum total size of the differences, each of which may repeat a long name.
 const DIFFERENCES_MAX_BYTES: usize = 512 * 1024;
 
 /// A schema before or after a change.
@@ -31,14 +31,14 @@ impl<'a> Side<'a> {
     }
 }
 
-/// The same thing before and after.
+/// The old and new versions of an element.
 #[derive(Clone, Copy)]
 struct Pair<T> {
     old: T,
     new: T,
 }
 
-/// Why whoever reads with `new` cannot read what was written with `old`.
+/// Returns the reasons why `new` cannot read data written with `old`.
 pub(super) fn differences<'a>(old: &'a Side<'a>, new: &'a Side<'a>) -> Vec<Difference> {
     let mut comparison = Comparison {
         sides: Pair { old, new },
@@ -70,7 +70,7 @@ pub(super) fn differences<'a>(old: &'a Side<'a>, new: &'a Side<'a>) -> Vec<Diffe
 struct Comparison<'a> {
     sides: Pair<&'a Side<'a>>,
     path: Vec<String>,
-    /// Old messages that are being compared: who has itself inside is not compared for ever.
+    /// The old messages currently being compared, to stop at recursive types.
     open: Vec<&'a Message>,
     later: Vec<(Vec<String>, Pair<Scope>, Pair<&'a Message>)>,
     postponed: HashSet<(Scope, Scope)>,
@@ -84,7 +84,7 @@ fn by_number(fields: &[Field]) -> HashMap<i32, &Field> {
     fields.iter().map(|field| (field.number, field)).collect()
 }
 
-/// The numbers of fields in the order of a map that has them.
+/// Returns the field numbers in Java `HashMap` order.
 fn numbers(fields: &[Field]) -> Vec<i32> {
     let mut seen = HashSet::new();
     java_order::of_map(fields.iter().map(|field| field.number).filter(|number| seen.insert(*number)).collect())
@@ -111,7 +111,7 @@ impl<'a> Comparison<'a> {
         let by_name = |types: &'a [Type]| -> HashMap<&'a str, &'a Message> {
             types.iter().filter_map(Type::as_message).map(|message| (message.name.as_str(), message)).collect()
         };
-        // Of two with one name the last counts.
+        // If two messages have the same name, the last wins.
         let (olds, news) = (by_name(types.old), by_name(types.new));
         let names = |types: &'a [Type]| {
             java_order::of_map(types.iter().filter_map(Type::as_message).map(|message| message.name.as_str()).collect())
@@ -170,7 +170,8 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Fields that could be there together may not exclude each other now. Whatever a oneof has is no longer alone.
+    /// Reports fields that could be set together but are now mutually exclusive. Removes the oneof's fields from
+    /// `old_alone`.
     fn moved(&mut self, oneof: &Oneof, old_alone: &mut HashMap<i32, &'a Field>, in_oneofs: &HashSet<i32>) {
         let mut moved = Vec::new();
         let mut is_there = false;
@@ -201,7 +202,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Compares what is in oneofs that both have.
+    /// Compares the fields of the oneofs present in both versions.
     fn oneofs(&mut self, scopes: Pair<Scope>, oneofs: Pair<&'a [Oneof]>) {
         let by_name = |oneofs: &'a [Oneof]| -> HashMap<&'a str, &'a Oneof> {
             oneofs.iter().map(|oneof| (oneof.name.as_str(), oneof)).collect()
@@ -228,7 +229,7 @@ impl<'a> Comparison<'a> {
     fn field(&mut self, scopes: Pair<Scope>, field: Pair<&'a Field>) {
         let labels = Pair { old: field.old.label, new: field.new.label };
         let mut values = self.kinds(scopes, labels, Pair { old: &field.old.kind, new: &field.new.kind }, field.new);
-        // An entry that is declared by hand can have itself as its value.
+        // A hand-written map entry can have itself as its value, so bound the loop.
         for _ in 0..super::limits::NESTED_MAX {
             let Some(kinds) = values else { break };
             values = self.kinds(scopes, Pair { old: None, new: None }, kinds, field.new);
@@ -291,7 +292,7 @@ impl<'a> Comparison<'a> {
         }
         let is_local = std::ptr::eq(old.file, self.sides.old.file) && std::ptr::eq(new.file, self.sides.new.file);
         let (Some(old), Some(new)) = (old.kind.as_message(), new.kind.as_message()) else { return };
-        // The types of the schema itself are compared where they are declared.
+        // Types of the schema's own file are compared where they are declared.
         if is_local || std::ptr::eq(old, new) {
             return;
         }
@@ -315,7 +316,7 @@ impl<'a> Comparison<'a> {
     }
 }
 
-/// Without the package.
+/// Returns a type's name without the package.
 fn local_name(names: &Names<'_>, scope: Scope, file: &File) -> String {
     let full_name = names.full_name(scope);
     let package = file.package.as_deref().unwrap_or_default();
@@ -324,11 +325,11 @@ fn local_name(names: &Names<'_>, scope: Scope, file: &File) -> String {
 }
 
 enum FieldKind<'a> {
-    /// Scalars of one group, which is named after one of them, can take each other's place.
+    /// A group of interchangeable scalar types, named after one of them.
     Scalar(&'static str),
-    /// The key is a scalar.
+    /// The key and value types. The key is a scalar.
     Map(&'a str, &'a str),
-    /// Nothing if the name is of no type.
+    /// `None` if the name does not resolve to a type.
     Message(Option<(Scope, Found<'a>)>),
 }
 
@@ -362,7 +363,7 @@ impl<'a> FieldKind<'a> {
     }
 }
 
-/// The registry's sentence. Its first `%s` stands for the reader, its second for the writer.
+/// Returns Confluent's message. The first `%s` stands for the reader and the second for the writer.
 fn description(error_type: &str, path: &str) -> String {
     let (start, end) = match error_type {
         "PACKAGE_CHANGED" => ("The package at '", "' in the %s schema does not match the package in the %s schema"),

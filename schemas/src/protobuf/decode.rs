@@ -1,4 +1,4 @@
-//! Payloads as JSON, in the mapping that Protocol Buffers have for it.
+//! Decodes Protobuf payloads using the standard JSON mapping.
 
 use super::base64;
 use super::layout::{FieldLayout, Form, Kind, Layouts, MessageLayout, Scalar};
@@ -9,24 +9,24 @@ use crate::document::Quoted;
 use std::collections::HashMap;
 use std::fmt::Write as _;
 
-/// Messages inside messages; the libraries stop here too.
+/// The maximum message nesting depth, as in the Protobuf libraries.
 pub(super) const NESTED_MAX: usize = 100;
-/// The fields of all messages in a payload together, whether it has them or not. Each is looked at.
+/// Limits the total number of declared fields over all messages in a payload, because absent fields are visited too.
 const FIELDS_MAX: usize = 200_000_000;
-/// The memory of a key of a map while the map is read, beyond the key's length.
+/// The memory overhead per map key while a map is decoded.
 const MAP_ENTRY_BYTES: usize = 128;
 
-/// What is written.
+/// The output style.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Look {
-    /// For people: fields that are missing have their zeros.
+    /// For display: uses JSON names and shows absent fields with their default values.
     Json,
-    /// What is there, under the names of the schema.
+    /// Only the fields that are present, under their schema names.
     Plain,
 }
 
-/// A payload of the message `message` as JSON. Missing fields are shown, so a short payload can be a long text: `max_bytes`
-/// limits the text, and the index of one message's values.
+/// Decodes a payload of type `message` to JSON. Absent fields are shown, so a short payload can produce a long text.
+/// `max_bytes` limits both the text and the index of each message's values.
 pub(super) fn decode(
     layouts: &Layouts,
     message: usize,
@@ -62,7 +62,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// A message, which may have come in several parts.
+    /// Writes a message. A message that occurs several times in the payload is merged from its `parts`.
     fn message(&mut self, message: usize, parts: &[&[u8]], depth: usize) -> Written {
         if depth == NESTED_MAX {
             return Err(Invalid(format!("the payload is nested more than {NESTED_MAX} levels deep")));
@@ -149,7 +149,7 @@ impl<'a> Decoder<'a> {
         let Kind::Message(entry) = field.kind else { return Ok(()) };
         let entry = &self.layouts.messages[entry];
         let max_bytes = self.max_bytes;
-        // The last value of a key counts, in the place of the first.
+        // For a duplicate key, the last value takes the first position.
         let mut entries: HashMap<String, (usize, &[u8])> = HashMap::new();
         let mut entries_bytes = 0;
         for (place, (_, value)) in values.iter().enumerate() {
@@ -183,7 +183,7 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    /// The value of a field that the payload does not have.
+    /// Writes the default value of an absent field.
     fn missing(&mut self, kind: Kind, default_bytes: Option<&[u8]>) {
         let default = default_bytes.map(String::from_utf8_lossy);
         let default = default.as_deref();
@@ -211,7 +211,7 @@ impl<'a> Decoder<'a> {
         let _ = write!(self.text, "{}", Quoted(text));
     }
 
-    /// Long ones are texts, because not every reader of JSON keeps all their digits.
+    /// Quotes 64-bit integers, because some JSON parsers would lose precision.
     fn integer(&mut self, number: i128, is_long: bool) {
         let quote = if is_long { "\"" } else { "" };
         let _ = write!(self.text, "{quote}{number}{quote}");
@@ -239,7 +239,7 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    /// By its name, if it has one.
+    /// Writes an enum value by name, or as a number if it is unknown.
     fn constant(&mut self, place: usize, number: i32) {
         let layout = &self.layouts.enums[place];
         match layout.name_of(number) {
@@ -280,7 +280,7 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    /// Messages that have a form of their own in JSON.
+    /// Writes a well-known type that has a special JSON form.
     fn special(&mut self, form: Form, layout: &'a MessageLayout, values: &[(usize, Raw<'_>)], depth: usize) -> Written {
         let last = |number: u32| {
             let at = layout.field(number);
@@ -303,7 +303,7 @@ impl<'a> Decoder<'a> {
                 Some((at, _)) => self.field(&layout.fields[*at], values, depth)?,
                 None => self.text.push_str("null"),
             },
-            // These have one field each, which stands for the whole.
+            // These types are represented by their only field.
             Form::Struct | Form::ListValue | Form::Wrapper | Form::Plain => match layout.fields.first() {
                 Some(field) => self.field(field, values, depth)?,
                 None => self.text.push_str("{}"),
@@ -312,7 +312,7 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    /// Any message, with its type beside its fields. One of a type that the schema does not know stays as it is.
+    /// Writes an `Any` as its `@type` and its fields. If the schema lacks the type, the `Any` is not unpacked.
     fn any(
         &mut self,
         layout: &'a MessageLayout,
@@ -351,7 +351,7 @@ impl<'a> Decoder<'a> {
     }
 }
 
-/// The values of a message that it should have, by the places of their fields. Others are left out.
+/// Returns the values of a message, sorted by field index. Skips unknown fields and wrong wire types.
 fn values<'p>(layout: &MessageLayout, parts: &[&'p [u8]], max_bytes: usize) -> Result<Vec<(usize, Raw<'p>)>, Invalid> {
     let mut values = Vec::new();
     for part in parts {
@@ -368,7 +368,7 @@ fn values<'p>(layout: &MessageLayout, parts: &[&'p [u8]], max_bytes: usize) -> R
             }
         }
     }
-    // Of the fields of a oneof only the last one counts.
+    // Within a oneof, the last field wins.
     let mut chosen = HashMap::new();
     for (at, _) in &values {
         if let Some(oneof) = layout.fields[*at].oneof {
@@ -378,7 +378,7 @@ fn values<'p>(layout: &MessageLayout, parts: &[&'p [u8]], max_bytes: usize) -> R
     if !chosen.is_empty() {
         values.retain(|(at, _)| layout.fields[*at].oneof.is_none_or(|oneof| chosen.get(&oneof) == Some(at)));
     }
-    // Sorting allocates, and writers put the fields in order anyway.
+    // Sorting allocates, and writers usually emit fields in order.
     if !values.is_sorted_by_key(|(at, _)| *at) {
         values.sort_by_key(|(at, _)| *at);
     }

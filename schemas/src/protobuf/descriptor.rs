@@ -1,4 +1,4 @@
-//! Schemas as descriptors, which is how compiled programs carry them: a file is a message of `descriptor.proto` itself.
+//! Serializes a schema as a `FileDescriptorProto`, the binary form that generated code embeds.
 
 use super::encode;
 use super::escapes::escaped_bytes;
@@ -15,12 +15,12 @@ use crate::Invalid;
 use crate::document::Value as Json;
 use std::sync::LazyLock;
 
-/// The number under which the registry keeps notes in options.
+/// The field number of Confluent's `Meta` option extensions.
 const META_NUMBER: i32 = 1088;
-/// The messages of options that can have such notes.
+/// The options messages that have a `Meta` extension.
 const NOTED: [&str; 5] = ["FileOptions", "MessageOptions", "FieldOptions", "EnumOptions", "EnumValueOptions"];
 
-/// The messages of `descriptor.proto`, with the registry's notes as fields named `meta`.
+/// The layouts of `descriptor.proto`, with Confluent's `Meta` extensions added as fields named `meta`.
 pub(super) static LAYOUTS: LazyLock<Result<Layouts, Invalid>> = LazyLock::new(|| {
     let mut file = known::file("google/protobuf/descriptor.proto").cloned().unwrap_or_default();
     for kind in &mut file.types {
@@ -43,7 +43,7 @@ pub(super) static LAYOUTS: LazyLock<Result<Layouts, Invalid>> = LazyLock::new(||
 
 pub(super) const FILE: &str = "google.protobuf.FileDescriptorProto";
 
-/// In the order in which the registry prints them.
+/// The file options, in the order in which Confluent prints them.
 pub(super) const FILE_OPTIONS: [&str; 20] = [
     "java_package",
     "java_outer_classname",
@@ -80,10 +80,10 @@ const FEATURES: [&str; 8] = [
     "default_symbol_visibility",
 ];
 
-/// A file as the registry gives it to clients that ask for `serialized`.
+/// Serializes a file for the `serialized` format.
 ///
 /// # Errors
-/// When an option has a value that it cannot have.
+/// An option has an invalid value.
 pub(super) fn serialize(file: &File, imports: &[(String, File)]) -> Result<Vec<u8>, Invalid> {
     let names = Names::new(file, imports);
     let writer = Writer { names: &names, is_proto3: file.syntax == Some(Syntax::Proto3) };
@@ -95,7 +95,7 @@ pub(super) fn serialize(file: &File, imports: &[(String, File)]) -> Result<Vec<u
     }
 }
 
-/// An object of the members that are there.
+/// Builds an object, omitting absent members and empty arrays.
 fn object<const N: usize>(members: [(&str, Option<Json>); N]) -> Json {
     let is_written = |value: &Json| value.as_array().is_none_or(|items| !items.is_empty());
     let members = members.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value.filter(is_written)?)));
@@ -116,7 +116,7 @@ fn list<T>(items: impl IntoIterator<Item = T>, json: impl FnMut(T) -> Json) -> O
     Some(Json::Array(items.into_iter().map(json).collect()))
 }
 
-/// What a field is where it stands.
+/// The attributes of a field that depend on where it is declared.
 #[derive(Clone, Copy, Default)]
 struct Role<'a> {
     label: Option<Label>,
@@ -278,7 +278,7 @@ fn default_value(field: &Field) -> Option<String> {
     Some(if field.kind == "bytes" { escaped_bytes(bytes) } else { String::from_utf8_lossy(bytes).into_owned() })
 }
 
-/// The name that the registry gives to the message of a map's entries.
+/// Returns the name that Confluent gives to a map's entry message.
 fn entry_name(field: &str) -> String {
     if !field.contains('_') {
         return format!("{field}Entry");
@@ -319,7 +319,7 @@ fn oneof(oneof: &Oneof) -> Json {
     object([("name", text(&oneof.name)), ("options", options.or_else(|| Some(object([]))))])
 }
 
-/// Ranges of messages end before their last number, those of enums at it.
+/// `after` is 1 for messages, whose range ends are exclusive, and 0 for enums, whose range ends are inclusive.
 fn reserved_ranges(reserved: &[Vec<Reserved>], after: i32) -> Option<Json> {
     let ranges = reserved.iter().flatten().filter_map(|value| range(value, after));
     list(ranges, |[start, end]| object([("start", number(start)), ("end", number(end))]))
@@ -370,7 +370,7 @@ fn service(service: &Service) -> Json {
     ])
 }
 
-/// Options of a field can be there more than once.
+/// Like `options`, but also handles the repeated field options.
 fn field_options(settings: &[Setting]) -> Option<Json> {
     let mut said = match options(settings, &FIELD_OPTIONS, "confluent.field_meta") {
         Some(Json::Object(members)) => members,
@@ -386,7 +386,7 @@ fn field_options(settings: &[Setting]) -> Option<Json> {
     (!said.is_empty()).then_some(Json::Object(said))
 }
 
-/// The options that a descriptor has fields for, and the registry's own notes. Others are left out, as the registry does.
+/// Converts the built-in options in `names` and Confluent's `Meta` option. Others are dropped, as Confluent does.
 fn options(settings: &[Setting], names: &[&str], meta: &str) -> Option<Json> {
     if settings.is_empty() {
         return None;
@@ -399,7 +399,7 @@ fn options(settings: &[Setting], names: &[&str], meta: &str) -> Option<Json> {
         names.iter().filter_map(|name| Some(((*name).to_owned(), json(values.get(name)?)))).collect();
     let features = FEATURES.iter().filter_map(|name| Some(((*name).to_owned(), text(feature(settings, name)?)?)));
     let features: Vec<(String, Json)> = features.collect();
-    // The features of a language are extensions, which are left out.
+    // Language-specific features are extensions, which are dropped.
     said.retain(|(name, _)| name != "features");
     if !features.is_empty() {
         said.push(("features".to_owned(), Json::Object(features)));
@@ -439,7 +439,7 @@ fn json(value: &Value) -> Json {
         Value::List(items) => Json::Array(items.iter().map(json).collect()),
         Value::Map(members) => {
             let member = |(name, value): &(String, Value)| match value {
-                // An edition used to be a text.
+                // An edition may be written as a string, its older form.
                 Value::Text(text) if name == "edition" => (name.clone(), Json::String(format!("EDITION_{text}"))),
                 _ => (name.clone(), json(value)),
             };

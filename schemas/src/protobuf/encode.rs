@@ -1,4 +1,4 @@
-//! JSON as payloads, the reverse of `decode.rs`.
+//! Encodes JSON as Protobuf payloads. The inverse of `decode.rs`.
 
 use super::base64;
 use super::decode::NESTED_MAX;
@@ -12,7 +12,7 @@ use std::cell::Cell;
 
 type Written = Result<(), Invalid>;
 
-/// A message as it stands in a payload.
+/// Encodes JSON as a message of type `message`.
 pub(super) fn encode(layouts: &Layouts, message: usize, json: &Value) -> Result<Vec<u8>, Invalid> {
     let mut payload = Vec::new();
     Encoder { layouts, depth: Cell::new(0) }.message(message, json, "the document", &mut payload)?;
@@ -21,7 +21,7 @@ pub(super) fn encode(layouts: &Layouts, message: usize, json: &Value) -> Result<
 
 struct Encoder<'a> {
     layouts: &'a Layouts,
-    /// Messages around the one that is being written.
+    /// The current message nesting depth.
     depth: Cell<usize>,
 }
 
@@ -115,7 +115,7 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    /// A value behind the number of its field.
+    /// Writes one value with its field tag.
     fn one(
         &self,
         field: &FieldLayout,
@@ -159,7 +159,7 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    /// A value without its length.
+    /// Writes a value without a tag or length prefix.
     fn bare(&self, kind: Kind, json: &Value, place: &str, payload: &mut Vec<u8>) -> Written {
         match kind {
             Kind::Message(message) => self.message(message, json, place, payload),
@@ -181,7 +181,7 @@ impl Encoder<'_> {
         }
     }
 
-    /// Messages that have a form of their own in JSON.
+    /// Writes a well-known type that has a special JSON form.
     fn special(&self, layout: &MessageLayout, json: &Value, place: &str, payload: &mut Vec<u8>) -> Written {
         let parts = |parts: Option<(i64, i32)>, wanted: &str, payload: &mut Vec<u8>| {
             let Some((seconds, nanos)) = parts else { return wrong(place, wanted, json) };
@@ -254,7 +254,7 @@ fn is_text(kind: Kind) -> bool {
     matches!(kind, Kind::Scalar(Scalar::String | Scalar::Bytes))
 }
 
-/// A whole number, which may be written as a text, with a point or with an exponent.
+/// Parses an integer, which may be quoted or have a decimal point or an exponent.
 fn integer(json: &Value) -> Option<i128> {
     let (Value::Number(text) | Value::String(text)) = json else { return None };
     if let Ok(number) = text.parse() {

@@ -1,4 +1,4 @@
-//! The content of string literals as it is written between quotes.
+//! Escapes the content of string literals.
 
 use super::model::Dialect;
 
@@ -22,7 +22,7 @@ pub(super) fn escaped(text: &str, dialect: Dialect) -> String {
     escaped
 }
 
-/// In ASCII alone, which is also how a descriptor holds the default of a `bytes` field.
+/// Escapes bytes as ASCII, which is also how a descriptor holds the default of a `bytes` field.
 pub(super) fn escaped_bytes(bytes: &[u8]) -> String {
     let mut escaped = String::with_capacity(bytes.len());
     for byte in bytes {

@@ -1,4 +1,4 @@
-//! Descriptors as files: what the registry makes of a schema that is registered in the binary form.
+//! Converts a binary descriptor to the file model, as Confluent does for a schema registered in that form.
 
 use super::base64;
 use super::decode::{self, Look};
@@ -11,7 +11,7 @@ use super::reader::Reader;
 use crate::document::Value as Json;
 use crate::{Budget, Invalid};
 
-/// Options whose values are texts. Those of others are numbers, or words without quotes.
+/// The options with string values. All others are numbers or unquoted identifiers.
 const TEXTS: [&str; 14] = [
     "java_package",
     "java_outer_classname",
@@ -40,7 +40,7 @@ const FIELD_OPTIONS: [&str; 10] = [
     "features",
     "feature_support",
 ];
-/// Members of options that are messages, in the order in which they are printed.
+/// The members of message-valued options, in print order.
 const PARTS: [&str; 17] = [
     "field_presence",
     "enum_type",
@@ -61,7 +61,7 @@ const PARTS: [&str; 17] = [
     "repeated",
 ];
 
-/// Reads a descriptor in Base64, which may be wrapped in lines. Nothing if the text is something else.
+/// Parses a Base64 descriptor, which may be line-wrapped. Returns `None` if the text is not one.
 pub(super) fn parse(text: &str, dialect: Dialect, budget: &Budget) -> Option<Result<File, Invalid>> {
     let bytes = base64::decode(&text.trim().replace(['\r', '\n'], ""), false)?;
     let layouts = LAYOUTS.as_ref().ok()?;
@@ -75,7 +75,7 @@ pub(super) fn parse(text: &str, dialect: Dialect, budget: &Budget) -> Option<Res
     }))
 }
 
-/// An upper estimate of the model of a part of a descriptor.
+/// An upper estimate of the model's memory for a part of a descriptor.
 fn model_bytes(name: &str, json: &Json) -> usize {
     match json {
         Json::Array(items) => items.iter().map(|item| size_of::<Setting>() + model_bytes(name, item)).sum(),
@@ -105,7 +105,7 @@ fn is_true(json: &Json, name: &str) -> bool {
     json.get(name) == Some(&Json::Bool(true))
 }
 
-/// What decides how the fields of a file are read.
+/// The settings that determine how a file's fields are interpreted.
 #[derive(Clone, Copy)]
 struct Rules {
     syntax: Syntax,
@@ -206,7 +206,7 @@ fn range_options(json: &Json) -> Vec<Setting> {
     declarations.chain(options(json, &["features", "verification"], "")).collect()
 }
 
-/// Ranges of messages end before their last number, those of enums at it.
+/// `after` is 1 for messages, whose range ends are exclusive, and 0 for enums, whose range ends are inclusive.
 fn range(json: &Json, after: i32) -> Reserved {
     let (first, last) = (number(json, "start"), number(json, "end").wrapping_sub(after));
     if first == last { Reserved::Number(first) } else { Reserved::Range(first, last) }
@@ -279,18 +279,18 @@ fn default(field: &Json, rules: Rules) -> Option<Value> {
     if rules.dialect == Dialect::Confluent || text(field, "type").as_deref() != Some("TYPE_BYTES") {
         return Some(Value::Word(written));
     }
-    // A descriptor has the default of a `bytes` field with its escapes.
+    // A descriptor stores the default of a `bytes` field in escaped form.
     let bytes = Reader::new(&format!("\"{written}\";"), rules.dialect, &Budget::new(0)).quoted_bytes();
     Some(bytes.map_or(Value::Text(written), Value::of_literal))
 }
 
-/// The options of a declaration, in the order of `names`, and the registry's own notes after them.
+/// Returns a declaration's options in the order of `names`, followed by Confluent's `Meta` option.
 fn options(json: &Json, names: &[&str], meta: &str) -> Vec<Setting> {
     let Some(said) = json.get("options") else { return Vec::new() };
     let mut options = Vec::new();
     for name in names {
         match said.get(name) {
-            // Each value is an option of its own.
+            // Each value of a repeated option becomes a separate option.
             Some(Json::Array(items)) => options.extend(items.iter().map(|json| Setting::new(name, value(name, json)))),
             Some(json) => options.push(Setting::new(name, value(name, json))),
             None => {}
@@ -315,7 +315,7 @@ fn value(name: &str, json: &Json) -> Value {
     }
 }
 
-/// What the registry itself says in options.
+/// Converts Confluent's `Meta` option.
 fn notes(json: &Json) -> Option<Value> {
     let filled = |json: &Json, names: &[&str]| -> Members {
         let there = names.iter().filter_map(|name| Some(((*name).to_owned(), text(json, name)?)));

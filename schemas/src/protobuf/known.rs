@@ -1,6 +1,7 @@
-//! The files that every registry and every compiler has, so that nobody registers them.
+//! The well-known files, which schemas can import without registering them.
 //!
-//! `known.proto` has their types without what no schema can see: options, reserved numbers, documentation.
+//! `known.proto` has their types, without the parts that cannot affect a schema: options, reserved numbers and
+//! documentation.
 
 use super::model::{Dialect, File};
 use super::parser;
@@ -16,12 +17,12 @@ static FILES: LazyLock<Vec<(&str, File)>> = LazyLock::new(|| {
         .collect()
 });
 
-/// With their paths.
+/// Returns all well-known files with their paths.
 pub(super) fn files() -> &'static [(&'static str, File)] {
     &FILES
 }
 
-/// By its path.
+/// Looks up a well-known file by import path.
 pub(super) fn file(path: &str) -> Option<&'static File> {
     FILES.iter().find(|(known, _)| *known == path).map(|(_, file)| file)
 }

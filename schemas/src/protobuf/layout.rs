@@ -1,4 +1,4 @@
-//! Messages as payloads have them: fields by their numbers, types found once and for all.
+//! Message layouts for encoding and decoding payloads, with fields sorted by number and all types resolved.
 
 use super::model::{Field, File, Label, Message, Setting, Syntax, Type, Value, feature};
 use super::names::{Names, Scope};
@@ -49,7 +49,7 @@ impl Scalar {
     }
 }
 
-/// A place in [`Layouts`].
+/// A field's type. Enums and messages are indexes into [`Layouts`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Scalar(Scalar),
@@ -58,7 +58,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    /// The number that the format has for how a value stands in a payload; 2 has a length before it.
+    /// The Protobuf wire type. Type 2 is length-delimited.
     pub(super) fn wire_type(self) -> u8 {
         match self {
             Kind::Message(_) | Kind::Scalar(Scalar::String | Scalar::Bytes) => 2,
@@ -71,7 +71,7 @@ impl Kind {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
-    /// An object in JSON.
+    /// An ordinary message, represented as a JSON object.
     Plain,
     Any,
     Duration,
@@ -80,7 +80,7 @@ pub(super) enum Form {
     Struct,
     Timestamp,
     Value,
-    /// One value that may be missing, such as `google.protobuf.Int32Value`.
+    /// A wrapper type, such as `google.protobuf.Int32Value`.
     Wrapper,
 }
 
@@ -110,18 +110,18 @@ pub(super) struct FieldLayout {
     pub(super) json_name: String,
     pub(super) kind: Kind,
     pub(super) is_repeated: bool,
-    /// Its messages are pairs of a key and a value.
+    /// Whether the field's messages are map entries.
     pub(super) is_map: bool,
     pub(super) is_packed: bool,
-    /// Whether a payload tells its zero from its absence.
+    /// Whether a payload distinguishes the default value from absence.
     pub(super) has_presence: bool,
-    /// Whether JSON has it even when the payload does not, as Confluent's tools print it.
+    /// Whether the JSON includes the field even when it is absent, as Confluent's tools do.
     pub(super) is_always_shown: bool,
-    /// Fields of one message with the same number here exclude each other.
+    /// The index of the field's oneof within its message.
     pub(super) oneof: Option<usize>,
-    /// What proto2 gives it when it is missing.
+    /// The explicit default value, as in proto2.
     pub(super) default: Option<Vec<u8>>,
-    /// Its messages are written as groups, which payloads cannot have here.
+    /// Whether the field uses group encoding, which is not supported in payloads.
     pub(super) is_delimited: bool,
 }
 
@@ -141,7 +141,7 @@ impl FieldLayout {
 pub(super) struct MessageLayout {
     pub(super) full_name: String,
     pub(super) form: Form,
-    /// By their numbers.
+    /// Sorted by field number.
     pub(super) fields: Vec<FieldLayout>,
     names: HashMap<String, usize>,
 }
@@ -151,13 +151,13 @@ impl MessageLayout {
         self.fields.binary_search_by_key(&number, |field| field.number).ok()
     }
 
-    /// By its own name or by that in JSON.
+    /// Looks up a field by its declared name or its JSON name.
     pub(super) fn field_named(&self, name: &str) -> Option<usize> {
         self.names.get(name).copied()
     }
 }
 
-/// Names and numbers, in the order of the text.
+/// An enum's names and numbers, in source order.
 #[derive(Debug)]
 pub(super) struct EnumLayout {
     pub(super) full_name: String,
@@ -189,7 +189,7 @@ impl EnumLayout {
     }
 }
 
-/// All messages of a schema and those that they have in them.
+/// The layouts of a schema's messages and of all types that they use.
 #[derive(Debug, Default)]
 pub(super) struct Layouts {
     pub(super) messages: Vec<MessageLayout>,
@@ -198,8 +198,7 @@ pub(super) struct Layouts {
 }
 
 impl Layouts {
-    /// # Errors
-    /// When a field has a type that is nowhere.
+    /// Builds the layouts. Fails if a field's type cannot be resolved.
     pub(super) fn new(file: &File, imports: &[(String, File)]) -> Result<Layouts, Invalid> {
         let names = Names::new(file, imports);
         let mut builder =
@@ -217,7 +216,7 @@ impl Layouts {
         self.by_name.get(full_name).copied()
     }
 
-    /// An upper estimate: a list may have twice the room that it uses, and each name is also the key of a map.
+    /// An upper estimate: a `Vec` may have twice the capacity that it uses, and each name is also a map key.
     pub(super) fn heap_bytes(&self) -> usize {
         let name = |name: &str| 2 * allocation_bytes(name.len()) + 80;
         let field = |field: &FieldLayout| {
@@ -235,7 +234,7 @@ impl Layouts {
     }
 }
 
-/// Whether a message is the entry of a map as a compiler would make it. Any message can claim to be one.
+/// Whether a message is a well-formed map entry, as protoc would generate. Any message can set `map_entry`.
 fn is_proper_entry(message: &Message) -> bool {
     let is_single = |field: &Field| field.label != Some(Label::Repeated) && !field.kind.starts_with("map<");
     let has = |number, is_fit: &dyn Fn(&Field) -> bool| {
@@ -251,7 +250,7 @@ fn is_proper_entry(message: &Message) -> bool {
 struct Builder<'a, 'n> {
     names: &'n Names<'a>,
     places: HashMap<Scope, Kind>,
-    /// Messages that have a place, but no fields yet.
+    /// Messages that have an index but whose fields are not filled in yet.
     waiting: Vec<(Scope, &'a Message, &'a File)>,
     layouts: Layouts,
 }
@@ -266,7 +265,7 @@ impl<'a> Builder<'a, '_> {
         }
     }
 
-    /// What a name means; its place is there at once, so that messages may have themselves inside.
+    /// Resolves a type name. The index is assigned before the fields are filled in, so that messages can be recursive.
     fn kind(&mut self, from: Scope, name: &str) -> Option<Kind> {
         if let Some(scalar) = Scalar::named(name) {
             return Some(Kind::Scalar(scalar));

@@ -1,16 +1,16 @@
-//! What no schema of people has, but would make much work out of little text.
+//! Limits that no real schema reaches, to stop a small input from causing a lot of work.
 
 use super::model::{File, Message, Type};
 use crate::Invalid;
 
-/// With the package and the messages around it.
+/// Includes the package and the enclosing messages.
 const FULL_NAME_MAX_BYTES: usize = 500;
-/// Messages in messages; the compilers of other languages stop here too.
+/// The maximum nesting depth of message declarations. Compilers for other languages stop here too.
 pub(super) const NESTED_MAX: usize = 32;
-/// Each number or range of extensions has all options of its declaration.
+/// Limits ranges times options in an `extensions` declaration, because each range repeats all options.
 pub(super) const EXTENSION_OPTIONS_MAX: usize = 10_000;
 
-/// Refuses a file that passes a limit.
+/// Rejects a file that exceeds a limit.
 pub(super) fn check(file: &File) -> Result<(), Invalid> {
     let package = file.package.as_deref().unwrap_or_default();
     let length = name(package, 0)?;

@@ -1,4 +1,4 @@
-//! Options that are said in parts, `(name).a = 1` and `(name).b = 2`, as one: `(name) = {a: 1, b: 2}`.
+//! Merges options that are set in parts: `(name).a = 1` and `(name).b = 2` become `(name) = {a: 1, b: 2}`.
 
 use super::model::{Dialect, Field, Label, Members, Setting, Type, Value};
 use super::names::{Names, Scope};
@@ -15,7 +15,7 @@ pub(super) struct Site<'a> {
 
 /// How many values a member of an option can have.
 enum Arity {
-    /// With its type, if that is a known message.
+    /// A singular member, with its type if that is a known message.
     One(Option<Scope>),
     Many,
     Unknown,
@@ -62,7 +62,7 @@ impl Site<'_> {
     }
 }
 
-/// The options of a declaration, with full names, sorted by them. An option that can have only one value has one.
+/// Returns a declaration's options sorted by full name, with repeated settings of a singular option merged.
 pub(super) fn normalized(site: Site<'_>, options: &[Setting]) -> Vec<Setting> {
     let mut options: Vec<Setting> = options.iter().map(|option| with_full_name(site, option)).collect();
     let is_exact = site.dialect == Dialect::Protoc;
@@ -95,14 +95,14 @@ fn with_full_name(site: Site<'_>, option: &Setting) -> Setting {
     }
 }
 
-/// The values of options by their names. Whatever is said more than once, but not as a message, has its last value.
+/// Returns option values by name. Repeated message values are merged; otherwise the last value wins.
 pub(super) fn by_name(options: &[Setting]) -> HashMap<&str, Value> {
     let same = with_same_names(options).into_iter();
     same.filter_map(|(name, same)| Some((name, one(None, None, same)?.value))).collect()
 }
 
-/// Options without repetitions, in the order in which Java's maps give them back. Merging the parts of an extension needs
-/// its type, so those of extensions other than `merged_name` stay as they are.
+/// Deduplicates options and returns them in Java `HashMap` order. Merging the parts of an extension needs its type, so
+/// extensions other than `merged_name` are left unmerged.
 pub(super) fn distinct(options: &[Setting], merged_name: &str) -> Vec<Setting> {
     let mut same = with_same_names(options);
     let mut seen = HashSet::new();
@@ -134,14 +134,14 @@ fn with_same_names(options: &[Setting]) -> HashMap<&str, Vec<Setting>> {
     same
 }
 
-/// One option out of those with the same name.
+/// Merges options with the same name.
 fn one(site: Option<Site<'_>>, container: Option<Scope>, same: Vec<Setting>) -> Option<Setting> {
     let Setting { name, is_custom, .. } = same.last()?.clone();
     let values = same.into_iter().map(|option| without_parts(site, option.value)).collect();
     Some(Setting { name, is_custom, value: last_or_merged(site, container, values)? })
 }
 
-/// The last value; if it is a message, together with the messages right before it.
+/// Returns the last value. A message value is merged with the message values directly before it.
 fn last_or_merged(site: Option<Site<'_>>, container: Option<Scope>, values: Vec<Value>) -> Option<Value> {
     let mut maps = Vec::new();
     for value in values.into_iter().rev() {
@@ -170,7 +170,7 @@ fn last_or_merged(site: Option<Site<'_>>, container: Option<Scope>, values: Vec<
     Some(Value::Map(merged.collect()))
 }
 
-/// What a member of a message is that was said more than once: a list, unless it can have but one value.
+/// Combines the values of a member that is set more than once. The result is a list, unless the member is singular.
 fn member(site: Option<Site<'_>>, container: Option<Scope>, name: &str, values: Vec<Value>) -> Option<Value> {
     let arity = site.map_or(Arity::Unknown, |site| site.arity_of_member(container, name));
     let keeps_repetitions = match arity {
@@ -184,7 +184,7 @@ fn member(site: Option<Site<'_>>, container: Option<Scope>, name: &str, values: 
     Some(Value::List(items.filter(|item| keeps_repetitions || seen.insert(identity(item))).collect()))
 }
 
-/// `.a.(b) = 1` as `{a: {[b]: 1}}`.
+/// Rewrites `.a.(b) = 1` as `{a: {[b]: 1}}`.
 fn without_parts(site: Option<Site<'_>>, value: Value) -> Value {
     let Value::Part(part) = value else { return value };
     let Setting { mut name, is_custom, value } = *part;
@@ -195,7 +195,7 @@ fn without_parts(site: Option<Site<'_>>, value: Value) -> Value {
     Value::Map([(name, without_parts(site, value))].into_iter().collect())
 }
 
-/// Equal for equal values. The order of a message's members does not count.
+/// Returns a string that is equal for equal values, regardless of member order.
 fn identity(value: &Value) -> String {
     match value {
         Value::Text(text) => format!("t{}:{text}", text.len()),

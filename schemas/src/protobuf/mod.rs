@@ -1,11 +1,10 @@
-//! Protocol Buffers, as Confluent's registry keeps them: read and printed by Square's Wire, normalized and compared by rules
-//! of its own. Where that would refuse a file that protoc accepts, or print one with another meaning, protoc's reading
-//! applies (`model::Dialect`).
+//! Protocol Buffers schemas as Confluent Schema Registry handles them: parsed and printed like Square's Wire, and
+//! normalized and compared by Confluent's rules. Where that would reject a file that protoc accepts, or change its
+//! meaning, protoc's interpretation applies (`model::Dialect`).
 //!
-//! `reader.rs` finds words, `options.rs` and `parser.rs` make the declarations of `model.rs` out of them, `printer.rs` writes
-//! those, and `compare.rs` compares them. Whatever names a type asks `names.rs` what it is. `descriptor.rs` and
-//! `from_descriptor.rs` know the binary form of schemas. Payloads are read and written by the messages of `layout.rs`, in
-//! `decode.rs` and `encode.rs`.
+//! `reader.rs` tokenizes, `options.rs` and `parser.rs` build the declarations of `model.rs`, `printer.rs` prints them,
+//! and `compare.rs` compares them. `names.rs` resolves type names. `descriptor.rs` and `from_descriptor.rs` convert to
+//! and from binary descriptors. `decode.rs` and `encode.rs` convert payloads using the layouts of `layout.rs`.
 
 mod base64;
 mod compare;
@@ -40,7 +39,7 @@ use names::Names;
 use printer::Style;
 use std::sync::{Arc, OnceLock};
 
-/// A schema that was understood.
+/// A parsed Protobuf schema.
 #[derive(Clone, Debug)]
 pub struct Schema {
     files: Arc<Files>,
@@ -49,12 +48,12 @@ pub struct Schema {
 #[derive(Debug)]
 struct Files {
     file: File,
-    /// With the paths by which they are imported, and with what they import themselves.
+    /// All transitive imports, with their import paths.
     imports: Vec<(String, File)>,
     text: String,
     /// An upper estimate of the memory of `file` and `imports`.
     model_bytes: usize,
-    /// Made when the first payload comes.
+    /// Built on first use.
     layouts: OnceLock<Result<Layouts, Invalid>>,
 }
 
@@ -65,7 +64,7 @@ const MEASURED_MAX_BYTES: usize = 256 * 1024;
 /// invalid for protoc or have lost a part of the meaning, and serves only to find the id that they issued.
 pub fn legacy_text(text: &str, imports: &[Import], normalize: bool) -> Option<String> {
     check_size(text, imports).ok()?;
-    // Only normalizing looks into references.
+    // Only normalization needs the imports.
     let schema = Schema::read(without_bom(text), if normalize { imports } else { &[] }, Dialect::Confluent).ok()?;
     Some(normalize.then(|| schema.normalized().ok()).flatten().unwrap_or_else(|| schema.text()))
 }
@@ -117,7 +116,7 @@ impl Schema {
         self.files.text.clone()
     }
 
-    /// What cannot be normalized has its canonical text here too, and so has a file of which nothing would be left.
+    /// Falls back to the canonical text if normalization fails or leaves nothing.
     pub(crate) fn normalized_text(&self) -> String {
         self.normalized().ok().filter(|text| !text.trim().is_empty()).unwrap_or_else(|| self.text())
     }
@@ -126,9 +125,9 @@ impl Schema {
         match format.to_ascii_lowercase().as_str() {
             "ignore_extensions" => printer::print(&self.files.file, Style::WithoutExtensions).ok(),
             "serialized" => {
-                // Without all its types a descriptor is of no use to anybody.
+                // A descriptor with unresolved types is useless.
                 let Files { file, imports, layouts, .. } = &*self.files;
-                // The layouts are not kept for this, because the descriptor of a large schema needs the memory.
+                // Do not cache the layouts here, because the descriptor of a large schema needs the memory.
                 let has_types = layouts.get().map_or_else(|| Layouts::new(file, imports).is_ok(), Result::is_ok);
                 let descriptor = has_types.then(|| descriptor::serialize(file, imports))?;
                 descriptor.ok().map(|descriptor| base64::encode(&descriptor))
@@ -169,7 +168,7 @@ impl Schema {
         layouts.get_or_init(|| Layouts::new(file, imports)).as_ref().map_err(Clone::clone)
     }
 
-    /// The message that a record names by its place in the file, and then in the message there.
+    /// Resolves a record's message indexes: the position in the file, followed by positions in nested messages.
     fn message(&self, indexes: &[usize]) -> Result<(&Layouts, usize), Invalid> {
         let layouts = self.layouts()?;
         let file = self.files.with_types();
@@ -193,7 +192,8 @@ impl Schema {
 }
 
 impl Files {
-    /// A file that does nothing but import another publicly stands for that one.
+    /// Returns the file whose messages records refer to. A file that only has a single public import stands for the
+    /// imported file.
     fn with_types(&self) -> &File {
         let File { types, imports, services, extends, public_imports, .. } = &self.file;
         let [path] = public_imports.as_slice() else { return &self.file };
@@ -205,7 +205,7 @@ impl Files {
     }
 }
 
-/// Reads a text, or a descriptor in Base64.
+/// Parses `.proto` text, or a Base64 descriptor.
 fn parse(text: &str, dialect: Dialect, budget: &Budget) -> Result<File, Invalid> {
     let file = parser::parse(text, dialect, budget);
     let file = file.or_else(|why| from_descriptor::parse(text, dialect, budget).unwrap_or(Err(why)))?;

@@ -1,4 +1,4 @@
-//! A .proto file as Java's library keeps it: what stands together there is together here, in the order of the text.
+//! The model of a `.proto` file. As in Java's library, declarations are grouped by kind and kept in source order.
 
 use std::collections::HashMap;
 
@@ -8,10 +8,10 @@ pub(super) const EDITIONS: [u16; 2] = [2023, 2024];
 /// Members of a value in braces are indexed by name only when there are more than this.
 const FEW_MEMBERS: usize = 8;
 
-/// Whose reading of a file applies. The two agree wherever Confluent's text is valid and keeps the meaning.
+/// The interpretation of a file. The two dialects agree wherever Confluent's text is valid and preserves the meaning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Dialect {
-    /// The printed text means to protoc what the source did.
+    /// The printed text has the same meaning to protoc as the source.
     #[default]
     Protoc,
     /// The text that Confluent's registry and earlier releases of Ottla store, defects included. It serves only to find
@@ -23,7 +23,7 @@ pub(super) enum Dialect {
 pub(super) enum Syntax {
     Proto2,
     Proto3,
-    /// With its year.
+    /// An edition, by year.
     Edition(u16),
 }
 
@@ -97,24 +97,24 @@ pub(super) struct Message {
 }
 
 impl Message {
-    /// Those inside oneofs too.
+    /// All fields, including those in oneofs.
     pub(super) fn all_fields(&self) -> impl Iterator<Item = &Field> {
         self.fields.iter().chain(self.oneofs.iter().flat_map(|oneof| &oneof.fields))
     }
 
-    /// Those inside oneofs and extensions too.
+    /// All groups, including those in oneofs and `extend` blocks.
     pub(super) fn all_groups(&self) -> impl Iterator<Item = &Group> {
         let in_oneofs = self.oneofs.iter().flat_map(|oneof| &oneof.groups);
         self.groups.iter().chain(in_oneofs).chain(self.extends.iter().flat_map(|extend| &extend.groups))
     }
 
-    /// A message that the compiler made for a map, as descriptors have them.
+    /// Whether the message has the `map_entry` option, as the generated entries in descriptors do.
     pub(super) fn is_map_entry(&self) -> bool {
         let said = self.options.iter().rfind(|option| option.name.trim_start_matches('.') == "map_entry");
         matches!(said.map(|option| &option.value), Some(Value::Word(word) | Value::Text(word)) if word.eq_ignore_ascii_case("true"))
     }
 
-    /// A list reserves room for four items, and most of these have one or two.
+    /// A `Vec` initially reserves four items, and most of these hold one or two.
     pub(super) fn shrink_to_fit(&mut self) {
         self.types.shrink_to_fit();
         self.options.shrink_to_fit();
@@ -199,7 +199,7 @@ pub(super) struct Group {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Reserved {
     Number(i32),
-    /// Both ends included.
+    /// An inclusive range.
     Range(i32, i32),
     Name(String),
 }
@@ -210,7 +210,7 @@ pub(super) struct Extensions {
     pub(super) options: Vec<Setting>,
 }
 
-/// Fields that a file adds to a message of another.
+/// An `extend` block, which adds fields to another message.
 #[derive(Clone, Debug)]
 pub(super) struct Extend {
     pub(super) name: String,
@@ -255,9 +255,9 @@ pub(super) struct Method {
 /// An option and its value.
 #[derive(Clone, Debug)]
 pub(super) struct Setting {
-    /// Without its parentheses.
+    /// The name, without parentheses.
     pub(super) name: String,
-    /// Whether it is an extension's.
+    /// Whether the option is an extension, written in parentheses.
     pub(super) is_custom: bool,
     pub(super) value: Value,
 }
@@ -270,16 +270,16 @@ impl Setting {
 
 #[derive(Clone, Debug)]
 pub(super) enum Value {
-    /// What is printed in quotes.
+    /// A string literal.
     Text(String),
-    /// A string literal whose escapes do not spell UTF-8.
+    /// A string literal that is not valid UTF-8 after unescaping.
     Bytes(Vec<u8>),
     Number(String),
-    /// A boolean, or a constant of an enum.
+    /// A boolean or an enum constant.
     Word(String),
     Map(Members),
     List(Vec<Value>),
-    /// The part of an option that stands behind its dot: `(name).part = value`.
+    /// A sub-field assignment, as in `(name).part = value`.
     Part(Box<Setting>),
 }
 
@@ -288,7 +288,7 @@ impl Value {
         String::from_utf8(bytes).map_or_else(|error| Value::Bytes(error.into_bytes()), Value::Text)
     }
 
-    /// A string, a number or a word, as it is written apart from quotes.
+    /// Returns the text of a string, number or identifier, without quotes.
     pub(super) fn as_text(&self) -> Option<&str> {
         if let Value::Text(text) | Value::Number(text) | Value::Word(text) = self { Some(text) } else { None }
     }
@@ -298,14 +298,14 @@ impl Value {
     }
 }
 
-/// What stands in braces, in the order of the text.
+/// The members of a message literal, in source order.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Members {
     entries: Vec<(String, Value)>,
     index: Option<Box<MemberIndex>>,
 }
 
-/// Boxed, because its size would otherwise be that of every [`Value`].
+/// Boxed, to keep [`Value`] small.
 #[derive(Clone, Debug)]
 struct MemberIndex(HashMap<String, usize>);
 

@@ -1,15 +1,15 @@
-//! What names mean: types and extensions by their full names, found from where they are used.
+//! The symbol table: resolves type and extension names relative to the scope in which they are used.
 
 use super::known;
 use super::model::{Extend, Field, File, Message, Type};
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-/// A place where names can be: a package, a message, an enum, or an extension.
+/// A node in the symbol table: a package, message, enum, field or extension.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Scope(usize);
 
-/// A type, and the file that has it.
+/// A type and the file that declares it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Found<'a> {
     pub(super) kind: &'a Type,
@@ -25,7 +25,7 @@ struct Entry<'a> {
     field: Option<&'a Field>,
 }
 
-/// All names that a file can use. The well-known ones are there without being imported.
+/// All names visible to a file. Well-known types are visible without an import.
 #[derive(Clone)]
 pub(super) struct Names<'a> {
     entries: Vec<Entry<'a>>,
@@ -35,7 +35,7 @@ pub(super) struct Names<'a> {
 static KNOWN: LazyLock<Names<'static>> = LazyLock::new(|| Names::known(|_| true));
 
 impl<'a> Names<'a> {
-    /// Those of `file` and of what it imports.
+    /// Builds the table for `file` and its imports.
     pub(super) fn new(file: &'a File, imports: &'a [(String, File)]) -> Names<'a> {
         let is_replaced = |path: &str| imports.iter().any(|(name, _)| name == path);
         let mut names = if known::files().iter().any(|(path, _)| is_replaced(path)) {
@@ -101,13 +101,13 @@ impl<'a> Names<'a> {
         })
     }
 
-    /// Where the names of a file are.
+    /// Returns the scope of a file's package.
     pub(super) fn package(&self, file: &File) -> Scope {
         let package = file.package.as_deref().filter(|package| !package.is_empty());
         package.and_then(|package| self.enter(Scope(0), package)).unwrap_or(Scope(0))
     }
 
-    /// A name right in `outer`.
+    /// Looks up a name in `outer`, without searching enclosing scopes.
     pub(super) fn enter(&self, outer: Scope, name: &str) -> Option<Scope> {
         name.split('.').try_fold(outer, |outer, part| self.inner.get(&(outer, part)).copied())
     }
@@ -126,19 +126,19 @@ impl<'a> Names<'a> {
         None
     }
 
-    /// The type that a name means in `from`: that of the innermost scope that has one.
+    /// Resolves a type name, searching outward from `from`.
     pub(super) fn resolve(&self, from: Scope, name: &str) -> Option<(Scope, Found<'a>)> {
         let scope = self.find(from, name, |entry| entry.found.is_some())?;
         Some((scope, self.entries[scope.0].found?))
     }
 
-    /// The extension that a name means in `from`.
+    /// Resolves an extension name, searching outward from `from`.
     pub(super) fn resolve_extension(&self, from: Scope, name: &str) -> Option<(Scope, &'a Field)> {
         let scope = self.find(from, name, |entry| entry.extension.is_some())?;
         Some((scope, self.entries[scope.0].extension?))
     }
 
-    /// A field of the message that is `message`.
+    /// Looks up a field of a message.
     pub(super) fn field(&self, message: Scope, name: &str) -> Option<&'a Field> {
         self.enter(message, name).and_then(|scope| self.entries[scope.0].field)
     }
@@ -148,12 +148,13 @@ impl<'a> Names<'a> {
         self.entries[scope.0].outer.unwrap_or(scope)
     }
 
-    /// The message that a scope is.
+    /// Returns the message that a scope represents, if any.
     pub(super) fn message(&self, scope: Scope) -> Option<&'a Message> {
         self.entries[scope.0].found?.kind.as_message()
     }
 
-    /// Whether protoc would take the start of a full name, written in `from` without a leading dot, for an inner name.
+    /// Whether protoc would resolve the first component of `full_name`, written in `from` without a leading dot, to an
+    /// inner name.
     pub(super) fn is_shadowed(&self, from: Scope, full_name: &str) -> bool {
         let first = full_name.split('.').next().unwrap_or_default();
         let scopes = std::iter::successors(Some(from), |scope| self.entries[scope.0].outer);
@@ -163,7 +164,7 @@ impl<'a> Names<'a> {
         })
     }
 
-    /// Without a leading dot.
+    /// Returns the full name, without a leading dot.
     pub(super) fn full_name(&self, scope: Scope) -> String {
         let mut parts = Vec::new();
         let mut next = Some(scope);

@@ -1,13 +1,14 @@
-//! Numbers in the one form that a normalized schema has: read as commons-lang does, printed by Java with three decimals.
+//! Normalizes numeric literals as Confluent does: parsed like commons-lang, and printed by Java with up to three
+//! decimal places.
 
 use std::cmp::Ordering;
 
-/// Decimals that are printed.
+/// The maximum number of decimal places printed.
 const DECIMALS_MAX: usize = 3;
-/// Longer ones stay as they were written.
+/// Numbers with a larger exponent are left as written.
 const DIGITS_MAX: u64 = 5000;
 
-/// The number in its one form, or as it was when Java cannot read it.
+/// Returns the normalized number, or the original text if Java cannot parse it.
 pub(super) fn normalized(text: &str) -> String {
     let (sign, digits) = text.strip_prefix('-').map_or(("", text), |digits| ("-", digits));
     let unmarked = digits.strip_suffix(['l', 'L']).unwrap_or(digits);
@@ -39,7 +40,7 @@ fn has_x(digits: &str) -> bool {
     digits.as_bytes().get(1).is_some_and(|letter| matches!(letter, b'x' | b'X'))
 }
 
-/// Hexadecimal after `0x`, octal after `0`.
+/// Converts an integer to decimal. `0x` starts a hexadecimal number and `0` an octal one.
 fn whole(digits: &str) -> Option<String> {
     let number = match digits.strip_prefix('0').filter(|rest| !rest.is_empty()) {
         Some(hexadecimal) if has_x(digits) => u128::from_str_radix(&hexadecimal[1..], 16),
@@ -50,7 +51,8 @@ fn whole(digits: &str) -> Option<String> {
     Some(number.ok()?.to_string())
 }
 
-/// What Java takes for a float if that has the same digits, for a double if that is exact, and for a decimal otherwise.
+/// Follows Java's choice of type: a float if that has the same digits, a double if that is exact, and otherwise a
+/// `BigDecimal`.
 fn fraction(text: &str) -> Option<String> {
     let (text, suffix) = match text.as_bytes().last()? {
         b'f' | b'F' | b'd' | b'D' => text.split_at(text.len() - 1),
@@ -81,7 +83,7 @@ fn without_zeros(text: String) -> String {
     if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.').to_owned() } else { text }
 }
 
-/// Digits without zeros around them, and the power of ten of the last one.
+/// Returns the digits without leading or trailing zeros, and the power of ten of the last digit.
 fn decimal(text: &str) -> Option<(String, i64)> {
     let (digits, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let (whole, decimals) = digits.split_once('.').unwrap_or((digits, ""));
@@ -98,7 +100,7 @@ fn decimal(text: &str) -> Option<(String, i64)> {
     Some((digits.trim_start_matches('0').to_owned(), power))
 }
 
-/// Half a thousandth goes to the even neighbour.
+/// Formats a decimal, rounding half to even at three places.
 fn of_decimal((mut digits, power): (String, i64)) -> Option<String> {
     if power.unsigned_abs() > DIGITS_MAX {
         return None;
@@ -136,7 +138,7 @@ fn of_decimal((mut digits, power): (String, i64)) -> Option<String> {
 mod tests {
     use super::normalized;
 
-    /// Each is what Java made of it.
+    /// The expected values are Java's output.
     #[test]
     fn numbers_become_what_java_makes_of_them() {
         for (text, expected) in [

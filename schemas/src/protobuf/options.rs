@@ -1,16 +1,16 @@
-//! Options as they are written: `name = value`, with parts behind dots, and with messages in braces as values.
+//! Parses options: `name = value`, with dotted sub-fields and message literals.
 
 use super::model::{Members, Setting, Value};
 use super::reader::{Read, Reader};
 
-/// Braces and brackets in each other.
+/// The maximum nesting depth of braces and brackets.
 const NESTED_MAX: usize = 64;
 /// The memory of an option, a part of its name or a member of its value, with an entry in an index of members.
 const SETTING_BYTES: usize = size_of::<Setting>() + 80;
 /// The memory of an item of a list.
 const ITEM_BYTES: usize = size_of::<Value>() + 32;
 
-/// Options in brackets, if there are any.
+/// Parses a bracketed option list, if present.
 pub(super) fn list(reader: &mut Reader<'_>) -> Read<Vec<Setting>> {
     let mut options = Vec::new();
     if !reader.take_if(b'[')? {
@@ -26,18 +26,19 @@ pub(super) fn list(reader: &mut Reader<'_>) -> Read<Vec<Setting>> {
     }
 }
 
-/// An option whose name and value stand around `separator`.
+/// Parses an option whose name and value are separated by `separator`.
 pub(super) fn option(reader: &mut Reader<'_>, separator: u8) -> Read<Setting> {
     nested_option(reader, separator, 0)
 }
 
-/// The parts of an option's name, each with whether it stands in parentheses. Java's library keeps the dots of the first word.
+/// Parses the parts of an option name, each with a flag for parentheses. Like Java's library, does not split the first
+/// word at dots.
 fn name(reader: &mut Reader<'_>) -> Read<Vec<(String, bool)>> {
     let mut parts: Vec<(String, bool)> = Vec::new();
     loop {
         let first = reader.peek()?;
         let word = reader.name()?;
-        // A word includes dots, also one before a part in parentheses.
+        // A word includes dots, even a trailing one before a parenthesized part.
         let (word, has_dot) = word.strip_suffix('.').map_or((word.as_str(), false), |word| (word, true));
         let word = if first == b'[' { format!("[{word}]") } else { word.to_owned() };
         if matches!(first, b'(' | b'[') {
@@ -63,7 +64,7 @@ fn nested_option(reader: &mut Reader<'_>, separator: u8, depth: usize) -> Read<S
     if depth > NESTED_MAX {
         return reader.wrong("the name has too many parts");
     }
-    // In braces a message, or a list of messages, needs no colon before it.
+    // In a message literal, the colon is optional before a message or a list of messages.
     if separator == b'=' || !matches!(reader.peek()?, b'{' | b'<' | b'[') {
         reader.require(separator)?;
     }
@@ -112,7 +113,7 @@ fn members(reader: &mut Reader<'_>, close: u8, depth: usize) -> Read<Value> {
                 members.set(name, Value::Map(inner));
             }
             (None, value) => members.set(name, value),
-            // Who is named more than once has a list of values.
+            // A repeated member becomes a list.
             (Some(earlier), value) => {
                 if !matches!(earlier, Value::List(_)) {
                     *earlier = Value::List(vec![std::mem::replace(earlier, Value::List(Vec::new()))]);
@@ -132,7 +133,7 @@ fn members(reader: &mut Reader<'_>, close: u8, depth: usize) -> Read<Value> {
     Ok(Value::Map(members))
 }
 
-/// Behind a dot in braces the library forgets what kind of value it was, and prints it in quotes.
+/// For a dotted member of a message literal, Java's library loses the value's kind and prints it quoted.
 fn bare(value: Value) -> Value {
     match value {
         Value::Number(text) | Value::Word(text) => Value::Text(text),

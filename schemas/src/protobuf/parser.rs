@@ -1,4 +1,4 @@
-//! Reads .proto files: the grammar of protoc, and whatever else Java's library accepts.
+//! Parses `.proto` files. Accepts protoc's grammar and anything else that Java's library accepts.
 
 use super::limits::{EXTENSION_OPTIONS_MAX, NESTED_MAX};
 use super::model::{
@@ -26,7 +26,7 @@ pub(super) fn parse(text: &str, dialect: Dialect, budget: &Budget) -> Result<Fil
 struct Parser<'a> {
     reader: Reader<'a>,
     file: File,
-    /// How many there were, nested ones too.
+    /// The number of declarations so far, including nested ones.
     declarations: usize,
     depth: usize,
 }
@@ -42,7 +42,7 @@ enum Place {
 }
 
 enum Declaration {
-    /// Nothing of which anybody wants to know.
+    /// An empty statement, or a declaration that is already recorded in the file.
     Done,
     Option(Setting),
     Reserved(Vec<Reserved>),
@@ -130,7 +130,7 @@ impl Parser<'_> {
         }))
     }
 
-    /// What stands at the head of a file.
+    /// Parses a `package`, `import`, `syntax` or `edition` statement.
     fn head(&mut self, word: &str, at: usize, index: usize) -> Read<Declaration> {
         match word {
             "package" => {
@@ -198,7 +198,7 @@ impl Parser<'_> {
         }
         self.depth += 1;
         self.reader.scope_bytes += name.len() + 1;
-        // The layout of its payloads has the full name twice.
+        // The message's layout stores the full name twice.
         self.reader.spend(size_of::<Group>() + NAMES_BYTES + 2 * self.reader.scope_bytes)?;
         let mut message = Message { name, ..Message::default() };
         self.block(Place::Message, |declaration| match declaration {
@@ -313,7 +313,7 @@ impl Parser<'_> {
         Ok((kind, is_stream))
     }
 
-    /// A scalar, a name or a map, of which the first word was read.
+    /// Parses a scalar, named or map type, whose first word is already consumed.
     fn data_type(&mut self, word: &str, depth: usize) -> Read<String> {
         if word != "map" || self.reader.peek()? != b'<' {
             return self.reader.rest_of_dotted(word);
@@ -368,7 +368,7 @@ impl Parser<'_> {
         let at = self.reader.at();
         self.spend::<Field>()?;
         if kind.starts_with("map<") {
-            // Descriptors and layouts have a message with two fields and an option for it.
+            // Descriptors and layouts expand a map to a message with two fields and an option.
             self.spend::<[Field; 5]>()?;
         }
         let name = self.reader.name()?;
@@ -466,7 +466,7 @@ impl Parser<'_> {
         }
     }
 
-    /// A number, or all from one to another.
+    /// Parses a number or a range.
     fn numbers(&mut self, ends: &[u8]) -> Read<Reserved> {
         let first = self.reader.number()?;
         let next = self.reader.peek()?;
@@ -486,12 +486,12 @@ impl Parser<'_> {
     }
 }
 
-/// What Java's library takes for the key of a map.
+/// Whether Java's library accepts the type as a map key.
 pub(super) fn is_map_key(kind: &str) -> bool {
     is_scalar(kind) && !matches!(kind, "bytes" | "double" | "float")
 }
 
-/// The types that are no names.
+/// Whether the type is a built-in scalar.
 pub(super) fn is_scalar(kind: &str) -> bool {
     matches!(
         kind,
@@ -513,7 +513,7 @@ pub(super) fn is_scalar(kind: &str) -> bool {
     )
 }
 
-/// A path without what leads nowhere, as the library for paths keeps it.
+/// Removes empty and `.` segments from an import path, as the path library on the Java side does.
 fn import_path(path: &str) -> String {
     let root = if path.starts_with(['/', '\\']) { "/" } else { "" };
     let mut parts: Vec<&str> = Vec::new();

@@ -1,4 +1,5 @@
-//! Files as the registry writes them. This text decides which id a schema gets: not a space of it may change.
+//! Prints files as Confluent Schema Registry does. The text determines a schema's ID, so not even whitespace may
+//! change.
 
 use super::escapes::{escaped, escaped_bytes};
 use super::merge::{self, Site};
@@ -12,26 +13,26 @@ use super::parser::{is_map_key, is_scalar};
 use crate::Invalid;
 use std::borrow::Cow;
 
-/// Longer texts are refused: indentation and normalizing can make much out of little.
+/// The maximum output size. Indentation and normalization can greatly expand a small input.
 const TEXT_MAX_BYTES: usize = 4 * crate::TEXT_MAX_BYTES;
 
 type Written = Result<(), Invalid>;
 
-/// What is written.
+/// The output style.
 #[derive(Clone, Copy)]
 pub(super) enum Style<'a> {
-    /// Everything, in the order of the text.
+    /// All declarations, in source order.
     Canonical,
-    /// Without extensions and what they say; the registry's own stay.
+    /// Omits extensions and custom options, except Confluent's own.
     WithoutExtensions,
-    /// What makes no difference has one form.
+    /// Removes cosmetic differences.
     Normalized(&'a Names<'a>, Scope),
 }
 
-/// The text of a file.
+/// Prints a file.
 ///
 /// # Errors
-/// When the text is too long, or is to be normalized and names a type that is nowhere.
+/// The text is too long, or normalization cannot resolve a type.
 pub(super) fn print(file: &File, style: Style<'_>) -> Result<String, Invalid> {
     let mut printer = Printer {
         text: String::new(),
@@ -56,7 +57,7 @@ struct Printer<'a> {
 }
 
 impl<'a> Printer<'a> {
-    /// Empty lines are indented too.
+    /// Appends text at the current indentation. Empty lines are indented too.
     fn put(&mut self, text: &str) {
         for line in text.split_inclusive('\n') {
             if self.is_line_start {
@@ -74,7 +75,7 @@ impl<'a> Printer<'a> {
         Err(Invalid(format!("the schema exceeds {TEXT_MAX_BYTES} bytes in its canonical form")))
     }
 
-    /// A part of a block: an empty line, or the end of the line that opened the block, and then each item.
+    /// Prints a section of a block, if it has items: a line break, and then each item.
     fn part<T>(&mut self, items: &[T], mut print: impl FnMut(&mut Printer<'a>, &T) -> Written) -> Written {
         if !items.is_empty() {
             self.put("\n");
@@ -102,7 +103,7 @@ impl<'a> Printer<'a> {
         self.dialect == Dialect::Protoc
     }
 
-    /// A path or a reserved name in quotes. Java's library escapes nothing there.
+    /// Quotes a path or reserved name. Java's library escapes nothing here.
     fn quoted_name(&self, name: &str) -> String {
         let needs_escapes = self.is_exact() && name.contains(['"', '\\', '\n', '\0']);
         format!("\"{}\"", if needs_escapes { escaped(name, self.dialect) } else { name.to_owned() })
@@ -119,7 +120,7 @@ impl<'a> Printer<'a> {
         !matches!(self.style, Style::WithoutExtensions)
     }
 
-    /// The items, sorted by a number if the text is normalized. Equal ones keep their order.
+    /// Returns the items, stably sorted by `key` if normalizing.
     fn sorted<'t, T, K: Ord>(&self, items: impl IntoIterator<Item = &'t T>, key: impl Fn(&'t T) -> K) -> Vec<&'t T> {
         let mut sorted: Vec<&T> = items.into_iter().collect();
         if self.is_normalized() {
@@ -128,7 +129,7 @@ impl<'a> Printer<'a> {
         sorted
     }
 
-    /// Prints what is inside a type, where names have their meaning from.
+    /// Runs `print` with names resolved in the scope of the type `name`.
     fn inside(&mut self, name: &str, print: impl FnOnce(&mut Printer<'a>) -> Written) -> Written {
         let style = self.style;
         if let Style::Normalized(names, scope) = style {
@@ -139,7 +140,7 @@ impl<'a> Printer<'a> {
         Ok(())
     }
 
-    /// The full name of a type, with a leading dot, if the text is normalized.
+    /// Returns the fully qualified name with a leading dot if normalizing, and otherwise the name as written.
     fn type_name<'t>(&self, name: &'t str) -> Result<Cow<'t, str>, Invalid> {
         let Style::Normalized(names, scope) = self.style else { return Ok(Cow::Borrowed(name)) };
         match names.resolve(scope, name) {
@@ -197,7 +198,7 @@ impl<'a> Printer<'a> {
         }
     }
 
-    /// Messages, then enums. Their order stays even in a normalized text: records name messages by their places.
+    /// Prints messages, then enums. Normalization keeps their order, because records identify messages by index.
     fn types(&mut self, types: &[Type], indent: usize) -> Written {
         let is_entry = |one: &Type| self.is_normalized() && one.as_message().is_some_and(Message::is_map_entry);
         let types: Vec<&Type> = types.iter().filter(|one| !is_entry(one)).collect();
@@ -226,7 +227,7 @@ impl<'a> Printer<'a> {
         self.message_body(message)
     }
 
-    /// What follows the opening brace of a message or a group.
+    /// Prints what follows the opening brace of a message or group.
     fn message_body(&mut self, message: &Message) -> Written {
         self.reserved(&message.reserved)?;
         let options = self.options(&message.options);
@@ -364,7 +365,7 @@ impl<'a> Printer<'a> {
         self.inside(&body.name, |printer| printer.message_body(body))
     }
 
-    /// A normalized text has one block for each message that is extended.
+    /// Prints `extend` blocks. Normalization merges them into one block per extended message.
     fn extends(&mut self, extends: &[Extend], indent: usize) -> Written {
         if extends.is_empty() || !self.has_extensions() {
             return Ok(());
@@ -419,7 +420,8 @@ impl<'a> Printer<'a> {
         Ok(())
     }
 
-    /// The type of a field, and whether it is a map. A normalized one has full names, and no entries made by a compiler.
+    /// Returns a field's type and whether it is a map. Normalization uses full names and turns generated entry
+    /// messages into maps.
     fn field_type<'t>(&self, kind: &'t str) -> Result<(Cow<'t, str>, bool), Invalid> {
         let Style::Normalized(names, scope) = self.style else { return Ok((Cow::Borrowed(kind), false)) };
         if is_scalar(kind) {
@@ -456,7 +458,7 @@ impl<'a> Printer<'a> {
         self.indented(|printer| {
             let options = printer.options(&constants.options);
             options.iter().for_each(|option| printer.option_line(option));
-            // The first constant is the default, and the first of several with one number is the name in JSON.
+            // The first constant is the default, and among aliases the first is the JSON name, so their order matters.
             let is_exact = printer.is_exact();
             let sorted = printer.sorted(&constants.constants, |constant| {
                 let is_default = is_exact && std::ptr::eq(constant, &constants.constants[0]);
@@ -506,9 +508,9 @@ impl<'a> Printer<'a> {
     }
 }
 
-/// Options, and the values that only they have.
+/// Options and option values.
 impl Printer<'_> {
-    /// Those that the style has.
+    /// Returns the options as the current style prints them.
     fn options<'t>(&self, options: &'t [Setting]) -> Cow<'t, [Setting]> {
         match self.style {
             Style::Canonical => Cow::Borrowed(options),
@@ -528,7 +530,7 @@ impl Printer<'_> {
         self.put(";\n");
     }
 
-    /// The end of a declaration, with the options that stand there.
+    /// Ends a declaration with its bracketed options and a semicolon.
     fn options_behind(&mut self, options: &[Setting]) {
         if !options.is_empty() {
             self.put(" ");
@@ -549,7 +551,7 @@ impl Printer<'_> {
         self.put("]");
     }
 
-    /// Each item in its line, with commas between them.
+    /// Prints one item per line, separated by commas.
     fn lines<T>(&mut self, items: &[T], print: impl Fn(&mut Self, &T)) {
         self.put("\n");
         self.indent += 1;

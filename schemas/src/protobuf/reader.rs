@@ -1,4 +1,4 @@
-//! The characters of a .proto file as words, texts and numbers.
+//! The tokenizer for `.proto` files.
 
 use super::model::Dialect;
 use crate::{Budget, Invalid};
@@ -52,7 +52,7 @@ impl<'a> Reader<'a> {
         self.text.as_bytes().get(self.at).copied()
     }
 
-    /// Skips white space and comments. True at the end of the text.
+    /// Skips whitespace and comments. Returns true at the end of the text.
     pub(super) fn is_at_end(&mut self) -> Read<bool> {
         while let Some(byte) = self.byte() {
             match byte {
@@ -79,7 +79,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// The next character that counts, which stays.
+    /// Returns the next significant byte without consuming it.
     pub(super) fn peek(&mut self) -> Read<u8> {
         if self.is_at_end()? {
             return self.wrong("unexpected end of input");
@@ -122,7 +122,7 @@ impl<'a> Reader<'a> {
     /// Whether one of these words comes next. Nothing is consumed.
     pub(super) fn is_at_word(&mut self, words: &[&str]) -> bool {
         let at = self.at;
-        // A failed read would cost a search for its line.
+        // Check first, because a failed read scans the text for its line number.
         let is_there = self.is_at_end() == Ok(false)
             && self.byte().is_some_and(|byte| byte.is_ascii_alphabetic())
             && self.word().is_ok_and(|word| words.contains(&word));
@@ -130,7 +130,7 @@ impl<'a> Reader<'a> {
         is_there
     }
 
-    /// The rest of a name with dots, around which there may be white space and comments.
+    /// Reads the rest of a dotted name. Whitespace and comments may surround the dots.
     pub(super) fn rest_of_dotted(&mut self, first: &str) -> Read<String> {
         let mut name = first.to_owned();
         while name.ends_with('.') || self.peek()? == b'.' {
@@ -161,7 +161,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A number or a word as it is written, but without white space after its sign.
+    /// Reads a number or identifier as written, dropping any whitespace after its sign.
     pub(super) fn literal(&mut self) -> Read<String> {
         let mut text = self.word()?.to_owned();
         if text == "-" && matches!(self.peek()?, b'.' | b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z') {
@@ -198,7 +198,7 @@ impl<'a> Reader<'a> {
         Ok(String::from_utf8_lossy(&self.quoted_bytes()?).into_owned())
     }
 
-    /// A string literal, or several in a row.
+    /// Reads a string literal, concatenating adjacent ones.
     pub(super) fn quoted_bytes(&mut self) -> Read<Vec<u8>> {
         let start = self.at;
         let mut bytes = Vec::new();
@@ -236,7 +236,7 @@ impl<'a> Reader<'a> {
                     bytes.push(code as u8);
                     return Ok(());
                 }
-                // Java's library takes the byte for a code point.
+                // Java's library treats the byte as a code point.
                 char::from_u32(code).unwrap_or_default()
             }
             _ => {

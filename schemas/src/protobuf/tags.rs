@@ -1,4 +1,4 @@
-//! Tags on messages and their fields, which stand in options of the registry's own.
+//! Lists and edits the tags on messages and fields, which are stored in Confluent's `Meta` options.
 
 use std::collections::HashMap;
 
@@ -16,7 +16,7 @@ fn option_of(entity: Entity) -> &'static str {
     }
 }
 
-/// What has tags.
+/// Lists the tagged messages and fields.
 pub(super) fn list(file: &File) -> Result<Vec<Tagged>, Invalid> {
     let mut found = Found::default();
     visit(&file.types, None, &mut found)?;
@@ -58,7 +58,7 @@ fn texts(tags: Option<&Value>) -> impl Iterator<Item = String> {
     })
 }
 
-/// Changes by the way to what they are about: to records, and to fields.
+/// Pending changes by path: one map for records and one for fields.
 type Wanted<'a> = [HashMap<&'a str, Vec<&'a Change>>; 2];
 
 /// Changes the tags of messages and fields.
@@ -68,7 +68,7 @@ pub(super) fn change(file: &mut File, changes: &[Change]) -> Result<(), Invalid>
         wanted[change.entity as usize].entry(way(change)).or_default().push(change);
     }
     find_and_change(&mut file.types, "", &mut wanted);
-    // What is left leads nowhere. To say how far it leads, it is followed alone.
+    // The remaining paths did not match. Follow each one separately to report where it fails.
     for change in changes {
         if wanted[change.entity as usize].contains_key(way(change)) {
             let path: Vec<&str> = way(change).split('.').collect();
@@ -86,7 +86,7 @@ fn way(change: &Change) -> &str {
     change.path.strip_prefix('.').unwrap_or(&change.path)
 }
 
-/// Makes those changes that lead somewhere, and takes them out.
+/// Applies the changes whose path matches, and removes them from `wanted`.
 fn find_and_change(types: &mut [Type], around: &str, wanted: &mut Wanted<'_>) {
     let mut change = |entity: Entity, path: &str, options: &mut Vec<Setting>| {
         let changes = wanted[entity as usize].remove(path).unwrap_or_default();
@@ -101,7 +101,7 @@ fn find_and_change(types: &mut [Type], around: &str, wanted: &mut Wanted<'_>) {
             change(Entity::Field, &format!("{path}.{}", field.name), &mut field.options);
         }
         for oneof in &mut message.oneofs {
-            // A field in a oneof may be named with it or without.
+            // The path of a oneof field may include or omit the oneof's name.
             for field in &mut oneof.fields {
                 change(Entity::Field, &format!("{path}.{}", field.name), &mut field.options);
                 change(Entity::Field, &format!("{path}.{}.{}", oneof.name, field.name), &mut field.options);
@@ -114,7 +114,7 @@ fn find_and_change(types: &mut [Type], around: &str, wanted: &mut Wanted<'_>) {
     }
 }
 
-/// The options have one form afterwards.
+/// Applies one change. As a side effect, the options are deduplicated and reordered.
 fn change_one(options: &mut Vec<Setting>, change: &Change) {
     let tags = change.apply(tags(change.entity, options).into_iter());
     let name = option_of(change.entity);

@@ -1,12 +1,12 @@
-//! Times, spans of time and paths of fields, as JSON has them.
+//! The JSON forms of `Timestamp`, `Duration` and `FieldMask`.
 
 use chrono::{DateTime, Datelike, NaiveDate, Timelike};
 
-/// The first second of the year 1 and the last of 9999.
+/// The valid range, from the start of year 1 to the end of year 9999.
 const SECONDS: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
 const DURATION_MAX_SECONDS: u64 = 315_576_000_000;
 
-/// `2020-01-02T03:04:05.006Z`. Nothing outside of the years that have four digits.
+/// Formats a timestamp as `2020-01-02T03:04:05.006Z`. Returns `None` if it is out of range.
 pub(super) fn timestamp(seconds: i64, nanos: i32) -> Option<String> {
     if !SECONDS.contains(&seconds) || !(0..1_000_000_000).contains(&nanos) {
         return None;
@@ -18,7 +18,7 @@ pub(super) fn timestamp(seconds: i64, nanos: i32) -> Option<String> {
     Some(format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{fraction}Z"))
 }
 
-/// Three, six or nine digits, or none.
+/// Formats the fraction with 0, 3, 6 or 9 digits.
 fn fraction(nanos: u32) -> String {
     match nanos {
         0 => String::new(),
@@ -28,7 +28,7 @@ fn fraction(nanos: u32) -> String {
     }
 }
 
-/// Seconds and nanoseconds of a time in RFC 3339.
+/// Parses an RFC 3339 timestamp into seconds and nanoseconds.
 pub(super) fn parse_timestamp(text: &str) -> Option<(i64, i32)> {
     let (date_text, rest) = text.split_once(['T', 't'])?;
     let mut parts = date_text.split('-').map(digits);
@@ -66,7 +66,7 @@ fn nanos(fraction: &str) -> Option<i32> {
     digits(&format!("{fraction:0<9}")).and_then(|nanos| i32::try_from(nanos).ok())
 }
 
-/// `-1.500s`
+/// Formats a duration as `-1.500s`.
 pub(super) fn duration(seconds: i64, nanos: i32) -> String {
     let sign = if seconds < 0 || nanos < 0 { "-" } else { "" };
     format!("{sign}{}{}s", seconds.unsigned_abs(), fraction(nanos.unsigned_abs()))
@@ -80,7 +80,7 @@ pub(super) fn parse_duration(text: &str) -> Option<(i64, i32)> {
     Some((seconds * sign, nanos(fraction)? * sign as i32))
 }
 
-/// `some_name` as `someName`.
+/// Converts `some_name` to `someName`.
 pub(super) fn camel_case(name: &str) -> String {
     let mut is_after_line = false;
     let letters = name.chars().filter_map(|letter| {
@@ -90,7 +90,7 @@ pub(super) fn camel_case(name: &str) -> String {
     letters.collect()
 }
 
-/// `someName` as `some_name`.
+/// Converts `someName` to `some_name`.
 pub(super) fn snake_case(name: &str) -> String {
     let mut snake = String::with_capacity(name.len() + 4);
     for letter in name.chars() {

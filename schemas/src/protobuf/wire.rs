@@ -1,11 +1,11 @@
-//! The binary format: numbers of variable length, and fields behind their numbers.
+//! The Protobuf wire format: varints and tagged fields.
 
 use crate::Invalid;
 
-/// Groups inside groups that are skipped.
+/// The maximum nesting depth of skipped groups.
 const GROUPS_MAX: usize = 100;
 
-/// A value as it stands in a payload.
+/// An undecoded field value.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Raw<'p> {
     Varint(u64),
@@ -37,7 +37,7 @@ fn fixed<const N: usize>(payload: &mut &[u8]) -> Result<[u8; N], Invalid> {
     Ok(*bytes)
 }
 
-/// The next field and its number. Groups, which schemas of the registry do not have, are skipped; then there is no value.
+/// Reads the next field's number and value. Groups are not supported: they are skipped and yield no value.
 pub(super) fn field<'p>(payload: &mut &'p [u8]) -> Result<(u32, Option<Raw<'p>>), Invalid> {
     let (number, kind) = tag(payload)?;
     Ok((
@@ -60,7 +60,7 @@ fn tag(payload: &mut &[u8]) -> Result<(u32, u8), Invalid> {
     }
 }
 
-/// A value of a wire type.
+/// Reads a value of the given wire type.
 pub(super) fn raw<'p>(payload: &mut &'p [u8], kind: u8) -> Result<Raw<'p>, Invalid> {
     Ok(match kind {
         0 => Raw::Varint(varint(payload)?),
@@ -110,7 +110,7 @@ pub(super) fn put_bytes(payload: &mut Vec<u8>, number: u32, bytes: &[u8]) {
     payload.extend_from_slice(bytes);
 }
 
-/// Small numbers are short whatever their sign is.
+/// Zigzag encoding, which keeps small negative numbers short.
 pub(super) fn zigzag(value: i64) -> u64 {
     (value << 1 ^ value >> 63) as u64
 }

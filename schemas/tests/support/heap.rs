@@ -1,4 +1,4 @@
-//! An allocator that counts what each thread holds.
+//! An allocator that counts the bytes held by each thread.
 
 #![allow(unsafe_code, reason = "counting allocations takes an allocator")]
 
@@ -39,7 +39,7 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// The most that `work` holds at once, in bytes. Reserved capacity counts, although it need not be resident.
+/// Returns the peak heap use of `work`, in bytes. Reserved capacity counts, although it may not be resident.
 pub(crate) fn peak_bytes<T>(work: impl FnOnce() -> T) -> (usize, T) {
     let before = HELD.get();
     PEAK.set(before);

@@ -1,4 +1,4 @@
-//! Whether a value is what a schema asks for. Formats are notes here, as they are for the registry's clients.
+//! Validates a JSON value against a schema. As in Confluent's clients, `format` is only an annotation.
 
 mod unevaluated;
 
@@ -12,18 +12,17 @@ use super::place::{Place, shortened};
 use crate::Invalid;
 use crate::document::Value;
 
-/// More steps are not taken: schemas that refer to themselves in several branches could ask for any number of them.
+/// The step limit. Schemas that refer to themselves in several branches could otherwise cause unbounded work.
 const STEPS_MAX: usize = 5_000_000;
-/// Schemas within schemas that are followed, each of which takes some of the stack.
+/// The maximum depth of nested schemas. Bounds stack use.
 const DEPTH_MAX: usize = 400;
-/// What a microsecond of looking for a pattern costs, in steps.
+/// The number of steps charged per microsecond of pattern matching.
 const PATTERN_STEPS: usize = 10;
 
 /// Scanning this many bytes of a rule or a value counts as one step.
 const BYTES_PER_STEP: usize = 1024;
 
-/// # Errors
-/// The place in the value, the rule, and what was found.
+/// Validates a value. The error gives the location in the value, the violated rule and the actual value.
 pub(super) fn validate(model: &Model, value: &Value) -> Result<(), Invalid> {
     let mut validator = Validator { model, steps: 0, depth: 0, is_too_much: false };
     let result = validator.check(model.root, value, &Place::top("#"));
@@ -74,7 +73,7 @@ impl Validator<'_> {
         };
         let verdict = parts.iter().try_for_each(|part| self.check_rule(*part, value, place));
         let verdict = verdict.and_then(|()| self.check_unevaluated(parts, value, place));
-        // A branch that does not fit costs the formatting of its error.
+        // Charge a failed branch for formatting its error.
         self.steps += verdict.as_ref().err().map_or(0, |why| why.0.len() / 128);
         self.depth -= 1;
         verdict
@@ -314,7 +313,7 @@ fn check_number(rule: &NumberRule, value: &Value, place: &Place<'_>) -> Verdict 
     demand(fits, place, || format!("expected a multiple of {}", rule.multiple_of.as_deref().unwrap_or("")), value)
 }
 
-/// As JSON means it: `1.0` is `1`, and the order of members says nothing.
+/// JSON Schema equality: `1.0` equals `1`, and member order is ignored.
 fn is_equal(one: &Value, other: &Value) -> bool {
     match (one, other) {
         (Value::Number(one), Value::Number(other)) => {

@@ -1,11 +1,11 @@
-//! `unevaluatedProperties` and `unevaluatedItems`: what no keyword beside them has described.
+//! `unevaluatedProperties` and `unevaluatedItems`, which apply to the members that no sibling keyword evaluated.
 
 use super::{Validator, Verdict};
 use crate::document::Value;
 use crate::json::model::{NodeId, Rule};
 use crate::json::place::Place;
 
-/// A part of an object or a list.
+/// A property of an object or an item of an array.
 #[derive(Clone, Copy)]
 enum Part<'a> {
     Property(&'a str),
@@ -13,7 +13,8 @@ enum Part<'a> {
 }
 
 impl Validator<'_> {
-    /// Looks at what is left over by the schemas that one schema consists of. The value fits them otherwise.
+    /// Checks the members that none of `schemas`, the parts of one schema, evaluated. The value must already satisfy
+    /// their other keywords.
     pub(super) fn check_unevaluated(&mut self, schemas: &[NodeId], value: &Value, place: &Place<'_>) -> Verdict {
         let model = self.model;
         for schema in schemas {
@@ -40,7 +41,7 @@ impl Validator<'_> {
         Ok(())
     }
 
-    /// Whether a schema that the value fits says anything of a part of it.
+    /// Whether a schema that the value satisfies evaluates the given part of it.
     fn describes(&mut self, schema: NodeId, value: &Value, part: Part<'_>, place: &Place<'_>) -> bool {
         if !self.enter() {
             return false;
