@@ -1,6 +1,6 @@
-//! How long a quorum of one takes to start, to decide, and to start again, and how much memory it holds.
+//! Measures startup, commit and restart latency and the memory use of a single-node quorum.
 //!
-//! `cargo bench -p raft [directory]` prints a line each; the directory is where the disk to be measured is mounted.
+//! Run `cargo bench -p raft [directory]`, with a directory on the disk to measure.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

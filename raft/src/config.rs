@@ -1,4 +1,4 @@
-//! How a quorum is set up.
+//! Quorum configuration.
 
 use std::net::TcpListener;
 use std::path::PathBuf;
@@ -16,18 +16,18 @@ use crate::members::MemberTls;
 /// The directory of the metadata log, within the data directory.
 pub const METADATA_DIR: &str = "ottla-metadata";
 
-/// How a quorum is set up. [`QuorumConfig::new`] has values that fit.
+/// The quorum configuration. [`QuorumConfig::new`] provides the defaults.
 #[derive(Debug)]
 pub struct QuorumConfig {
-    /// Where everything is kept.
+    /// The file system abstraction used for all I/O.
     pub disk: Arc<dyn Disk>,
-    /// The data directory. `meta.properties` and [`METADATA_DIR`] are in it; it is created if need be.
+    /// The data directory, which holds `meta.properties` and [`METADATA_DIR`]. Created if missing.
     pub dir: PathBuf,
     /// node.id, at least 0.
     pub node_id: i32,
-    /// The cluster's id, if one was configured: for a new directory, or to be checked against an old one.
+    /// The configured cluster id, if any. It is written to a new directory and checked against an existing one.
     pub cluster_id: Option<String>,
-    /// How often a leader says that it is there, in milliseconds.
+    /// The leader's heartbeat interval, in milliseconds.
     pub heartbeat_interval_ms: u64,
     /// How long a follower waits to campaign after its leader's lease has expired, in milliseconds. Longer than the heartbeat
     /// interval.
@@ -46,35 +46,35 @@ pub struct QuorumConfig {
     pub disk_stall_timeout_ms: u64,
     /// How long a command may take before its outcome is reported as unknown, in milliseconds.
     pub propose_timeout_ms: u64,
-    /// A snapshot is taken after so many entries, and so many are kept behind it.
+    /// The number of entries between snapshots, and the number retained in the log before a snapshot.
     pub snapshot_interval_entries: u64,
-    /// The other nodes; `None` when this one is alone.
+    /// The multi-node configuration; `None` on a single node.
     pub members: Option<Members>,
     /// Receives the reason while [`Quorum::start`](crate::Quorum::start) waits for other nodes.
     pub wait_reason: watch::Sender<Option<String>>,
-    /// How fast the active controller gives up a silent broker.
+    /// The timeouts after which the active controller fences an unresponsive broker.
     pub liveness: LivenessConfig,
-    /// `min.insync.replicas` as this node's file has it: while this node is the active controller, it holds for every
-    /// topic that nobody set another for. `None` is Kafka's default.
+    /// `min.insync.replicas` from this node's configuration file. While this node is the active controller, it applies
+    /// to every topic without an override. `None` means Kafka's default.
     pub min_insync_replicas: Option<i32>,
-    /// The same of `unclean.leader.election.enable`.
+    /// `unclean.leader.election.enable` from this node's configuration file, applied in the same way.
     pub unclean_leader_election: bool,
 }
 
-/// A cluster of several nodes, as this one was told of it.
+/// This node's configuration for a multi-node cluster.
 #[derive(Debug)]
 pub struct Members {
-    /// Where this node listens for the others. Bound already, so that nothing is begun where a port is taken.
+    /// The controller listener's sockets. They are already bound, so that a port conflict is detected before startup.
     pub sockets: Vec<TcpListener>,
-    /// Where the others reach them: host and port.
+    /// The host and port advertised to other nodes.
     pub advertised: (String, u16),
-    /// The nodes that are to vote. Every node is told the same list; this one may be in it.
+    /// The configured voters, which may include this node. The list must be the same on every node.
     pub nodes: Vec<MemberAddress>,
-    /// `ottla.cluster.secret`, which every peer has to prove.
+    /// `ottla.cluster.secret`. Every peer must prove that it knows the secret.
     pub secret: Option<Secret>,
     /// How peers are authenticated without `secret`, and while it is being added to a running cluster.
     pub peer_check: PeerCheck,
-    /// How what they say is encrypted, and by which certificates they know each other. `None` says it in the clear.
+    /// The TLS settings for encrypting traffic and authenticating peers. `None` means plaintext.
     pub tls: Option<MemberTls>,
 }
 
@@ -89,20 +89,20 @@ pub enum PeerCheck {
     Password(Secret),
 }
 
-/// Where one of the nodes that are to vote listens for the others.
+/// The controller listener address of a configured voter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberAddress {
-    /// Its node.id, where the list names it.
+    /// The voter's node.id, if the list includes it.
     pub node_id: Option<i32>,
-    /// Host name or address. Names are resolved anew for each connection.
+    /// The host name or IP address. Names are resolved again for each connection.
     pub host: String,
     /// TCP port.
     pub port: u16,
 }
 
 impl QuorumConfig {
-    /// The recommended set-up. A leader whose process ends is replaced in some 30 ms, because its connections break
-    /// (`members/farewell.rs`); one that is paused or unreachable, in about a second.
+    /// Returns the default configuration. Failover takes about 30 ms if the leader's process exits, because its
+    /// connections close (`members/farewell.rs`), and about a second if the leader is paused or unreachable.
     pub fn new(dir: impl Into<PathBuf>, node_id: i32) -> QuorumConfig {
         QuorumConfig {
             disk: Arc::new(OsDisk),
@@ -131,7 +131,7 @@ impl QuorumConfig {
         }
     }
 
-    /// Sets after how long without a message from the leader a follower campaigns, in milliseconds.
+    /// Sets how long a follower waits without hearing from the leader before it starts an election, in milliseconds.
     pub fn with_fetch_timeout_ms(self, fetch_timeout_ms: u64) -> QuorumConfig {
         let third_ms = (fetch_timeout_ms / 3).max(self.heartbeat_interval_ms * 3 / 2);
         QuorumConfig { election_timeout_min_ms: third_ms, election_timeout_max_ms: third_ms * 2, ..self }
@@ -153,7 +153,7 @@ impl QuorumConfig {
             election_timeout_max: self.election_timeout_max_ms,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_interval_entries),
             max_in_snapshot_log_to_keep: self.snapshot_interval_entries,
-            // A follower that is farther behind than a snapshot gets the snapshot.
+            // A follower that lags by more than this is sent a snapshot.
             replication_lag_threshold: self.snapshot_interval_entries * 2,
             install_snapshot_timeout: 60_000,
             ..openraft::Config::default()

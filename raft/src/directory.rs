@@ -1,4 +1,4 @@
-//! The data directory: whose it is, and what is in it.
+//! Opens the data directory: verifies its identity, locks it, and loads the metadata log.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use crate::state_machine::StateMachine;
 use crate::wal::WalStore;
 use crate::{format_version, listing, runtime};
 
-/// Ends when it is dropped.
+/// A directory lock, released on drop.
 pub(crate) type Lock = Box<dyn Send + Sync>;
 
 /// The metadata log and its newest snapshot.
@@ -25,7 +25,7 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// Opens the log in `dir`, or begins one.
+    /// Opens the log in `dir`, or creates an empty one.
     pub(crate) fn open(config: &QuorumConfig, dir: &Path) -> Result<Log, RaftError> {
         let machine = StateMachine::open(Arc::clone(&config.disk), dir.to_owned())?;
         if machine.last_applied().is_some() && listing::list(&*config.disk, dir, ".log")?.is_empty() {
@@ -37,13 +37,13 @@ impl Log {
         Ok(Log { wal, machine })
     }
 
-    /// Whether it belongs to a quorum: the first entry of every log names the members.
+    /// Whether the log belongs to a quorum. The first entry of every log is the membership.
     pub(crate) fn has_entries(&self) -> bool {
         self.wal.end() > 0 || self.machine.last_applied().is_some()
     }
 }
 
-/// What is read from disk before openraft starts.
+/// The state loaded from disk before openraft starts.
 pub(crate) struct Opened {
     pub(crate) state: NodeState,
     pub(crate) lock: Lock,
@@ -56,11 +56,11 @@ impl Opened {
         Opened { state: directory.state, lock: directory.lock, wal: log.wal, machine: log.machine }
     }
 
-    /// Opens a directory that has no other node to repair it from.
+    /// Opens the directory of a single node, which has no peer to recover from.
     pub(crate) fn open(config: &QuorumConfig) -> Result<Opened, RaftError> {
         let directory = Directory::open(config)?;
         let log = Log::open(config, &directory.dir)?;
-        // With an empty log, every partition would be set aside as belonging to no topic.
+        // With an empty log, every partition directory would be set aside as a stray.
         if !log.has_entries()
             && let Some(partition) =
                 LogDir::any_partition(&*config.disk, &config.dir).map_err(RaftError::not_started)?
@@ -84,22 +84,22 @@ pub(crate) async fn with_config<T: Send + 'static>(
     runtime::blocking(move || work(&config)).await.map_err(RaftError::not_started)?
 }
 
-/// Makes a data directory this node's, before a broker is started on it: its first start finds the ids and keeps them.
-/// One that is this node's already stays as it is. When it returns, that is durable.
+/// Durably formats the data directory for this node, so that the first start uses these ids. A directory that is
+/// already formatted for this node is unchanged.
 ///
 /// # Errors
-/// When the directory is another node's or cluster's, or the ids are not possible; the disk's.
+/// If the directory belongs to another node or cluster, the ids are invalid, or I/O fails.
 pub fn format(config: &QuorumConfig) -> Result<(), RaftError> {
     config.check_node_id()?;
     own(config)?;
-    // If it was there, the run that wrote it may have been killed before its name was durable.
+    // If the file already existed, its writer may have been killed before syncing the directory.
     config.disk.sync_dir(&config.dir).map_err(RaftError::io("flush", &config.dir))
 }
 
-/// The same, where others have been told which directory it will be.
+/// Like [`format`], with a directory id that has already been given to other nodes.
 ///
 /// # Errors
-/// As [`format`], and when there is no cluster id.
+/// See [`format`]. Also fails if no cluster id is configured.
 pub fn format_as(config: &QuorumConfig, directory_id: Uuid) -> Result<(), RaftError> {
     config.check_node_id()?;
     let cluster_id =
@@ -112,8 +112,8 @@ pub fn format_as(config: &QuorumConfig, directory_id: Uuid) -> Result<(), RaftEr
     disk.sync_dir(&config.dir).map_err(RaftError::io("flush", &config.dir))
 }
 
-/// Whose the data directory is: ours, from now on if nobody's so far. Then its lock is held while the ids are written, so
-/// that of two first starts at once only one says what they are.
+/// Returns the directory's identity, formatting the directory for this node if necessary. The lock is held while
+/// formatting, so that only one of two concurrent first starts writes the ids.
 fn own(config: &QuorumConfig) -> Result<MetaProperties, RaftError> {
     let (disk, cluster_id) = (&*config.disk, config.cluster_id.as_deref());
     repair_identity(config)?;
@@ -144,10 +144,10 @@ fn repair_identity(config: &QuorumConfig) -> Result<(), RaftError> {
     meta.keep(disk, dir)
 }
 
-/// Whose the data directory is, if it is anybody's. One that is nobody's stays so.
+/// Returns the directory's identity, or `None` if it is unformatted. Never formats the directory.
 ///
 /// # Errors
-/// As [`format`].
+/// See [`format`].
 pub(crate) fn find(config: &QuorumConfig) -> Result<Option<MetaProperties>, RaftError> {
     config.check_node_id()?;
     repair_identity(config)?;
@@ -165,10 +165,7 @@ pub(crate) fn find(config: &QuorumConfig) -> Result<Option<MetaProperties>, Raft
     Ok(None)
 }
 
-/// Makes a data directory say that it is this one. When it returns, that is durable.
-///
-/// # Errors
-/// The disk's.
+/// Durably writes `properties` as the directory's identity.
 pub(crate) fn claim(disk: &dyn Disk, dir: &Path, properties: &MetaProperties) -> Result<(), RaftError> {
     files::create_dir(disk, dir).map_err(RaftError::io("create", dir))?;
     let _writing = lock(disk, dir)?;
@@ -179,9 +176,9 @@ pub(crate) fn claim(disk: &dyn Disk, dir: &Path, properties: &MetaProperties) ->
     properties.keep(disk, dir)
 }
 
-/// A data directory that is ours.
+/// A locked data directory that belongs to this node.
 pub(crate) struct Directory {
-    /// Where the log and the snapshots are.
+    /// The directory of the log and the snapshots.
     pub(crate) dir: PathBuf,
     pub(crate) state: NodeState,
     pub(crate) lock: Lock,
@@ -190,18 +187,18 @@ pub(crate) struct Directory {
 impl Directory {
     pub(crate) fn open(config: &QuorumConfig) -> Result<Directory, RaftError> {
         let disk = &*config.disk;
-        // Whose directory it is comes first: a wrong mount must not be touched.
+        // Check the identity first, so that a wrongly mounted directory is not modified.
         let meta = own(config)?;
         let dir = config.dir.join(METADATA_DIR);
-        // This flushes the names beside it too: the run that wrote the ids may have been killed before theirs was durable.
+        // This also syncs the parent directory, in case the process that wrote the ids was killed before doing so.
         files::create_dir(disk, &dir).map_err(RaftError::io("create", &dir))?;
-        // What passwords are checked with is enough to guess them, and to pose as the server.
+        // The stored SCRAM credentials are enough to guess passwords offline and to impersonate the server.
         disk.close_to_others(&dir);
         let lock = lock(disk, &dir)?;
         let state = match NodeState::read(disk, &config.dir)? {
             Some(state) if state.meta == meta => state,
             found => {
-                // Every directory in the current format has had the file.
+                // A directory in the current format always has this file, so a missing one was lost.
                 let is_lost =
                     found.is_some() || format_version::check(disk, &config.dir)? == Some(format_version::VERSION);
                 let state = if is_lost { NodeState::restored(meta) } else { NodeState::intact(meta) };
@@ -211,13 +208,13 @@ impl Directory {
         };
         format_version::keep(disk, &config.dir)?;
         remove_unfinished(disk, &dir)?;
-        // A run that was killed may have left names that are visible and not durable yet.
+        // A killed process may have left directory entries that are visible but not yet durable.
         disk.sync_dir(&dir).map_err(RaftError::io("flush", &dir))?;
         Ok(Directory { dir, state, lock })
     }
 }
 
-/// Between the snapshot and the log nothing may be missing.
+/// Checks that there is no gap between the snapshot and the log.
 pub(crate) fn check_no_gap(dir: PathBuf, wal: &WalStore, machine: &StateMachine) -> Result<(), RaftError> {
     let (purged, applied) = (wal.purged(), machine.last_applied());
     if purged <= applied {
@@ -237,10 +234,10 @@ pub(crate) fn lock(disk: &dyn Disk, dir: &Path) -> Result<Lock, RaftError> {
     })
 }
 
-/// Removes what a crash left half written.
+/// Removes temporary files left by a crash.
 fn remove_unfinished(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
     for path in listing::list(disk, dir, files::UNFINISHED_SUFFIX)? {
-        // A quorum that this process has shut down may just have finished its last snapshot.
+        // A quorum that this process just shut down may have renamed its last snapshot since the listing.
         files::remove_if_there(disk, &path).map_err(RaftError::io("remove", &path))?;
     }
     Ok(())

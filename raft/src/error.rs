@@ -1,53 +1,53 @@
-//! What can go wrong, for the operator and for whoever proposed something.
+//! Errors from starting the quorum and from proposing commands.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Why the quorum cannot start.
+/// The reason that the quorum cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum RaftError {
-    /// The operating system refused.
+    /// An I/O operation failed.
     #[error("cannot {operation} {}: {source}", path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         operation: &'static str,
-        /// On which file or directory.
+        /// The affected file or directory.
         path: PathBuf,
-        /// What came back.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// A file does not hold what was written to it.
+    /// A file is corrupt.
     #[error("{} is corrupt at byte {position}: {reason}. The file is unchanged. Restore the data directory from a \
          backup, or run `ottla cluster recover` to continue with the readable metadata", path.display())]
     Corrupt {
-        /// Which file.
+        /// The corrupt file.
         path: PathBuf,
-        /// Where in it.
+        /// The byte offset of the corruption.
         position: u64,
-        /// What is wrong.
+        /// A description of the corruption.
         reason: String,
     },
     /// The directory belongs to another node or cluster, or to a newer release.
     #[error("{}: {reason}", path.display())]
     Mismatch {
-        /// The file that says so.
+        /// The file or directory that does not match.
         path: PathBuf,
-        /// What is wrong and how to cure it.
+        /// The problem and its remedy.
         reason: String,
     },
     /// Another process has the directory open.
     #[error("{} is in use by another process: stop it, or choose another data directory (log.dirs)", path.display())]
     InUse {
-        /// The directory.
+        /// The locked directory.
         path: PathBuf,
     },
     /// A partition cannot be read or repaired.
     #[error("{0}")]
     Storage(#[from] storage::StorageError),
-    /// The configuration is not possible.
+    /// The configuration is invalid.
     #[error("{0}")]
     Config(String),
-    /// The core did not become leader, or died at once.
+    /// openraft failed during startup, or the node did not become leader.
     #[error("the metadata quorum did not start: {0}")]
     NotStarted(String),
 }
@@ -62,31 +62,32 @@ impl RaftError {
     }
 }
 
-/// Why a command was not done, or is not known to be done.
+/// The reason that a command was not applied, or that its outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
 pub enum ProposeError {
-    /// No leader was found in time, or another node leads: nothing was done. Kafka's NOT_CONTROLLER.
+    /// No leader was found in time, or another node is the leader. The command was not applied. Maps to Kafka's
+    /// NOT_CONTROLLER.
     #[error("the metadata quorum has no known leader")]
     NotLeader {
-        /// Who does, if known.
+        /// The current leader, if known.
         leader_id: Option<i32>,
     },
-    /// The command is larger than the log takes: nothing was done.
+    /// The command exceeds the log's size limit and was not applied.
     #[error(
         "the command is {size_bytes} bytes, which exceeds the metadata log's limit of {} bytes",
         crate::MAX_COMMAND_BYTES
     )]
     TooLarge {
-        /// Its size.
+        /// The command's encoded size.
         size_bytes: usize,
     },
-    /// Commands of too many bytes wait already: nothing was done.
+    /// The pending commands exceed their memory budget. The command was not applied.
     #[error("too many large metadata changes are pending; the request was not applied, retry later")]
     Busy,
-    /// No answer came in time. The command may still be done: propose the same again, or look.
+    /// The proposal timed out. The command may still be applied, so the caller must retry it or check the image.
     #[error("timed out waiting for the metadata quorum; the command may still be applied")]
     OutcomeUnknown,
-    /// The quorum has stopped. Whether the command was done shows after the next start.
+    /// The quorum has stopped. The command's outcome is known only after the next start.
     #[error("the metadata quorum has stopped")]
     Stopped,
 }

@@ -1,5 +1,8 @@
-//! `ottla-first-users`: who can log in to a cluster from its beginning. `kafka-storage format --add-scram` leaves them in the
-//! data directory, since nobody could log in to make the first one; the first start tells the cluster, and removes the file.
+//! The `ottla-first-users` file: the initial SCRAM credentials of a cluster.
+//!
+//! Creating the first user through the API would require an authenticated user, so `kafka-storage format --add-scram`
+//! writes the credentials to the data directory. The first start commits them to the metadata log and deletes the
+//! file.
 
 use std::collections::BTreeMap;
 
@@ -12,20 +15,20 @@ use crate::error::RaftError;
 
 const FILE_NAME: &str = "ottla-first-users";
 
-/// A user, and what the password is checked with.
+/// An initial user and its SCRAM credential.
 pub struct FirstUser {
-    /// Without `User:`.
+    /// The user name, without the `User:` prefix.
     pub name: String,
-    /// Of SCRAM.
+    /// The SCRAM mechanism.
     pub mechanism: Mechanism,
-    /// For that.
+    /// The credential for `mechanism`.
     pub credential: ScramCredential,
 }
 
-/// Leaves users for the first start. The directory is this node's already.
+/// Writes the initial users to an already formatted directory.
 ///
 /// # Errors
-/// When the cluster would not take one of them; the disk's.
+/// If a credential is invalid, or I/O fails.
 pub fn leave_users(config: &QuorumConfig, users: Vec<FirstUser>) -> Result<(), RaftError> {
     let mut alterations: BTreeMap<String, ScramAlteration> = BTreeMap::new();
     for FirstUser { name, mechanism, credential } in users {
@@ -50,10 +53,7 @@ pub fn leave_users(config: &QuorumConfig, users: Vec<FirstUser>) -> Result<(), R
     Ok(())
 }
 
-/// The users that wait for the cluster to know them.
-///
-/// # Errors
-/// When the file is not what was written; the disk's.
+/// Reads the initial users. Returns an empty list if there is no file.
 pub(crate) fn read(config: &QuorumConfig) -> Result<Vec<ScramAlteration>, RaftError> {
     let path = config.dir.join(FILE_NAME);
     let Some(content) = files::read_file(&*config.disk, &path).map_err(RaftError::io("read", &path))? else {
@@ -66,16 +66,13 @@ pub(crate) fn read(config: &QuorumConfig) -> Result<Vec<ScramAlteration>, RaftEr
     })
 }
 
-/// They need not wait any more.
-///
-/// # Errors
-/// The disk's.
+/// Deletes the file once the users are committed.
 pub(crate) fn forget(config: &QuorumConfig) -> Result<(), RaftError> {
     let path = config.dir.join(FILE_NAME);
     files::remove_if_there(&*config.disk, &path).map_err(RaftError::io("remove", &path))
 }
 
-/// What the cluster does not know yet of them. A start that was killed may have told it some.
+/// Returns the credentials that are not in `image` yet. An interrupted start may have committed some of them.
 pub(crate) fn unknown(users: Vec<ScramAlteration>, image: &Image) -> Vec<ScramAlteration> {
     let news = users.into_iter().map(|mut user| {
         user.changes.retain(|mechanism, _| image.scram_credential(&user.user, *mechanism).is_none());

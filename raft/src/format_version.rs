@@ -1,15 +1,15 @@
-//! `ottla-format`: in which format everything in a data directory is, partitions and metadata alike.
+//! The `ottla-format` file: the on-disk format version of a data directory, covering both partitions and metadata.
 //!
-//! A release opens the version that it writes and all before it; a newer one it refuses before it touches anything. A
-//! directory without the file is in version 1, because the first release wrote none. That release and Apache Kafka pass
-//! over the file, which is why it is one of its own: `meta.properties` would have to be written again with each new
-//! version, and it is what says whose the directory is.
+//! A release opens its own version and all earlier ones, and rejects a newer one before modifying anything. A
+//! directory without the file is in version 1, because the first release did not write it. That release and Apache
+//! Kafka ignore the file. The version is not kept in `meta.properties`, so that upgrades need not rewrite the
+//! directory's identity.
 //!
-//! Version 2 adds metadata version 2 to the log, and `node.state`, `wal.checkpoint` and `peer-positions` beside it. A directory in
-//! version 1 is upgraded when it is first opened.
+//! Version 2 adds metadata version 2 to the log, and the files `node.state`, `wal.checkpoint` and `peer-positions`. A
+//! version 1 directory is upgraded when it is first opened.
 //!
-//! A release that writes what the one before it would misread raises [`VERSION`]; one that writes what the first release
-//! would misread also writes another `version` into `meta.properties`, which that release refuses.
+//! A release must raise [`VERSION`] if the previous release would misread its data. If the first release would misread
+//! it, the `version` in `meta.properties` must change too, because that is the only version the first release checks.
 
 use std::path::Path;
 
@@ -17,16 +17,16 @@ use storage::{Disk, files};
 
 use crate::error::RaftError;
 
-/// The file in the data directory that names its format.
+/// The name of the format version file in the data directory.
 pub const FILE_NAME: &str = "ottla-format";
 const KEY: &str = "version=";
-/// What this release writes, and the newest that it reads.
+/// The version that this release writes, and the newest that it reads.
 pub(crate) const VERSION: u32 = 2;
 
-/// The version that a directory says it is in, if it says so.
+/// Returns the directory's format version, or `None` if there is no file.
 ///
 /// # Errors
-/// When this release does not know the version; the disk's.
+/// If the version is invalid or unsupported, or I/O fails.
 pub(crate) fn check(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>, RaftError> {
     let path = dir.join(FILE_NAME);
     let Some(content) = files::read_file(disk, &path).map_err(RaftError::io("read", &path))? else { return Ok(None) };
@@ -49,7 +49,8 @@ fn parse(content: &[u8]) -> Option<u32> {
     String::from_utf8_lossy(content).lines().find_map(|line| line.strip_prefix(KEY)?.trim().parse().ok())
 }
 
-/// Rewrites a file that names no possible version. The caller knows from another file that the directory is in this version.
+/// Rewrites the file if it has no valid version. The caller must know from another file that the directory is in the
+/// current version.
 pub(crate) fn repair(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
     let path = dir.join(FILE_NAME);
     let content = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
@@ -60,12 +61,11 @@ pub(crate) fn repair(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
     write(disk, dir)
 }
 
-/// Makes the directory say that it is in the version of this release. When it returns, that is durable: nothing that an
-/// earlier release would misread may be written before. Whoever calls it has the directory's lock, and has flushed the
-/// names in it.
+/// Durably upgrades the file to the current version. Must complete before writing anything that an earlier release
+/// would misread. The caller must hold the directory lock and have synced the directory.
 ///
 /// # Errors
-/// As [`check`].
+/// See [`check`].
 pub(crate) fn keep(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
     if check(disk, dir)? == Some(VERSION) {
         return Ok(());

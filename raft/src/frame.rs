@@ -1,19 +1,19 @@
-//! Records in a file: `length u32 | crc32c u32 | kind u8 | payload`, little endian.
+//! On-disk record framing: `length u32 | crc32c u32 | kind u8 | payload`, little endian.
 //!
-//! The length counts kind and payload; the checksum covers the length too, so a run of zeros (what a crash may leave
-//! at the end of a file) is never a record.
+//! The length covers the kind and the payload. The checksum also covers the length, so the zeros that a crash may
+//! leave at the end of a file never form a valid record.
 //!
-//! Where records are appended over time, each may be chained to the one before it: its checksum then covers that one's
-//! as well. What an older file left on the disk is no continuation then, however whole it is.
+//! In append-only files, records can be chained: each checksum also covers the previous record's checksum. Intact
+//! records left on the disk by an older file then fail validation.
 
 use std::io::{self, BufRead, BufReader, Read};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Bytes before the kind.
+/// The size of the length and checksum fields.
 pub(crate) const HEADER_BYTES: usize = 8;
-/// No record is larger: a length above it is corruption, and is not allocated.
+/// The maximum record size. A larger length is treated as corruption and never allocated.
 pub(crate) const MAX_RECORD_BYTES: usize = 32 << 20;
 
 /// Appends a record to `out`.
@@ -28,7 +28,7 @@ pub(crate) fn encode(out: &mut Vec<u8>, kind: u8, payload: impl FnOnce(&mut Vec<
     out[start + 4..start + 8].copy_from_slice(&checksum.to_le_bytes());
 }
 
-/// Chains whole records to each other, and the first to a record with the checksum `seed`. Answers the last checksum.
+/// Chains the complete records in `records`, starting from the checksum `seed`. Returns the last checksum.
 pub(crate) fn chain(records: &mut [u8], mut seed: u32) -> u32 {
     let mut rest = records;
     while let Some((header, behind)) = rest.split_first_chunk_mut::<HEADER_BYTES>() {
@@ -49,34 +49,34 @@ pub(crate) fn checksum_of(bytes: &[u8]) -> u32 {
     bytes.first_chunk().map_or(0, |header| split_header(*header).1)
 }
 
-/// The checksum of a record that is chained to none: the length counts the body, which begins with the kind.
+/// Computes the checksum of an unchained record. `body` is the kind and the payload, and `length` is its size.
 pub(crate) fn checksum(length: u32, body: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&length.to_le_bytes()), body)
 }
 
-/// A record as it was read.
+/// A decoded record.
 pub(crate) struct Frame<'a> {
-    /// Where in the file its header starts.
+    /// The file offset of the record's header.
     pub(crate) position: u64,
-    /// Header, kind and payload, in bytes.
+    /// The total size of header, kind and payload, in bytes.
     pub(crate) size: usize,
     pub(crate) checksum: u32,
-    /// The checksum that it is chained to, if it is.
+    /// The previous record's checksum, if the record is chained.
     pub(crate) seed: Option<u32>,
     pub(crate) kind: u8,
     pub(crate) payload: &'a [u8],
 }
 
-/// Why reading ended before the end of the file.
+/// The reason that reading stopped before the end of the file.
 #[derive(Debug)]
 pub(crate) enum ReadError {
     /// The file could not be read.
     Io(io::Error),
-    /// What stands there is no record.
+    /// The bytes are not a valid record.
     Bad(&'static str),
 }
 
-/// Reads records one after the other, in memory no larger than the largest.
+/// Reads records sequentially. Memory use is bounded by the largest record.
 pub(crate) struct FrameReader<R> {
     input: BufReader<R>,
     position: u64,
@@ -89,17 +89,17 @@ impl<R: Read> FrameReader<R> {
         FrameReader { input: BufReader::with_capacity(64 * 1024, input), position: 0, seed: None, body: Vec::new() }
     }
 
-    /// Where the next record starts: the end of the last good one.
+    /// The offset of the next record, which is the end of the last valid one.
     pub(crate) fn position(&self) -> u64 {
         self.position
     }
 
-    /// The records that follow are chained, the next one to this checksum.
+    /// Treats the following records as chained, starting from the checksum `seed`.
     pub(crate) fn chained_to(&mut self, seed: u32) {
         self.seed = Some(seed);
     }
 
-    /// The next record, or `None` where the file ends right behind the last one.
+    /// Returns the next record, or `None` if the file ends at a record boundary.
     pub(crate) fn next(&mut self) -> Result<Option<Frame<'_>>, ReadError> {
         if self.input.fill_buf().map_err(ReadError::Io)?.is_empty() {
             return Ok(None);
@@ -112,7 +112,7 @@ impl<R: Read> FrameReader<R> {
             return Err(ReadError::Bad("invalid record length"));
         }
         self.body.clear();
-        // Grows with what is there, not with what the length says.
+        // The buffer grows with the bytes actually read, because the length is not verified yet.
         let read = (&mut self.input).take(u64::from(length)).read_to_end(&mut self.body).map_err(ReadError::Io)?;
         if read < size {
             return Err(ReadError::Bad("truncated record"));
@@ -136,7 +136,7 @@ impl<R: Read> FrameReader<R> {
     }
 }
 
-/// Kind and payload of a record that lies in `bytes` as a whole and is chained to `seed`.
+/// Verifies that `bytes` is exactly one record chained to `seed`, and returns its kind and payload.
 pub(crate) fn decode(bytes: &[u8], seed: u32) -> Result<(u8, &[u8]), ReadError> {
     let Some((header, body)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
         return Err(ReadError::Bad("truncated record header"));
@@ -151,7 +151,7 @@ pub(crate) fn decode(bytes: &[u8], seed: u32) -> Result<(u8, &[u8]), ReadError> 
     }
 }
 
-/// The content of a small file that holds one value and its checksum.
+/// Encodes `value` as a single JSON record, for small checksummed files.
 pub(crate) fn encode_json(kind: u8, value: &impl Serialize) -> io::Result<Vec<u8>> {
     let (json, mut bytes) = (serde_json::to_vec(value)?, Vec::new());
     encode(&mut bytes, kind, |out| out.extend_from_slice(&json));
@@ -166,7 +166,7 @@ pub(crate) fn decode_json<T: DeserializeOwned>(bytes: &[u8], kind: u8) -> Option
     serde_json::from_slice(body.strip_prefix(&[kind])?).ok()
 }
 
-/// Length and checksum.
+/// Returns the length and the checksum.
 pub(crate) fn split_header(header: [u8; HEADER_BYTES]) -> (u32, u32) {
     let [a, b, c, d, e, f, g, h] = header;
     (u32::from_le_bytes([a, b, c, d]), u32::from_le_bytes([e, f, g, h]))

@@ -1,14 +1,14 @@
-//! THE QUORUM: cluster metadata on openraft.
+//! The metadata quorum, built on openraft.
 //!
-//! A [`Quorum`] keeps one [`state::cluster::Image`] that all its members agree on. Commands are proposed, logged,
-//! flushed, and applied; who was answered finds the change in the image. A node may be alone in its quorum; it has
-//! the same log, snapshots and elections as several, and none of what speaks with others (`members/`).
+//! A [`Quorum`] replicates one [`state::cluster::Image`]. Commands are proposed, logged, flushed and applied; when a
+//! proposal returns, its change is visible in the image. A single-node quorum uses the same log, snapshots and
+//! elections as a multi-node one, but none of the networking in `members/`.
 //!
-//! On disk: `meta.properties` in the data directory says whose it is, `ottla-format` in which format everything in it
-//! is, and `ottla-metadata/` in it holds the write-ahead log (`wal/`) and snapshots (`snapshot.rs`). That directory's name
-//! has no partition number, so nobody takes it for a partition.
+//! In the data directory, `meta.properties` holds the identity and `ottla-format` the format version.
+//! `ottla-metadata/` holds the write-ahead log (`wal/`) and the snapshots (`snapshot.rs`); its name has no partition
+//! number, so it is never mistaken for a partition.
 //!
-//! Nothing of openraft is visible outside, and nothing here knows what a broker is. Start at `quorum.rs`.
+//! No openraft type is exposed, and the crate does not depend on the broker. Start at `quorum.rs`.
 
 mod clock;
 mod config;

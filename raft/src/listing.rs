@@ -1,4 +1,4 @@
-//! Which files are there.
+//! Directory listing.
 
 use std::path::{Path, PathBuf};
 
@@ -6,7 +6,7 @@ use storage::Disk;
 
 use crate::error::RaftError;
 
-/// The files of a directory whose names end as given, sorted by name.
+/// Returns the files in `dir` whose names end with `suffix`, sorted by name.
 pub(crate) fn list(disk: &dyn Disk, dir: &Path, suffix: &str) -> Result<Vec<PathBuf>, RaftError> {
     let names = disk.list(dir).map_err(RaftError::io("list", dir))?;
     Ok(names.into_iter().filter(|(name, _)| name.ends_with(suffix)).map(|(name, _)| dir.join(name)).collect())

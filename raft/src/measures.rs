@@ -1,10 +1,10 @@
-//! How long the quorum takes for what it does, for metrics.
+//! Commit and election latency metrics.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Measured since the start.
+/// Cumulative measurements since startup.
 #[derive(Debug, Default)]
 pub(crate) struct Measures {
     commits: AtomicU64,
@@ -13,25 +13,25 @@ pub(crate) struct Measures {
     election: OnceLock<Duration>,
 }
 
-/// What a member of the quorum did since it started.
+/// A quorum member's metrics since startup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuorumTotals {
-    /// Entries that were added to its log.
+    /// The number of entries appended to this node's log.
     pub appended_entries: u64,
-    /// Entries that it proposed, and that were committed and applied.
+    /// The number of entries proposed by this node that were committed and applied.
     pub commits: u64,
-    /// How long that took them together, in microseconds.
+    /// The total latency of those commits, in microseconds.
     pub commit_us: u64,
-    /// How long it took the slowest.
+    /// The highest commit latency.
     pub commit_max: Duration,
-    /// How long it took to be elected. `None` when it was in office from the start.
+    /// The time that this node took to be elected. `None` if it was the leader from the start.
     pub election: Option<Duration>,
-    /// When entries were applied last, in milliseconds since 1970.
+    /// The time when entries were last applied, in milliseconds since 1970.
     pub applied_at_ms: i64,
 }
 
 impl Measures {
-    /// An entry was committed and applied.
+    /// Records the latency of an entry that was committed and applied.
     pub(crate) fn committed(&self, took: Duration) {
         let us = took.as_micros() as u64;
         self.commits.fetch_add(1, Ordering::Relaxed);
@@ -39,9 +39,9 @@ impl Measures {
         self.commit_max_us.fetch_max(us, Ordering::Relaxed);
     }
 
-    /// This node was elected.
+    /// Records how long this node's election took.
     pub(crate) fn elected(&self, took: Duration) {
-        // Whoever is alone is elected once.
+        // A single node is elected only once.
         let _ = self.election.set(took);
     }
 

@@ -1,4 +1,4 @@
-//! A member of the quorum that runs.
+//! The shared handles of a running quorum member.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::state_machine::Published;
 use crate::types::{Membership, Raft, RaftId};
 use crate::wal::WalStore;
 
-/// What others in this crate need of it. Clones are the same member.
+/// The handles to openraft, the log and the image. Clones refer to the same member.
 #[derive(Clone)]
 pub(crate) struct Core {
     pub(crate) id: RaftId,

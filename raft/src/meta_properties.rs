@@ -1,7 +1,7 @@
-//! `meta.properties`: whose directory this is.
+//! `meta.properties`: the identity of a data directory.
 //!
-//! Kafka's file, in Kafka's form: `version=1`, `cluster.id`, `node.id` and `directory.id`. It is what keeps a
-//! directory that was mounted on the wrong node from being served as if it were that node's.
+//! The file has Kafka's format: `version=1`, `cluster.id`, `node.id` and `directory.id`. It prevents a node from
+//! serving another node's directory that was mounted by mistake.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -16,17 +16,17 @@ use crate::types::{RaftId, raft_id};
 
 const FILE_NAME: &str = "meta.properties";
 const VERSION: &str = "1";
-/// Ours; Kafka passes over it.
+/// Ottla-specific keys, which Kafka ignores.
 const GENERATION: &str = "ottla.quorum.generation";
 const MEMBER_ID: &str = "ottla.quorum.member.id";
 const RECOVERY: &str = "ottla.quorum.recovery";
-/// The leading bytes that every member id of a directory shares with its directory.id.
+/// The number of leading bytes that every member id of a directory shares with its directory.id.
 const DIRECTORY_PREFIX_BYTES: usize = 10;
 
 /// The last `ottla cluster recover` that a directory descends from. Nodes with different ones refuse each other.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Recovery {
-    /// How many recoveries there have been; 0 for most clusters.
+    /// The number of recoveries so far; 0 for most clusters.
     pub(crate) count: u32,
     /// Random, to tell apart two recoveries of the same cluster.
     pub(crate) id: String,
@@ -38,15 +38,16 @@ pub(crate) fn is_same_directory(one: &str, other: &str) -> bool {
     prefix(one).is_some_and(|one| Some(one) == prefix(other))
 }
 
-/// Whose directory it is.
+/// The identity of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct MetaProperties {
     pub(crate) cluster_id: String,
     pub(crate) node_id: i32,
     pub(crate) directory_id: Uuid,
-    /// How many metadata logs of this node the quorum knew before this one.
+    /// The number of earlier metadata logs that this node has had in the quorum.
     pub(crate) generation: u32,
-    /// What the quorum calls this node since it rejoined with a new metadata log. The partitions stay, so directory.id does too.
+    /// The node's id in the quorum after it rejoined with a new metadata log. The partitions are kept, so directory.id
+    /// does not change.
     pub(crate) member_id: Option<Uuid>,
     pub(crate) recovery: Recovery,
 }
@@ -72,7 +73,7 @@ impl MetaProperties {
         self.member_id.unwrap_or(self.directory_id)
     }
 
-    /// A member id that this directory has not used before.
+    /// Generates a member id that this directory has not used before.
     pub(crate) fn next_member_id(&self) -> Result<Uuid, RaftError> {
         let mut id = random_uuid()?;
         id.0[..DIRECTORY_PREFIX_BYTES].copy_from_slice(&self.directory_id.0[..DIRECTORY_PREFIX_BYTES]);
@@ -102,7 +103,7 @@ impl MetaProperties {
         Ok(files::read_file(disk, &path).map_err(RaftError::io("read", &path))?.is_some())
     }
 
-    /// Writes them, and keeps whatever else the file says. Whoever calls it has the directory's lock.
+    /// Writes the properties, preserving unknown keys. The caller must hold the directory lock.
     pub(crate) fn keep(&self, disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
         let path = dir.join(FILE_NAME);
         check_cluster_id(&self.cluster_id)?;
@@ -110,7 +111,7 @@ impl MetaProperties {
         self.write(disk, &path, &parse(&String::from_utf8_lossy(&found)))
     }
 
-    /// Reads the file of a data directory. `None` when it has none, or one without all ids.
+    /// Reads and validates the file. Returns `None` if it is missing or has no directory.id.
     pub(crate) fn read(
         disk: &dyn Disk,
         dir: &Path,
@@ -123,10 +124,10 @@ impl MetaProperties {
         Ok(Some(found).filter(|found| !found.directory_id.is_zero()))
     }
 
-    /// Reads the file of a data directory, or writes one if it has none. Whoever calls it has the directory's lock.
+    /// Reads the file, or creates it if it is missing. The caller must hold the directory lock.
     ///
-    /// `cluster_id` is the one that was configured, if any: a new directory gets it, or an invented one; an existing
-    /// directory must have it.
+    /// `cluster_id` is the configured id, if any. A new directory gets that id or a random one; an existing directory
+    /// must match it.
     pub(crate) fn open(
         disk: &dyn Disk,
         dir: &Path,
@@ -146,7 +147,7 @@ impl MetaProperties {
         let found = String::from_utf8_lossy(&found);
         let found = parse(&found);
         let mut properties = Self::check(&path, &found, node_id, cluster_id)?;
-        // Kafka before 3.7 wrote none.
+        // Kafka before 3.7 did not write directory.id.
         if properties.directory_id.is_zero() {
             properties.directory_id = random_uuid()?;
             properties.write(disk, &path, &found)?;
@@ -154,7 +155,7 @@ impl MetaProperties {
         Ok(properties)
     }
 
-    /// The properties; a directory without an id has none yet.
+    /// Validates the parsed properties. The directory id is zero if the file has none.
     fn check(
         path: &Path,
         found: &BTreeMap<&str, &str>,
@@ -225,7 +226,7 @@ impl MetaProperties {
         Ok(properties)
     }
 
-    /// Writes the file durably, with whatever else stood in it.
+    /// Writes the file durably, including the keys in `others`.
     fn write(&self, disk: &dyn Disk, path: &Path, others: &BTreeMap<&str, &str>) -> Result<(), RaftError> {
         files::write_file(disk, path, self.render(others).as_bytes()).map_err(RaftError::io("write", path))
     }
@@ -264,12 +265,13 @@ fn parse(text: &str) -> BTreeMap<&str, &str> {
         .collect()
 }
 
-/// Java writes `=` as `\=`, and reads it without; ids of ordinary base64 end in it.
+/// Java escapes `=` as `\=` in properties files, and ids in standard base64 end with `=`.
 fn unescaped(value: &str) -> String {
     value.replace('\\', "")
 }
 
-/// Cluster ids come from people, too. They travel in answers and files, so they must be one plain word.
+/// Validates a cluster id, which may be user-supplied. It appears in responses and files, so it must be printable
+/// ASCII without spaces.
 fn check_cluster_id(id: &str) -> Result<&str, RaftError> {
     let plain = id.chars().all(|c| c.is_ascii_graphic() && !matches!(c, '#' | '\\'));
     if id.is_empty() || id.len() > 128 || !plain {
@@ -279,7 +281,6 @@ fn check_cluster_id(id: &str) -> Result<&str, RaftError> {
     Ok(id)
 }
 
-/// A random id.
 pub(crate) fn random_uuid() -> Result<Uuid, RaftError> {
     loop {
         let mut bytes = [0; 16];

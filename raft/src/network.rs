@@ -1,10 +1,10 @@
-//! What members of the quorum say to each other, and the seam where a network goes.
+//! openraft's network layer, on top of a pluggable [`Transport`].
 //!
-//! [`Transport`] carries requests. That of a node that is alone refuses; that of several is in `members/`.
+//! A single node's transport rejects every request; the TCP transport is in `members/`.
 //!
-//! Both sides refuse a batch of entries that does not follow the entry it claims to follow. openraft 0.9 may send one
-//! when the log is purged under a slow follower; a follower that took it would have a hole in its log, and would find
-//! out at its next start.
+//! Both sender and receiver reject a batch whose first entry does not follow `prev_log_id`. openraft 0.9 may send such
+//! a batch when the log is purged ahead of a slow follower. Accepting it would leave a gap in the follower's log that
+//! is detected only at the next start.
 
 use std::future::Future;
 use std::io;
@@ -28,10 +28,10 @@ use crate::members::Majority;
 use crate::snapshot::SnapshotFile;
 use crate::types::{Entry, LogId, Member, Raft, RaftId, SnapshotMeta, TypeConfig, Vote};
 
-/// Between two tries to reach a member.
+/// The backoff between attempts to reach a member.
 const UNREACHABLE_PAUSE: Duration = Duration::from_millis(100);
 
-/// What one member asks another.
+/// A Raft request between members.
 #[derive(Debug)]
 pub(crate) enum PeerRequest {
     AppendEntries(AppendEntriesRequest<TypeConfig>),
@@ -39,25 +39,25 @@ pub(crate) enum PeerRequest {
     Snapshot { vote: Vote, meta: SnapshotMeta, file: SnapshotFile },
 }
 
-/// What it answers.
+/// The reply to a `PeerRequest`.
 #[derive(Debug)]
 pub(crate) enum PeerReply {
     AppendEntries(Result<AppendEntriesResponse<RaftId>, RaftError<RaftId>>),
     Vote(Result<VoteResponse<RaftId>, RaftError<RaftId>>),
     Snapshot(Result<SnapshotResponse<RaftId>, Fatal<RaftId>>),
-    /// The request was not looked at.
+    /// The request was rejected without being processed.
     Refused(String),
 }
 
-/// A reply on its way, or why there is none.
+/// A pending reply.
 pub(crate) type Exchange = Pin<Box<dyn Future<Output = io::Result<PeerReply>> + Send>>;
 
-/// Carries requests to other members. A reply of another kind than its request is an error of the transport.
+/// Carries requests to other members. A reply whose kind does not match the request is a transport error.
 pub(crate) trait Transport: Send + Sync + 'static {
     fn exchange(&self, target: RaftId, member: Member, request: PeerRequest) -> Exchange;
 }
 
-/// The transport of a node that is alone.
+/// The transport of a single-node quorum.
 pub(crate) struct NoPeers;
 
 impl Transport for NoPeers {
@@ -67,14 +67,14 @@ impl Transport for NoPeers {
     }
 }
 
-/// Why entries cannot follow `previous`, if they cannot.
+/// Returns an error message if `entries` do not directly follow `previous`.
 fn gap(previous: Option<&LogId>, entries: &[Entry]) -> Option<String> {
     let first = entries.first()?.log_id.index;
     let expected = previous.map_or(0, |previous| previous.index + 1);
     (first != expected).then(|| format!("a batch starts at entry {first}, expected entry {expected}"))
 }
 
-/// Answers what another member asked.
+/// Passes a peer's request to openraft.
 pub(crate) async fn serve(raft: &Raft, request: PeerRequest) -> PeerReply {
     match request {
         PeerRequest::AppendEntries(request) => match gap(request.prev_log_id.as_ref(), &request.entries) {
@@ -89,14 +89,14 @@ pub(crate) async fn serve(raft: &Raft, request: PeerRequest) -> PeerReply {
     }
 }
 
-/// Makes a [`Peer`] for each member that openraft wants to talk to.
+/// Creates a [`Peer`] for each member that openraft contacts.
 pub(crate) struct Network {
     transport: Arc<dyn Transport>,
     majority: Arc<Majority>,
 }
 
 impl Network {
-    /// `majority` hears who accepts this node as the leader.
+    /// `majority` records which members accept this node as the leader.
     pub(crate) fn new(transport: Arc<dyn Transport>, majority: Arc<Majority>) -> Network {
         Network { transport, majority }
     }
@@ -111,7 +111,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-/// The way to one member.
+/// The transport, bound to one member.
 #[derive(Clone)]
 struct Way {
     transport: Arc<dyn Transport>,
@@ -119,7 +119,7 @@ struct Way {
     member: Member,
 }
 
-/// One member, as openraft talks to it.
+/// openraft's client for one member.
 pub(crate) struct Peer {
     way: Way,
     lane: Lane,
@@ -161,8 +161,9 @@ fn deposing_vote(term: u64) -> Vote {
     Vote::new(term, RaftId::MAX)
 }
 
-/// A follower's vote, as it is reported to a leader. The follower may have voted for the same node in a later term, during a
-/// campaign that overlapped the election. openraft would adopt that vote without stepping down, and never campaign again.
+/// Adjusts a follower's vote before it is reported to the leader. The follower may have voted for the same node in a
+/// later term, during a campaign that overlapped the election. openraft would adopt that vote without stepping down,
+/// and never campaign again.
 fn as_deposing(leader: Vote, follower: Vote) -> Vote {
     let is_own_later_vote = follower > leader && follower.leader_id.node_id == leader.leader_id.node_id;
     if is_own_later_vote { deposing_vote(follower.leader_id.term) } else { follower }
@@ -190,7 +191,7 @@ impl RaftNetwork<TypeConfig> for Peer {
         _: InstallSnapshotRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<InstallSnapshotResponse<RaftId>, PeerError<RaftError<RaftId, InstallSnapshotError>>> {
-        // Snapshots in pieces are openraft's old way; `full_snapshot` is what it calls now.
+        // Chunked transfer is openraft's legacy API; it calls `full_snapshot` instead.
         Err(unreachable(io::Error::new(io::ErrorKind::Unsupported, "chunked snapshot transfer is not supported")))
     }
 
@@ -206,7 +207,7 @@ impl RaftNetwork<TypeConfig> for Peer {
     }
 
     fn backoff(&self) -> Backoff {
-        // A member that comes back must hear its leader before it stands for election.
+        // A short, constant backoff, so that a restarted member hears from the leader before it starts an election.
         Backoff::new(std::iter::repeat(UNREACHABLE_PAUSE))
     }
 

@@ -1,8 +1,8 @@
-//! `ottla-metadata/node.state`: what the node knows about the condition of its own data directory.
+//! `ottla-metadata/node.state`: whether this node's data directory is intact, stale or restored.
 //!
-//! The file holds a checksummed copy of `meta.properties`, which has no checksum, and the identity that the file system gave
-//! to this very file. A directory that was copied file by file has another identity, so it is recognised as a copy even when no
-//! other node can contradict it.
+//! The file holds a checksummed copy of `meta.properties`, which has no checksum, and its own file system identity. In
+//! a directory that was copied file by file the identity differs, so the copy is detected even without evidence from
+//! other nodes.
 
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,7 @@
-//! The way of a command into the log.
+//! Queues commands and proposes them in batches.
 //!
-//! One proposal is on its way at a time. What comes meanwhile waits, and then travels together: one entry, one flush,
-//! however many wait.
+//! One proposal is in flight at a time. Commands that arrive meanwhile are batched into a single entry, which needs
+//! one flush.
 
 use std::io;
 use std::sync::Arc;
@@ -17,18 +17,18 @@ use crate::error::ProposeError;
 use crate::measures::Measures;
 use crate::types::{Proposal, Raft, node_id};
 
-/// The largest command, in bytes of JSON: room for 10,000 partitions with dozens of replicas.
+/// The maximum command size in bytes of JSON, enough for 10,000 partitions with dozens of replicas.
 pub const MAX_COMMAND_BYTES: usize = 8 << 20;
-/// The most commands in one entry.
+/// The maximum number of commands in one entry.
 const BATCH_COMMANDS_MAX: usize = 256;
-/// Commands that may wait before proposers wait for room.
+/// The queue capacity. Proposers wait when the queue is full.
 const QUEUED_COMMANDS_MAX: usize = 1024;
 
-/// Bytes of commands that may wait or be on their way. What comes then is refused: who waited for room would hold its
-/// command meanwhile, and a request of a few bytes can ask for the largest.
+/// The memory budget for queued and in-flight commands. Further commands are rejected rather than delayed, because a
+/// waiting proposer would still hold its command in memory, and a tiny request can produce a maximum-size command.
 const PENDING_BYTES_MAX: usize = 4 * MAX_COMMAND_BYTES;
 
-/// What came of a command, and the entry that had it.
+/// The outcome of a command and the index of its log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Done {
     pub(crate) applied: Applied,
@@ -46,12 +46,12 @@ struct Waiting {
 #[derive(Clone)]
 pub(crate) struct Proposals {
     queue: mpsc::Sender<Waiting>,
-    /// In bytes.
+    /// The memory budget, with one permit per byte.
     room: Arc<Semaphore>,
 }
 
 impl Proposals {
-    /// Starts the task that proposes; it ends when the last `Proposals` is gone.
+    /// Spawns the proposer task, which ends when the last `Proposals` is dropped.
     pub(crate) fn spawn(raft: Raft, timeout: Duration, measures: Arc<Measures>) -> Proposals {
         let (proposals, queue) = Proposals::queue();
         tokio::spawn(run(raft, timeout, queue, measures));
@@ -63,7 +63,7 @@ impl Proposals {
         (Proposals { queue, room: Arc::new(Semaphore::new(PENDING_BYTES_MAX)) }, waiting)
     }
 
-    /// Puts it into this node's log, if this node leads.
+    /// Appends the command to the log and waits for its outcome. Fails unless this node is the leader.
     pub(crate) async fn propose(&self, command: Command) -> Result<Done, ProposeError> {
         let (bytes, room) = self.admit(&command)?;
         let (answer, outcome) = oneshot::channel();
@@ -73,7 +73,7 @@ impl Proposals {
 }
 
 impl Proposals {
-    /// Its size, and room for it until the answer is dropped.
+    /// Returns the command's size and a permit that reserves that much of the memory budget.
     pub(crate) fn admit(&self, command: &Command) -> Result<(usize, OwnedSemaphorePermit), ProposeError> {
         let bytes = size_bytes(command);
         if bytes > MAX_COMMAND_BYTES {
@@ -85,7 +85,7 @@ impl Proposals {
     }
 }
 
-/// The size of a command as it is logged.
+/// The encoded size of a command.
 fn size_bytes(command: &Command) -> usize {
     struct Count(usize);
     impl io::Write for Count {
@@ -98,7 +98,7 @@ fn size_bytes(command: &Command) -> usize {
         }
     }
     let mut count = Count(0);
-    // Commands hold strings, numbers and maps keyed by strings: nothing that JSON cannot say.
+    // Commands contain only strings, numbers and string-keyed maps, so serialization cannot fail.
     serde_json::to_writer(&mut count, command).map_or(usize::MAX, |()| count.0)
 }
 
@@ -130,7 +130,7 @@ async fn run(raft: Raft, timeout: Duration, mut queue: mpsc::Receiver<Waiting>, 
     }
 }
 
-/// Answers whether it was committed in time.
+/// Proposes a batch and notifies the proposers. Returns whether it was committed before the timeout.
 async fn propose_batch(raft: &Raft, timeout: Duration, batch: Vec<Waiting>) -> bool {
     let (mut commands, mut answers, mut rooms) = (Vec::new(), Vec::new(), Vec::new());
     for Waiting { command, room, answer, .. } in batch {
@@ -141,7 +141,7 @@ async fn propose_batch(raft: &Raft, timeout: Duration, batch: Vec<Waiting>) -> b
     let raft = raft.clone();
     let write = tokio::spawn(async move {
         let written = raft.client_write(Proposal(Arc::from(commands))).await;
-        // Not when those who proposed lose patience: the commands are in memory until the log has them.
+        // Release the budget here, not on timeout: the commands stay in memory until the write completes.
         drop(rooms);
         written
     });
@@ -155,7 +155,7 @@ async fn propose_batch(raft: &Raft, timeout: Duration, batch: Vec<Waiting>) -> b
     match result {
         Ok((index, outcomes)) => {
             for (answer, applied) in answers.into_iter().zip(outcomes) {
-                // Whoever asked may have gone.
+                // The proposer may have been cancelled.
                 drop(answer.send(Ok(Done { applied, index })));
             }
         }
@@ -170,7 +170,7 @@ pub(crate) fn refusal<M: openraft::Node>(error: RaftError<u64, ClientWriteError<
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
             ProposeError::NotLeader { leader_id: forward.leader_id.map(node_id) }
         }
-        // Only changes of membership come to this, and none is proposed here.
+        // Only membership changes cause this error, and none is proposed here.
         RaftError::APIError(ClientWriteError::ChangeMembershipError(_)) => ProposeError::NotLeader { leader_id: None },
     }
 }
@@ -185,7 +185,7 @@ mod tests {
 
     use super::*;
 
-    /// A command of nearly so many bytes.
+    /// Builds a command of slightly less than `bytes` bytes.
     fn command(bytes: usize) -> Command {
         let configs = BTreeMap::from([("key".to_owned(), "9".repeat(bytes - 200))]);
         let change = ConfigChange::Replace(configs);
@@ -194,7 +194,7 @@ mod tests {
 
     type Proposed<'a> = Pin<Box<dyn Future<Output = Result<Done, ProposeError>> + 'a>>;
 
-    /// What came of it so far, if anything.
+    /// Polls the proposal once.
     fn outcome(proposed: &mut Proposed<'_>) -> Option<Result<Done, ProposeError>> {
         match proposed.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             std::task::Poll::Ready(outcome) => Some(outcome),
@@ -211,7 +211,7 @@ mod tests {
         assert_eq!(outcome(&mut propose(MAX_COMMAND_BYTES)), Some(Err(ProposeError::Busy)));
         assert_eq!(outcome(&mut propose(10_000)), Some(Err(ProposeError::Busy)));
 
-        // Taken and not answered yet, a command is in memory still.
+        // A command that is dequeued but not completed still counts against the budget.
         let taken = queue.recv().await.unwrap();
         assert_eq!(outcome(&mut propose(MAX_COMMAND_BYTES)), Some(Err(ProposeError::Busy)));
         drop(taken);

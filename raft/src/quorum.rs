@@ -1,4 +1,4 @@
-//! The quorum as a broker sees it.
+//! The public API of the metadata quorum.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -27,38 +27,38 @@ use crate::proposals::Proposals;
 use crate::status::QuorumStatus;
 use crate::types::{Member, Raft, RaftId, node_id};
 
-/// How long a start may take: generous, because a disk may be slow and the log long.
+/// The startup timeout. It is generous, because the disk may be slow and the log long.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a stop waits for a change of the voters that is under way: it takes a few flushes.
+/// How long shutdown waits for a voter change in progress, which takes a few flushes.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// One member of the metadata quorum. Clones are the same member.
+/// A handle to this node's member of the metadata quorum. Clones refer to the same member.
 #[derive(Clone)]
 pub struct Quorum(Arc<Inner>);
 
 struct Inner {
     core: Core,
-    /// The way to the others; a node that is alone has none.
+    /// The multi-node state; `None` on a single node.
     node: Option<Arc<Node>>,
-    /// Ends what listens and calls when it is sent or dropped.
+    /// Stops the listener and the background tasks when signalled or dropped.
     stop: watch::Sender<bool>,
     config: Arc<QuorumConfig>,
-    /// Where the log ended when it was opened.
+    /// The log's end index at startup.
     opened_end: u64,
     measures: Arc<Measures>,
     meta: MetaProperties,
     was_stale: bool,
     was_restored: bool,
     stopping: AtomicBool,
-    /// Keeps other processes out of the directory until everything is on disk.
+    /// The directory lock, held until everything is flushed.
     lock: Mutex<Option<Lock>>,
 }
 
 impl Quorum {
-    /// Opens the data directory, or formats it, and takes part.
+    /// Opens or formats the data directory and joins the quorum.
     ///
-    /// When it returns, somebody leads, and [`Quorum::image`] holds everything that was acknowledged before. A node that is
-    /// alone leads itself, at once; one of several waits for a majority, for as long as that takes.
+    /// On return, there is a leader and [`Quorum::image`] includes every previously acknowledged command. A single
+    /// node elects itself immediately; a node of a cluster waits indefinitely for a majority.
     pub async fn start(mut config: QuorumConfig) -> Result<Quorum, RaftError> {
         config.check_node_id()?;
         match config.members.take() {
@@ -102,7 +102,7 @@ impl Quorum {
             // Always written, so that the file has a new identity: an older copy that overwrites it in place is then detected.
             quorum.write_state(quorum.0.was_restored).await?;
             node.mark_intact();
-            // A node that joins a cluster has no say in who its users are.
+            // A node that joins an existing cluster must not add initial users.
             quorum.take_in_first_users(&config, is_original).await
         };
         if let Err(error) = started.await {
@@ -112,16 +112,13 @@ impl Quorum {
         Ok(quorum)
     }
 
-    /// Whether the data directory is a restored copy, so that its partitions may lack acknowledged records. It stays so across
-    /// restarts until [`Quorum::restore_reported`].
+    /// Whether the data directory is a restored copy, whose partitions may lack acknowledged records. The flag
+    /// persists across restarts until [`Quorum::restore_reported`].
     pub fn was_restored(&self) -> bool {
         self.0.was_restored && !self.is_alone()
     }
 
-    /// The controller has been informed that this node's partitions may lack records.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Durably clears the restored flag, once the controller knows that this node's partitions may lack records.
     pub async fn restore_reported(&self) -> Result<(), RaftError> {
         if self.was_restored() { self.write_state(false).await } else { Ok(()) }
     }
@@ -132,21 +129,21 @@ impl Quorum {
         with_config(&self.0.config, move |config| state.write(&*config.disk, &config.dir)).await
     }
 
-    /// The cluster as of the last command applied. Lock-free; hold it for one request, not longer.
+    /// Returns the metadata image as of the last applied command. Lock-free; hold the image for one request at most.
     pub fn image(&self) -> Arc<Image> {
         self.0.core.published.image()
     }
 
-    /// The same, for whoever must act on changes. Skips images that were replaced before anybody looked.
+    /// Subscribes to image changes. A slow receiver skips intermediate images.
     pub fn watch_image(&self) -> watch::Receiver<Arc<Image>> {
         self.0.core.published.subscribe()
     }
 
-    /// Does what a command asks, for all members.
+    /// Proposes a command and waits until it is applied.
     ///
-    /// It goes to the leader, from whichever node, and waits for another where there is none. When it returns `Ok`, the
-    /// command is durable and [`Quorum::image`] shows what came of it; whether its
-    /// preconditions held is in the outcome. Dropping the future does not take the command back.
+    /// The command is forwarded to the leader, waiting for an election if necessary. On `Ok`, the command is durable
+    /// and its effect is visible in [`Quorum::image`]; the outcome says whether its preconditions held. Dropping the
+    /// future does not cancel the command.
     pub async fn propose(&self, command: Command) -> Result<Applied, ProposeError> {
         match &self.0.node {
             None => self.0.core.proposals.propose(command).await.map(|done| done.applied),
@@ -154,11 +151,11 @@ impl Quorum {
         }
     }
 
-    /// Tells the active controller, wherever it is, that this broker lives. The answer comes within a heartbeat interval.
+    /// Sends a broker heartbeat to the active controller. Returns within one heartbeat interval.
     ///
     /// # Errors
-    /// STALE_BROKER_EPOCH or BROKER_ID_NOT_REGISTERED: the broker has to register. NOT_CONTROLLER or REQUEST_TIMED_OUT:
-    /// no controller that has a majority behind it answered in time.
+    /// STALE_BROKER_EPOCH or BROKER_ID_NOT_REGISTERED: the broker must register. NOT_CONTROLLER or REQUEST_TIMED_OUT:
+    /// no controller with a majority responded in time.
     pub async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<Standing, ErrorCode> {
         if let Some(node) = &self.0.node {
             return node.heartbeat(heartbeat).await;
@@ -172,13 +169,12 @@ impl Quorum {
         Ok(Standing { is_caught_up: true, is_fenced: broker.fenced, may_stop: true })
     }
 
-    /// Whether this node has a quorum of its own: it needs no heartbeats, and nobody can take its place.
+    /// Whether this is a single-node quorum, which needs no heartbeats and has no failover.
     pub fn is_alone(&self) -> bool {
         self.0.node.is_none()
     }
 
-    /// The last entry of the metadata log that [`Quorum::image`] holds. An image knows its own
-    /// ([`Image::applied_index`]), wherever it came from.
+    /// The index of the last entry applied to [`Quorum::image`]. For a specific image, use [`Image::applied_index`].
     pub fn applied_index(&self) -> u64 {
         self.image().applied_index()
     }
@@ -198,7 +194,7 @@ impl Quorum {
         self.0.core.raft.metrics().borrow().current_leader.map(node_id)
     }
 
-    /// Whether this node is the active controller: it leads, and a majority has said so a short while ago.
+    /// Whether this node is the active controller: it is the leader, and a majority has recently confirmed that.
     pub fn is_controller(&self) -> bool {
         match &self.0.node {
             None => self.leader_id() == Some(self.0.meta.node_id),
@@ -206,13 +202,13 @@ impl Quorum {
         }
     }
 
-    /// For how long the active controller has not heard each broker. Nothing unless it is this node, nor of brokers
-    /// that were gone before it was elected.
+    /// The time since each broker's last heartbeat. Empty unless this node is the active controller. Omits brokers
+    /// that were already down when it was elected.
     pub fn silences(&self) -> BTreeMap<i32, Duration> {
         self.0.node.as_ref().map(|node| node.office.silences()).unwrap_or_default()
     }
 
-    /// Where the quorum stands.
+    /// Returns this node's view of the quorum.
     pub fn status(&self) -> QuorumStatus {
         QuorumStatus::of(&self.0.core.raft.metrics().borrow())
     }
@@ -225,16 +221,17 @@ impl Quorum {
         }
     }
 
-    /// What this node did since it started.
+    /// Returns this node's metrics since startup.
     pub fn totals(&self) -> QuorumTotals {
         let appended = self.0.core.wal.end().saturating_sub(self.0.opened_end);
         self.0.measures.totals(appended, self.0.core.published.applied_at_ms())
     }
 
-    /// Waits until the quorum cannot go on, as after a failed write, and says why; forever if it is shut down.
+    /// Waits until the quorum fails, for example on a write error, and returns the reason. Never resolves after a
+    /// shutdown.
     ///
-    /// Nothing it was told is lost, but nothing more is accepted: the process must end with an error, so that
-    /// somebody looks at the disk and a new start reads back what is durable.
+    /// Acknowledged commands are safe, but no more are accepted. The process must exit with an error, so that an
+    /// operator checks the disk and a restart recovers the durable state.
     pub fn failed(&self) -> impl Future<Output = String> + Send + use<> {
         let inner = Arc::clone(&self.0);
         async move {
@@ -259,12 +256,12 @@ impl Quorum {
         }
     }
 
-    /// Stops, and waits until everything is on disk. Proposals under way are answered with
-    /// [`ProposeError::Stopped`]. May be called again.
+    /// Stops the quorum and flushes everything to disk. Pending proposals fail with [`ProposeError::Stopped`].
+    /// Idempotent.
     pub async fn shutdown(&self) {
         self.complete_change().await;
         self.0.stopping.store(true, Ordering::Release);
-        // The others notice that nobody listens any more, and elect another if this node led.
+        // Closing the listener lets the peers detect the shutdown and elect a new leader if necessary.
         self.0.stop.send_replace(true);
         if let Some(node) = &self.0.node {
             node.close();
@@ -282,8 +279,8 @@ impl Quorum {
         drop(self.0.lock.lock().unwrap_or_else(PoisonError::into_inner).take());
     }
 
-    /// While the voters change, those of before are needed as well: who left in the middle of it would keep the others from
-    /// electing anybody until it is back.
+    /// Waits for a voter change to finish. A joint configuration also needs a majority of the old voters, so stopping
+    /// in the middle could block elections until this node returns.
     async fn complete_change(&self) {
         let mut metrics = self.0.core.raft.metrics();
         let complete = metrics.wait_for(|metrics| metrics.membership_config.membership().get_joint_config().len() < 2);
@@ -301,7 +298,7 @@ impl Quorum {
         Quorum::run(config, opened, network, None, watch::Sender::new(false)).await
     }
 
-    /// Tells the cluster of the users that this directory was formatted with, if it is this node's to say.
+    /// Commits the initial users that the directory was formatted with if `is_ours`, then deletes their file.
     async fn take_in_first_users(&self, config: &Arc<QuorumConfig>, is_ours: bool) -> Result<(), RaftError> {
         let users = with_config(config, first_users::read).await?;
         if users.is_empty() {
@@ -354,9 +351,10 @@ impl Quorum {
         &self.0.core.raft
     }
 
-    /// Makes this node the only voter of a quorum that has none yet. Answers since when it stands for election, if so.
+    /// Makes this node the sole voter of a new quorum, or resumes an existing one. Returns the election's start time
+    /// if an election was started.
     async fn initialize(&self) -> Result<Option<Instant>, RaftError> {
-        // Asked all the same, openraft writes an error to the log at every start but the first.
+        // Check first, because openraft logs an error if an initialized node is initialized again.
         let initialized =
             self.0.core.raft.is_initialized().await.map_err(|error| RaftError::NotStarted(error.to_string()))?;
         if initialized {
@@ -371,7 +369,7 @@ impl Quorum {
         Ok(Some(begun))
     }
 
-    /// A directory of several nodes would wait for the others in vain.
+    /// Rejects the directory of a multi-node cluster, which would wait for the other voters forever.
     fn check_alone(&self) -> Result<(), RaftError> {
         let status = self.status();
         let others = status.voters.iter().map(|voter| voter.node_id).filter(|id| *id != self.0.meta.node_id);
@@ -387,7 +385,7 @@ impl Quorum {
         )))
     }
 
-    /// Stands for election, unless the last run ended in office: then openraft goes on where it was.
+    /// Starts an election, unless the node was the leader when it stopped; openraft then resumes leadership.
     async fn return_to_office(&self) -> Result<Option<Instant>, RaftError> {
         let not_started = |fatal: openraft::error::Fatal<RaftId>| RaftError::NotStarted(fatal.to_string());
         let state = self.0.core.raft.with_raft_state(|state| state.server_state).await.map_err(not_started)?;
@@ -395,12 +393,13 @@ impl Quorum {
             return Ok(None);
         }
         let begun = Instant::now();
-        // Nobody else votes here, so there is nobody to wait for.
+        // This node is the only voter, so there is no need to wait for the election timeout.
         self.0.core.raft.trigger().elect().await.map_err(not_started)?;
         Ok(Some(begun))
     }
 
-    /// Waits until this node leads, and until its first command is applied: everything before it is, then, too.
+    /// Waits until this node is the leader and its first commands are applied, which implies that all earlier entries
+    /// are too.
     async fn take_office(&self, standing_since: Option<Instant>) -> Result<(), RaftError> {
         let mut metrics = self.0.core.raft.metrics();
         let running = metrics

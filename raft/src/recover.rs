@@ -26,7 +26,7 @@ use crate::{format_version, snapshot};
 /// What a recovery from one data directory keeps and may lose.
 #[derive(Clone, Debug)]
 pub struct RecoveryPlan {
-    /// The cluster's id, which stays.
+    /// The cluster id, which does not change.
     pub cluster_id: String,
     /// The node that becomes the only voter.
     pub node_id: i32,
@@ -34,13 +34,13 @@ pub struct RecoveryPlan {
     pub fenced: Vec<i32>,
     /// The index of the last metadata entry that is kept.
     pub last_entry: u64,
-    /// How many metadata entries are known to have existed and cannot be read.
+    /// The number of metadata entries that are known to have existed but cannot be read.
     pub unreadable_entries: u64,
     /// Every partition of the cluster.
     pub partitions: Vec<RecoveredPartition>,
     /// Partition directories whose topic the metadata does not have. The broker sets them aside.
     pub strays: Vec<String>,
-    /// Where the old metadata log is, once the recovery has been executed.
+    /// The new location of the old metadata log, once the recovery has been executed.
     pub old_metadata: Option<PathBuf>,
 }
 
@@ -51,9 +51,9 @@ pub struct RecoveredPartition {
     pub topic: String,
     /// The partition's index.
     pub partition: i32,
-    /// The brokers that hold it.
+    /// The broker ids of the replicas.
     pub replicas: Vec<i32>,
-    /// Whether this node leads it.
+    /// Whether this node becomes the partition's leader.
     pub takeover: Takeover,
     /// The first offset that this directory keeps.
     pub start_offset: i64,
@@ -74,10 +74,10 @@ pub fn plan_recovery(disk: &dyn Disk, data_dir: &Path) -> Result<RecoveryPlan, R
     Ok(metadata.plan(salvage::plan(disk, data_dir)?))
 }
 
-/// Makes the directory the only voter of its cluster.
+/// Makes this directory's node the only voter of its cluster.
 ///
 /// # Errors
-/// As [`plan_recovery`], and the disk's.
+/// See [`plan_recovery`]. Also fails on I/O errors.
 pub fn recover(disk: &dyn Disk, data_dir: &Path) -> Result<RecoveryPlan, RaftError> {
     let metadata = Metadata::read(disk, data_dir)?;
     let plan = metadata.plan(salvage::apply(disk, data_dir)?);
@@ -176,10 +176,10 @@ impl Metadata {
         }
     }
 
-    /// Returns where the old log is.
+    /// Replaces the log with a recovery snapshot. Returns the directory that the old log was moved to.
     fn rewrite(mut self, disk: &dyn Disk, data_dir: &Path) -> Result<PathBuf, RaftError> {
         let (dir, id, voters) = (data_dir.join(METADATA_DIR), self.meta.raft_id(), self.voters());
-        // First, so that the new history never appears under the old recovery id.
+        // Write the recovery id first, so that the new history never appears under the old one.
         self.meta.recovery = Recovery { count: self.meta.recovery.count + 1, id: random_uuid()?.to_string() };
         NodeState::restored(self.meta.clone()).write(disk, data_dir)?;
         format_version::keep(disk, data_dir)?;

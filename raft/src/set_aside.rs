@@ -8,7 +8,7 @@ use crate::error::RaftError;
 use crate::listing::list;
 
 const PREFIX: &str = "set-aside-";
-/// Older logs are deleted, so that a node that is restored again and again does not fill its disk.
+/// The number of set-aside logs to keep, so that repeated restores do not fill the disk.
 const KEPT: usize = 3;
 /// The files of a log and its snapshots. The checkpoint is last: until it has moved, a partly moved log is recognised as damaged.
 const LOG_SUFFIXES: [&str; 4] = [".log", ".snapshot", ".corrupt", ".checkpoint"];

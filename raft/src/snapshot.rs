@@ -1,8 +1,9 @@
-//! Snapshots: the image as a list of records in one file.
+//! Snapshots: the image stored as a list of records in one file.
 //!
-//! `snapshot-<index>-<term>-<node>.snapshot` holds a header (what it covers), one record per fact, and a footer that
-//! counts and checksums everything before it. It is written beside its place and renamed, so a snapshot under its
-//! name is whole; if the disk spoils it later, the one before it is used, and the log still holds what came after.
+//! `snapshot-<index>-<term>-<node>.snapshot` holds a header with the snapshot's metadata, the image's records, and a
+//! footer with their count and checksum. The file is written under a temporary name and renamed, so it is never
+//! incomplete. If it is corrupted later, the previous snapshot is used, and the log still holds the entries after that
+//! one.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -18,7 +19,7 @@ use crate::frame::{self, FrameReader, ReadError};
 use crate::listing::list;
 use crate::types::SnapshotMeta;
 
-/// The newest snapshots that are kept: the second for the day the first cannot be read.
+/// The number of snapshots to keep. The older one is a fallback in case the newest is unreadable.
 const SNAPSHOTS_KEPT: usize = 2;
 const SUFFIX: &str = ".snapshot";
 const FORMAT_VERSION: u16 = 1;
@@ -33,7 +34,7 @@ struct Header {
     meta: SnapshotMeta,
 }
 
-/// What stands in every header.
+/// The part of the header that all versions share.
 #[derive(Deserialize)]
 struct Version {
     version: u64,
@@ -45,30 +46,30 @@ struct Footer {
     crc32c: u32,
 }
 
-/// A snapshot that a peer gets or sends.
+/// A snapshot file that is sent to or received from a peer.
 #[derive(Debug)]
 pub(crate) struct SnapshotFile {
-    /// Where it is, or where it is to be written.
+    /// The file's current or intended path.
     pub(crate) path: PathBuf,
 }
 
-/// A snapshot that was read.
+/// A snapshot loaded from disk.
 pub(crate) struct Loaded {
     pub(crate) path: PathBuf,
     pub(crate) meta: SnapshotMeta,
     pub(crate) image: Image,
 }
 
-/// The id of the snapshot that covers the log up to there. What a snapshot holds is a function of where it ends.
+/// Returns the id of the snapshot that ends at `last`. The end position determines a snapshot's content.
 pub(crate) fn snapshot_id(last: Option<&crate::types::LogId>) -> String {
     match last {
         Some(last) => format!("{:020}-{:020}-{}", last.index, last.leader_id.term, last.leader_id.node_id),
-        // Sorts before all others: the newest snapshot is the one with the last name.
+        // Sorts before all other ids, because the newest snapshot is found by name order.
         None => "-empty".to_owned(),
     }
 }
 
-/// Where a peer's snapshot is received, each in a place of its own.
+/// Returns a unique temporary path for receiving a peer's snapshot.
 pub(crate) fn receiving(dir: &Path) -> SnapshotFile {
     static RECEIVED: AtomicU64 = AtomicU64::new(0);
     let number = RECEIVED.fetch_add(1, Ordering::Relaxed);
@@ -128,10 +129,10 @@ fn remove_old(disk: &dyn Disk, dir: &Path) {
     }
 }
 
-/// Reads the newest snapshot that is whole, if there is any. Blocks.
+/// Reads the newest intact snapshot, if any. Blocks.
 ///
-/// A newer one that is not whole is set aside with a warning, not trusted and not removed. One that a newer release wrote
-/// stays where it is, and is an error: what it holds may have been removed from the log.
+/// A corrupt snapshot is logged and renamed, not deleted. A snapshot from a newer release is left in place and is an
+/// error, because its entries may have been purged from the log.
 pub(crate) fn read_newest(disk: &dyn Disk, dir: &Path) -> Result<Option<Loaded>, RaftError> {
     for path in list(disk, dir, SUFFIX)?.into_iter().rev() {
         match read(disk, &path) {
@@ -166,7 +167,7 @@ pub(crate) fn read(disk: &dyn Disk, path: &Path) -> Result<Loaded, RaftError> {
         let json = |error: serde_json::Error| corrupt(error.to_string());
         match (frame.kind, &meta) {
             (HEADER, None) => {
-                // Whatever else another release has put here.
+                // Check the version first, because another release may use a different header.
                 let Version { version } = serde_json::from_slice(frame.payload).map_err(json)?;
                 check_version(path, version)?;
                 let header: Header = serde_json::from_slice(frame.payload).map_err(json)?;
@@ -204,7 +205,7 @@ mod tests {
 
     use super::*;
 
-    /// A snapshot whose header is `header` and of which nothing more is known.
+    /// Writes a snapshot file that contains only `header`.
     fn written(disk: &SimDisk, path: &Path, header: &str) {
         let mut bytes = Vec::new();
         frame::encode(&mut bytes, HEADER, |out| out.extend_from_slice(header.as_bytes()));

@@ -1,4 +1,4 @@
-//! The image, as openraft drives it: entries in, outcomes out, snapshots of it in between.
+//! The openraft state machine: applies entries to the image, and builds and installs snapshots.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,11 +19,11 @@ use crate::types::{
     Entry, Failure, LogId, Member, Membership, Outcomes, RaftId, SnapshotMeta, TypeConfig, snapshot_failed,
 };
 
-/// The image as everybody sees it.
+/// The current image, shared with readers.
 pub(crate) struct Published {
     image: ArcSwap<Image>,
     changed: watch::Sender<Arc<Image>>,
-    /// When entries were applied last, milliseconds since 1970; 0 when none were yet.
+    /// The time when entries were last applied, in milliseconds since 1970; 0 if none have been.
     applied_at_ms: AtomicI64,
 }
 
@@ -56,7 +56,7 @@ impl Published {
     }
 }
 
-/// The image, and how much of the log is in it.
+/// The image and the log position that it reflects.
 pub(crate) struct StateMachine {
     disk: Arc<dyn Disk>,
     dir: Arc<Path>,
@@ -96,12 +96,12 @@ impl StateMachine {
         Ok(machine)
     }
 
-    /// What readers look at.
+    /// Returns the handle through which readers access the image.
     pub(crate) fn published(&self) -> Arc<Published> {
         Arc::clone(&self.published)
     }
 
-    /// The last entry that the image holds.
+    /// The last entry applied to the image.
     pub(crate) fn last_applied(&self) -> Option<LogId> {
         self.last_applied
     }
@@ -144,7 +144,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let outcomes: Vec<Outcomes> = entries.into_iter().map(|entry| self.apply_entry(entry)).collect();
         self.image.set_applied_index(index(self.last_applied));
         self.published.applied_at_ms.store(wall_ms(), Ordering::Relaxed);
-        // Before anybody hears of an outcome: who was answered sees what was done.
+        // Publish before returning the outcomes, so that a proposer always sees its own change.
         self.published.set(self.image.clone());
         Ok(outcomes)
     }
@@ -193,7 +193,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, Failure> {
         let newest = self.newest.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone();
         let Some((meta, path)) = newest else { return Ok(None) };
-        // openraft asks once at startup, when the file has just been read, and afterwards in order to send it to a follower.
+        // openraft calls this once at startup, when the file has just been verified, and later to send the snapshot to
+        // a follower.
         if !std::mem::take(&mut self.is_snapshot_verified) {
             let (disk, checked) = (Arc::clone(&self.disk), path.clone());
             if let Err(error) =
@@ -207,7 +208,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 }
 
-/// Writes a snapshot of an image while the machine goes on with the next.
+/// Writes a snapshot of an image while the state machine continues to apply entries.
 pub(crate) struct SnapshotBuilder {
     disk: Arc<dyn Disk>,
     dir: Arc<Path>,

@@ -1,14 +1,14 @@
-//! Where the quorum stands.
+//! Quorum status reporting.
 
 use openraft::RaftMetrics;
 use protocol::Uuid;
 
 use crate::types::{Member, RaftId, node_id};
 
-/// Where the quorum stands, for metrics and DescribeQuorum.
+/// This node's view of the quorum, for metrics and DescribeQuorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumStatus {
-    /// This node.
+    /// This node's id.
     pub node_id: i32,
     /// The leader, if there is one.
     pub leader_id: Option<i32>,
@@ -22,21 +22,21 @@ pub struct QuorumStatus {
     pub snapshot_index: Option<u64>,
     /// The last entry that was removed from the log.
     pub purged_index: Option<u64>,
-    /// Members that vote, ids ascending.
+    /// The voters, sorted by node id.
     pub voters: Vec<QuorumMember>,
-    /// Members that only follow, ids ascending.
+    /// The non-voting members, sorted by node id.
     pub observers: Vec<QuorumMember>,
 }
 
-/// How far a member of the quorum is.
+/// The replication progress of a quorum member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumMember {
-    /// Its node.id.
+    /// The member's node.id.
     pub node_id: i32,
-    /// The id of its data directory.
+    /// The id of the member's data directory.
     pub directory_id: Uuid,
-    /// The last entry that it has on disk; `None` when there is none, and when only the leader knows and this node is
-    /// not the leader.
+    /// The member's last durable entry. `None` if its log is empty, or for other members when this node is not the
+    /// leader.
     pub last_log_index: Option<u64>,
 }
 
@@ -47,16 +47,16 @@ impl QuorumStatus {
             let of_replica = || metrics.replication.as_ref()?.get(id)?.map(|log_id| log_id.index);
             QuorumMember {
                 node_id: member.node_id,
-                // It was written from an id; one that cannot be read any more is shown as none.
+                // The string was formatted from a UUID; if it does not parse, report the zero id.
                 directory_id: member.directory_id.parse().unwrap_or(Uuid::ZERO),
                 last_log_index: if *id == metrics.id { metrics.last_log_index } else { of_replica() },
             }
         };
-        // Until a change of the voters is complete, those of before are needed, too, and whoever comes does not count yet.
+        // During a voter change, only members of both configurations count as voters.
         let configs = membership.get_joint_config();
         let is_voter = |id: &RaftId| !configs.is_empty() && configs.iter().all(|voters| voters.contains(id));
         let (voters, observers): (Vec<_>, Vec<_>) = membership.nodes().partition(|(id, _)| is_voter(id));
-        // Not by their ids in the quorum, which begin with how many directories they had.
+        // Sort by node id, because Raft ids sort by generation first.
         let in_order = |members: Vec<_>| {
             let mut members: Vec<QuorumMember> = members.into_iter().map(member).collect();
             members.sort_by_key(|member| member.node_id);

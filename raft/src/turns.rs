@@ -1,5 +1,5 @@
-//! Arithmetic that keeps a processor busy for milliseconds, and that strangers can ask for: a few at a time are at it, here and
-//! in the broker.
+//! Limits the concurrency of CPU-heavy work that unauthenticated peers can trigger, such as TLS handshakes. The broker
+//! uses it too.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -8,11 +8,11 @@ use std::task::{Context, Poll, Wake, Waker};
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::{JoinError, spawn_blocking};
 
-/// Does `work` on threads that may block, where each of its steps waits for a turn, in the order in which they were asked for.
-/// While it waits for something else, as a handshake does for the other side, it has neither turn nor thread.
+/// Runs `work` on the blocking thread pool, acquiring a permit from `turns` for each poll, in FIFO order. While the
+/// future is pending, for example on a peer's next handshake message, it holds neither a permit nor a thread.
 ///
 /// # Errors
-/// When it panicked, or the runtime stops.
+/// If `work` panics or the runtime shuts down.
 pub async fn in_turns<T: Send + 'static>(
     turns: &'static Semaphore,
     work: impl Future<Output = T> + Send + 'static,
@@ -23,7 +23,7 @@ pub async fn in_turns<T: Send + 'static>(
         let turn = turns.acquire().await.expect("it is never closed");
         let waker = Waker::from(Arc::clone(&woken));
         let step = spawn_blocking(move || {
-            // Given back by the thread: whoever waits for it may leave earlier.
+            // The blocking thread releases the permit, because the caller may be cancelled before the poll ends.
             let _turn = turn;
             let done = work.as_mut().poll(&mut Context::from_waker(&waker));
             (done, work)
@@ -36,7 +36,7 @@ pub async fn in_turns<T: Send + 'static>(
     }
 }
 
-/// Told when there is another step to do, perhaps before the last one has ended.
+/// Notified when the future should be polled again, possibly before the current poll has returned.
 struct Woken(Notify);
 
 impl Wake for Woken {

@@ -1,4 +1,4 @@
-//! What openraft is told about us: ids, nodes, entries, answers.
+//! The openraft type configuration: ids, nodes, entries and outcomes.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,13 +10,13 @@ use state::cluster::{Applied, Command};
 
 use crate::snapshot::SnapshotFile;
 
-/// A member of the quorum: `generation << 32 | node.id`.
+/// The id of a quorum member: `generation << 32 | node.id`.
 ///
-/// A node that comes back with an empty disk has forgotten its votes, so it must not come back under its old id: it
-/// is added with the next generation.
+/// A node that returns with an empty disk has forgotten its votes, so it must not reuse its old id. It joins with the
+/// next generation.
 pub(crate) type RaftId = u64;
 
-/// The id of a generation of a node. The first is 0.
+/// Combines a node id and a generation. The first generation is 0.
 pub(crate) fn raft_id(node_id: i32, generation: u32) -> RaftId {
     u64::from(generation) << 32 | u64::from(node_id.unsigned_abs())
 }
@@ -45,7 +45,7 @@ pub(crate) fn diverge(one: LogId, other: LogId) -> bool {
 }
 
 openraft::declare_raft_types!(
-    /// openraft, with our types in its places.
+    /// The openraft type configuration.
     pub(crate) TypeConfig:
         D = Proposal,
         R = Outcomes,
@@ -58,26 +58,26 @@ openraft::declare_raft_types!(
 pub(crate) type Entry = openraft::Entry<TypeConfig>;
 pub(crate) type LogId = openraft::LogId<RaftId>;
 pub(crate) type Vote = openraft::Vote<RaftId>;
-/// A term, and who leads in it.
+/// A term and its leader.
 pub(crate) type LeaderId = openraft::LeaderId<RaftId>;
 pub(crate) type Membership = openraft::StoredMembership<RaftId, Member>;
 pub(crate) type SnapshotMeta = openraft::SnapshotMeta<RaftId, Member>;
 pub(crate) type Failure = StorageError<RaftId>;
 pub(crate) type Raft = openraft::Raft<TypeConfig>;
 
-/// What the quorum knows of one of its members.
+/// A member's entry in the Raft membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Member {
-    /// Its node.id.
+    /// The member's node.id.
     pub(crate) node_id: i32,
-    /// Its member id: the directory.id of its meta.properties, until it rejoins with a new metadata log.
+    /// The member id: the directory.id from meta.properties, until the node rejoins with a new metadata log.
     pub(crate) directory_id: String,
-    /// Where the others reach it. A node that is alone has none.
+    /// The advertised controller address; `None` on a single node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) address: Option<Address>,
 }
 
-/// Where a node listens for the others. Names are resolved anew for each connection.
+/// The address of a node's controller listener. Names are resolved again for each connection.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Address {
     pub(crate) host: String,
@@ -94,12 +94,12 @@ impl fmt::Display for Address {
     }
 }
 
-/// The version of the form in which proposals are logged.
+/// The version of the proposal encoding in the log.
 const PROPOSAL_VERSION: u16 = 1;
 
-/// Commands that are logged together: all of them or none.
+/// Commands that are logged atomically in one entry.
 ///
-/// Shared, because the log's cache, the replication and the state machine each hold one.
+/// Reference-counted, because the log cache, replication and the state machine each hold a copy.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Proposal(pub(crate) Arc<[Command]>);
 
@@ -141,7 +141,7 @@ impl fmt::Debug for Proposal {
     }
 }
 
-/// What came of each command of a proposal; nothing for openraft's own entries.
+/// The outcome of each command of a proposal; empty for openraft's own entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outcomes(pub(crate) Vec<Applied>);
 

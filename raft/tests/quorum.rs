@@ -1,4 +1,4 @@
-//! A quorum of one, from outside: what is acknowledged is visible, durable, and still there after any stop.
+//! Black-box tests of a single-node quorum: acknowledged commands are visible and survive any kind of stop.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -20,7 +20,7 @@ async fn start(dir: &Path) -> Quorum {
     Quorum::start(QuorumConfig::new(dir, 1)).await.unwrap()
 }
 
-/// Registers broker 1, as at each start, and hands back its epoch.
+/// Registers broker 1, as at each start, and returns its epoch.
 async fn register(quorum: &Quorum, incarnation: u8) -> i64 {
     let replaces_epoch = quorum.image().broker(1).map_or(-1, |broker| broker.epoch);
     let command = Command::RegisterBroker(RegisterBroker {
@@ -61,12 +61,12 @@ fn set_default_retention(value: impl ToString) -> Command {
     }])
 }
 
-/// Everything but what an election changes.
+/// The image's records, except the one that an election changes.
 fn contents(image: &Image) -> Vec<state::cluster::Record> {
     image.records().skip(1).collect()
 }
 
-/// The directory as a kill would leave it. A snapshot that is finished meanwhile renames and removes files: then it is copied again.
+/// Copies the directory as a process kill would leave it. Retries if a concurrent snapshot renames or deletes files.
 fn copy(from: &Path) -> TempDir {
     let names = || -> BTreeSet<_> {
         fs::read_dir(from.join(METADATA_DIR)).unwrap().map(|file| file.unwrap().file_name()).collect()
@@ -132,7 +132,7 @@ async fn everything_acknowledged_is_there_after_stops_of_both_kinds() {
         if run % 2 == 0 {
             quorum.shutdown().await;
         } else {
-            // Never shut down: what was acknowledged is all there is.
+            // Simulate a kill: there is no final flush.
             dir = copy(dir.path());
         }
     }
@@ -148,7 +148,7 @@ async fn a_snapshot_and_the_log_behind_it_are_the_same_image() {
     for number in 0..200 {
         create_topic(&quorum, number).await;
     }
-    // Snapshots are taken beside the proposals: go on until one is done and the log is cut behind it.
+    // Snapshots are taken in the background, so keep proposing until one completes and the log is purged.
     let mut number = 200;
     while quorum.status().purged_index.is_none() {
         create_topic(&quorum, number).await;
@@ -158,7 +158,7 @@ async fn a_snapshot_and_the_log_behind_it_are_the_same_image() {
     let expected = contents(&quorum.image());
     let killed = copy(dir.path());
     quorum.shutdown().await;
-    // One that was being written when the quorum ended is finished on its thread, which then removes the oldest.
+    // A snapshot in progress at shutdown finishes on its own thread, which then deletes the oldest one.
     let begun = std::time::Instant::now();
     while files_with(dir.path(), "snapshot") > 2 {
         assert!(begun.elapsed().as_secs() < 30, "snapshots that nobody needs stay");
@@ -183,7 +183,7 @@ async fn proposals_made_at_once_are_decided_one_after_the_other() {
     for i in 0..200u32 {
         let quorum = quorum.clone();
         running.spawn(async move {
-            // The same name with two hundred ids: one may win.
+            // The same topic name with two hundred different ids: only one creation may succeed.
             let Command::CreateTopics(mut topics) = topic(i) else { unreachable!() };
             topics[0].name = "wanted".to_owned();
             let created = quorum.propose(Command::CreateTopics(topics)).await.unwrap().into_items().remove(0);
@@ -235,7 +235,7 @@ async fn what_cannot_be_started_says_why() {
     start(dir.path()).await.shutdown().await;
 }
 
-/// Who writes them while another does so too may read its own and leave the other's.
+/// Without the lock, two concurrent writers could each use their own ids while only one set stays on disk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ids_are_written_by_whoever_has_the_directory() {
     let dir = tempfile::tempdir().unwrap();
@@ -247,7 +247,7 @@ async fn ids_are_written_by_whoever_has_the_directory() {
     drop(lock);
     raft::format(&config()).unwrap();
 
-    // A file that Kafka wrote lacks an id, which is as good as none; what has them all is only read.
+    // A file from Kafka may lack directory.id and must then be rewritten under the lock; a complete file is only read.
     let written = fs::read_to_string(&ids).unwrap();
     let without_id: Vec<&str> = written.lines().filter(|line| !line.starts_with("directory.id")).collect();
     let lock = OsDisk.lock(&dir.path().join(".lock")).unwrap();
@@ -313,7 +313,7 @@ async fn a_disk_that_fails_ends_the_quorum_and_loses_nothing() {
     register(&quorum, 0).await;
     create_topic(&quorum, 1).await;
     let before = contents(&quorum.image());
-    // A directory where the next file of the log belongs: creating it fails as on a full disk.
+    // A directory at the next log file's path makes creating that file fail, as on a full disk.
     fs::create_dir(dir.path().join(METADATA_DIR).join("wal-00000000000000000001.log")).unwrap();
     let mut failed = std::pin::pin!(quorum.failed());
     let large = || set_default_retention("9".repeat(3 << 20));

@@ -1,4 +1,4 @@
-//! Several nodes in one process, over real sockets: they find each other, outlive each other, and take each other back.
+//! Multi-node tests in one process over real sockets: bootstrap, failover and rejoining.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -21,24 +21,24 @@ use tempfile::TempDir;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConnection, Stream};
 
-/// Far more than anything takes: only a test that fails waits for it.
+/// Far longer than any operation; only a failing test waits this long.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Nodes with their places, whether they run or not.
+/// The directories and ports of all nodes, running or not.
 struct Cluster {
     dir: TempDir,
     ports: BTreeMap<i32, u16>,
-    /// Who is to vote, in the words of every node.
+    /// The voter list that every node is configured with.
     list: Vec<i32>,
     nodes: BTreeMap<i32, Quorum>,
     snapshot_interval_entries: u64,
-    /// By which the nodes have certificates; those that have none speak in the clear.
+    /// The CA of each node's certificate. Nodes without an entry use plaintext.
     authorities: BTreeMap<i32, Arc<Authority>>,
 }
 
 impl Cluster {
     fn new(ids: impl IntoIterator<Item = i32>) -> Cluster {
-        // All are bound at once, so that all are different.
+        // Bind all sockets at once, so that the ports are distinct.
         let sockets: BTreeMap<i32, TcpListener> = ids.into_iter().map(|id| (id, bind(0))).collect();
         let ports = sockets.iter().map(|(id, socket)| (*id, socket.local_addr().unwrap().port())).collect();
         let list = sockets.keys().copied().collect();
@@ -79,7 +79,7 @@ impl Cluster {
         }
     }
 
-    /// Starts them together.
+    /// Starts the nodes concurrently.
     async fn start(&mut self, ids: impl IntoIterator<Item = i32>) {
         let starting: Vec<_> = ids.into_iter().map(|id| (id, tokio::spawn(Quorum::start(self.config(id))))).collect();
         for (id, started) in starting {
@@ -103,7 +103,7 @@ impl Cluster {
         leader.expect("somebody leads")
     }
 
-    /// Waits until all nodes that run have the same image, and hands it back.
+    /// Waits until all running nodes have the same image, and returns it.
     async fn agree(&self) -> Image {
         let newest = self.nodes.values().map(Quorum::applied_index).max().unwrap();
         for quorum in self.nodes.values() {
@@ -116,7 +116,7 @@ impl Cluster {
         Image::clone(&images[0])
     }
 
-    /// Waits until these are the voters, as every node sees it.
+    /// Waits until every node reports exactly these voters.
     async fn await_voters(&self, ids: &[i32]) {
         let settled = async {
             let sees_them = |quorum: &Quorum| {
@@ -132,7 +132,7 @@ impl Cluster {
     }
 }
 
-/// The settings of a certificate of that authority, which is shown to all and asked of all.
+/// Mutual TLS settings with a certificate issued by `authority`.
 fn store(authority: &Authority) -> impl Fn(&str) -> Option<String> {
     let issued = authority.issue("node", &["localhost".to_owned()], 1).unwrap();
     let authority_pem = authority.certificate_pem().to_owned();
@@ -153,7 +153,7 @@ fn tls(authority: &Authority) -> MemberTls {
     MemberTls { server: Box::new(move || Arc::clone(&server)), client: Box::new(move || Arc::clone(&client)) }
 }
 
-/// The listener of a node that has just stopped, or failed to start, closes in the background.
+/// Binds with retries, because the listener of a node that just stopped or failed to start closes in the background.
 fn bind(port: u16) -> TcpListener {
     let begun = Instant::now();
     loop {
@@ -180,7 +180,7 @@ fn contents(image: &Image) -> Vec<state::cluster::Record> {
     image.records().collect()
 }
 
-/// A command that is refused by no image.
+/// Builds a command that succeeds on any image.
 fn set(key: &str, value: String) -> Command {
     let change = ConfigChange::Update(BTreeMap::from([(key.to_owned(), ConfigOperation::Set(value))]));
     Command::AlterConfigs(vec![ConfigAlteration { resource: ConfigResource::DefaultBroker, change }])
@@ -215,7 +215,7 @@ async fn register(quorum: &Quorum, broker_id: i32) -> BrokerRun {
     BrokerRun { broker_id, broker_epoch: registered.into_broker_epoch().unwrap() }
 }
 
-/// Lives until it is aborted, as a broker does.
+/// Sends broker heartbeats until the task is aborted.
 fn live(quorum: &Quorum, run: BrokerRun) -> tokio::task::JoinHandle<()> {
     let quorum = quorum.clone();
     tokio::spawn(async move {
@@ -255,7 +255,7 @@ async fn three_nodes_found_a_cluster_outlive_their_leader_and_take_it_back() {
     assert_eq!((count(&image), image.controller_id()), (6, Some(cluster.leader())));
     cluster.stop_all().await;
 
-    // All at once, as after a power cut.
+    // Restart all nodes at once, as after a power cut.
     cluster.start(1..=3).await;
     propose(&cluster.nodes[&2], "again").await;
     assert_eq!(count(&cluster.agree().await), 7);
@@ -295,7 +295,7 @@ async fn a_node_that_lost_its_disk_takes_its_own_place() {
     let mut cluster = Cluster::new(1..=3);
     cluster.start(1..=3).await;
     propose(&cluster.nodes[&1], "kept").await;
-    // The one that founded the cluster: it comes first in every list.
+    // Use the node that bootstrapped the cluster, which is first in every list.
     let (lost, cluster_id) = (1, cluster.nodes[&1].cluster_id().to_owned());
     let directory_id = cluster.nodes[&lost].directory_id();
     cluster.stop(lost).await;
@@ -307,12 +307,12 @@ async fn a_node_that_lost_its_disk_takes_its_own_place() {
     cluster.await_voters(&[1, 2, 3]).await;
     assert!(has(&cluster.agree().await, "kept"));
 
-    // It votes: without another the two are a majority.
+    // The node is a voter again: it forms a majority with one other node.
     cluster.stop(2).await;
     propose(&cluster.nodes[&lost], "by-two").await;
     cluster.start([2]).await;
 
-    // The old disk is found again. Whoever has it is not who the others know.
+    // The old disk reappears, but its identity has been replaced and is rejected.
     cluster.stop(lost).await;
     std::fs::rename(cluster.path(lost), cluster.dir.path().join("new")).unwrap();
     std::fs::rename(&old, cluster.path(lost)).unwrap();
@@ -332,7 +332,7 @@ async fn one_node_grows_to_three_with_what_it_has() {
     let config = QuorumConfig { snapshot_interval_entries: 20, ..QuorumConfig::new(cluster.path(1), 1) };
     let alone = Quorum::start(config).await.unwrap();
     propose(&alone, "old").await;
-    // Whoever comes later gets a snapshot.
+    // Purge the log, so that joining nodes need a snapshot.
     let mut proposed = 0;
     while alone.status().purged_index.is_none() {
         propose(&alone, "often").await;
@@ -343,7 +343,7 @@ async fn one_node_grows_to_three_with_what_it_has() {
     assert!(alone.is_alone());
     alone.shutdown().await;
 
-    // It serves at once, and goes on while the others come.
+    // The first node serves immediately, and continues while the others join.
     cluster.start([1]).await;
     assert!(!cluster.nodes[&1].is_alone());
     propose(&cluster.nodes[&1], "before-they-came").await;
@@ -405,19 +405,19 @@ async fn garbage_on_the_port_disturbs_nobody() {
             let mut bytes: Vec<u8> = (0..rng.usize(0..3_000)).map(|_| rng.u8(..)).collect();
             match i % 4 {
                 0 => bytes = b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n".to_vec(),
-                // A length that could be one.
+                // A plausible frame length.
                 1 => bytes.splice(0..0, 4_000_u32.to_le_bytes()).for_each(drop),
                 2 => bytes = vec![0; 100],
                 _ => {}
             }
-            // It may be closed before all is sent, which is as good.
+            // The server may close the connection before everything is sent, which is fine.
             let _ = stream.write_all(&bytes);
             let _ = stream.shutdown(std::net::Shutdown::Write);
             let mut answer = Vec::new();
             let _ = stream.read_to_end(&mut answer);
             assert_eq!(answer, b"", "somebody who did not say who it is was answered");
         }
-        // They may be silent for so long.
+        // Five seconds is the handshake timeout of the idle connections.
         assert!(begun.elapsed() < Duration::from_secs(5), "whoever calls waits for those who say nothing");
         drop(silent);
     };
@@ -442,7 +442,7 @@ async fn the_controller_fences_the_silent_and_takes_back_who_lives() {
     let watcher = &cluster.nodes[&leader];
     eventually(watcher, |image| (1..=3).all(|id| image.is_alive(id))).await;
 
-    // Its node is there, and the broker says nothing.
+    // The node stays up, but its broker stops sending heartbeats.
     let silent = if leader == 1 { 2 } else { 1 };
     living[&silent].abort();
     eventually(watcher, |image| !image.is_alive(silent)).await;
@@ -454,7 +454,7 @@ async fn the_controller_fences_the_silent_and_takes_back_who_lives() {
     let answer = cluster.nodes[&silent].heartbeat(heartbeat).await;
     assert_eq!(answer, Err(ErrorCode::STALE_BROKER_EPOCH));
 
-    // The controller itself goes, and its broker with it: the next one notices.
+    // The controller stops together with its broker, and the next controller detects that.
     living[&leader].abort();
     let begun = Instant::now();
     cluster.stop(leader).await;
@@ -470,13 +470,13 @@ async fn the_controller_fences_the_silent_and_takes_back_who_lives() {
 async fn a_large_command_gets_there_from_any_node() {
     let mut cluster = Cluster::new(1..=3);
     cluster.start(1..=3).await;
-    // It takes longer than openraft gives a message, here at least, where nothing is optimised.
+    // In an unoptimized build, this takes longer than openraft's timeout for a message.
     let value = "9".repeat(1 << 20);
     for quorum in cluster.nodes.values() {
         let proposed = async {
             loop {
                 match quorum.propose(set("log.retention.ms", value.clone())).await {
-                    // So much work may cost an election; who did not hear proposes the same again.
+                    // The load may cause an election; retry if the outcome is unknown.
                     Err(ProposeError::OutcomeUnknown) => {}
                     other => break other,
                 }
@@ -495,7 +495,7 @@ fn a_directory_is_not_touched_before_it_is_known_whose_it_is() {
     let mut cluster = Cluster::new(1..=2);
     cluster.dir = dir;
     runtime.block_on(async {
-        // The other never comes.
+        // The other node never starts.
         let waited = tokio::time::timeout(Duration::from_millis(200), Quorum::start(cluster.config(1))).await;
         assert!(waited.is_err(), "it founded a cluster by itself");
     });

@@ -1,8 +1,9 @@
-//! Authenticates a caller that has no credential by where it listens.
+//! Authenticates a peer that has no credential by its listening address.
 //!
-//! Neither the address in a handshake nor the source address of the connection is evidence: the first is a claim, and the second
-//! is shared by every process on a host and rewritten by NAT and sidecar proxies. This node therefore connects to the address that
-//! the configuration or the metadata log has for the caller, and asks the process there whether it sent the handshake.
+//! Neither the address in a handshake nor the source address of the connection is evidence: the first is a claim, and
+//! the second is shared by every process on a host and rewritten by NAT and sidecar proxies. This node therefore
+//! connects to the peer's address from the configuration or the metadata log, and asks the process there whether it
+//! sent the handshake.
 
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -39,7 +40,7 @@ pub(super) async fn check(node: &Node, caller: &Hello, origin: Origin) -> Result
             return Ok(());
         }
     }
-    // The more specific reason, if the caller has a copy of a running node's directory.
+    // Prefer the more specific error if the caller has a copy of a running node's directory.
     node.connections.check_not_duplicate(caller).await?;
     Err(Unwelcome::Stranger(format!(
         "node {} refused node {} at {}: without a cluster secret only the configured controllers and existing \
@@ -49,7 +50,7 @@ pub(super) async fn check(node: &Node, caller: &Hello, origin: Origin) -> Result
     )))
 }
 
-/// The trusted addresses at which the caller may be listening.
+/// Returns the trusted addresses at which the caller may be listening.
 fn candidates(node: &Node, caller: &Hello) -> Vec<Address> {
     let connections = &node.connections;
     let membership = node.core().map_or_else(|| node.stored_membership(), |core| core.membership());
@@ -59,7 +60,7 @@ fn candidates(node: &Node, caller: &Hello) -> Vec<Address> {
     if is_known {
         return vec![caller.address.clone()];
     }
-    // The list may have another name for the caller.
+    // The configured list may use a different host name for the caller.
     let listed = connections.list().iter().filter(|listed| listed.node_id.is_none_or(|id| id == caller.node_id));
     listed.map(Address::from).filter(|address| *address != node.me.address).collect()
 }

@@ -14,20 +14,20 @@ use crate::wal::WalPosition;
 const RECOVER: &str =
     "if the missing data cannot be restored, run `ottla cluster recover` on the node with the newest data";
 
-/// One node and what it reports.
+/// A node and the state that it reports.
 #[derive(Clone, Debug)]
 pub(super) struct Report {
     pub(super) member: Member,
     pub(super) known: Known,
 }
 
-/// Everything that the decision depends on.
+/// The inputs of the admission decision.
 pub(super) struct Evidence<'a> {
     pub(super) own: &'a Report,
     pub(super) peers: &'a [Report],
-    /// Whether every node of the configured list answered.
+    /// Whether every node of the configured list responded.
     pub(super) is_list_complete: bool,
-    /// Whether absent nodes, which may be starting too, have had time to answer.
+    /// Whether absent nodes, which may be starting too, have had time to respond.
     pub(super) is_grace_over: bool,
 }
 
@@ -89,7 +89,7 @@ impl Report {
     }
 }
 
-/// The proof, if a peer has one, that this node's directory is older than the node once was.
+/// Returns the evidence, if any peer has some, that this node's directory was rolled back to an older state.
 pub(super) fn contradiction(own: &Report, own_id: RaftId, durable: WalPosition, peers: &[Report]) -> Option<String> {
     peers.iter().find_map(|peer| {
         let witnessed = peer.status().and_then(|status| status.witnessed.get(&own.member.directory_id));
@@ -115,7 +115,7 @@ pub(super) fn decide(evidence: &Evidence<'_>) -> Decision {
     let longest = all().max_by_key(|report| report.last_log_id()).unwrap_or(own);
     let voters = longest.status().map_or(&[][..], |status| &status.voters);
     let report_of = |id: RaftId| all().find(|report| report.member.node_id == node_id(id));
-    // A sole voter's only witnesses are its observers.
+    // Only observers can detect a rollback of a sole voter.
     let is_complete = evidence.is_list_complete
         && match longest.is_sole_voter() {
             true => longest.known.members.keys().all(|id| report_of(*id).is_some()),
@@ -181,8 +181,8 @@ fn decide_with_controller(own: &Report, controller: &Report) -> Decision {
     }
 }
 
-/// Every voter has reported. The longest log is the best that exists, and it is accepted unless a node can show that more
-/// was committed, or cannot say how much it had.
+/// Decides once every voter has reported. The longest log is accepted, unless a node shows that more was committed or
+/// a voter's last log position is unknown.
 fn rebuild(evidence: &Evidence<'_>, longest: &Report) -> Result<Decision, String> {
     let all = || evidence.peers.iter().chain([evidence.own]);
     let voters: BTreeSet<RaftId> =

@@ -1,7 +1,8 @@
-//! Who has called and not said yet who he is: from where he came, and who has to go where too many wait.
+//! Limits the inbound connections that have not completed the handshake.
 //!
-//! A node says it within milliseconds, so whoever has waited for longest goes. But nobody takes the place of somebody from a
-//! node's address who does not come from there himself, and one address does not take those of all others.
+//! A real node completes the handshake within milliseconds, so the oldest pending connection is evicted first. A
+//! connection from a known node's address can only be evicted by another from the same address, and no single address
+//! can take all slots.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,22 +12,23 @@ use tokio::sync::oneshot;
 
 use super::lock;
 
-/// Those who wait and came from one address.
+/// The maximum number of pending handshakes per source address.
 const OF_ONE_MAX: usize = 16;
-/// Those who wait and came from wherever no node is known.
+/// The maximum number of pending handshakes from all unknown addresses together.
 const STRANGERS_MAX: usize = 64;
 
-/// From where somebody calls.
+/// The source address of an inbound connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Origin {
-    /// An address that a node has.
+    /// The address of a known node.
     Node(IpAddr),
-    /// Any other.
+    /// Any other address.
     Stranger(IpAddr),
 }
 
 impl Origin {
-    /// An address that no node is known to have. Who has one of IPv6 has all that begin like it.
+    /// Classifies an unknown address. IPv6 addresses are grouped by /64 prefix, because one host can use the whole
+    /// prefix.
     pub(super) fn stranger(ip: IpAddr) -> Origin {
         Origin::Stranger(match ip {
             IpAddr::V6(ip) => {
@@ -42,18 +44,18 @@ impl Origin {
     }
 }
 
-/// All who wait.
+/// The pending handshakes.
 #[derive(Default)]
 pub(super) struct Callers(Mutex<Waiting>);
 
 #[derive(Default)]
 struct Waiting {
-    /// In the order in which they came. Who loses the place sees its sender go.
+    /// In arrival order. Dropping a sender signals eviction to its connection.
     places: BTreeMap<u64, (Origin, oneshot::Sender<()>)>,
     next: u64,
 }
 
-/// Held by who waits.
+/// The slot of one pending handshake, released on drop.
 pub(super) struct Place {
     pub(super) origin: Origin,
     callers: Arc<Callers>,
@@ -62,7 +64,7 @@ pub(super) struct Place {
 }
 
 impl Callers {
-    /// A place for one more. Where there is none, somebody loses his.
+    /// Takes a slot, evicting the oldest competing connection if a limit is reached.
     pub(super) fn enter(self: &Arc<Self>, origin: Origin) -> Place {
         let (held, lost) = oneshot::channel();
         let mut waiting = lock(&self.0);
@@ -79,7 +81,7 @@ impl Callers {
 }
 
 impl Waiting {
-    /// Who came first of those that `are_equal`, if there are `max` of them.
+    /// Returns the oldest slot whose origin matches `are_equal`, if at least `max` slots match.
     fn first_of(&self, max: usize, are_equal: impl Fn(Origin) -> bool) -> Option<u64> {
         let mut equals = self.places.iter().filter(|(_, (origin, _))| are_equal(*origin)).map(|(number, _)| *number);
         let first = equals.next()?;
@@ -88,7 +90,7 @@ impl Waiting {
 }
 
 impl Place {
-    /// Waits until another has it.
+    /// Waits until this slot is evicted.
     pub(super) async fn lost(&mut self) {
         let _ = (&mut self.lost).await;
     }

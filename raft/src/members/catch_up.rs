@@ -1,5 +1,5 @@
-//! The steps between starting openraft and serving: the node applies everything that is committed, verifies its image, and
-//! gets its vote back.
+//! The steps between starting openraft and serving: the node applies all committed entries, verifies its image, and
+//! becomes a voter again.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -16,16 +16,16 @@ use crate::member::Core;
 use crate::types::{Address, Membership, generation, node_id};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(25);
-/// Short, so that a silent node does not delay every startup.
+/// Short, so that an unresponsive node does not delay every startup.
 const COMPARISON_TIMEOUT: Duration = Duration::from_millis(200);
 const LOG_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a listed node waits to become a voter when it replaces none. That needs the same list on every node, which a
-/// rolling restart provides only after this node is ready.
+/// How long a listed node that replaces no voter waits for promotion. Promotion requires the same list on every node,
+/// which a rolling restart provides only after this node is ready.
 const FIRST_VOTE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Node {
-    /// Returns when the image has everything that was committed before the call, and the quorum no longer counts on an earlier
-    /// generation of this node.
+    /// Returns when the image includes everything committed before the call, and no earlier generation of this node is
+    /// still a voter.
     pub(crate) async fn catch_up(&self, core: &Core) -> Result<(), RaftError> {
         let reason = Mutex::new(None);
         let steps = async {
@@ -60,8 +60,8 @@ impl Node {
         }
     }
 
-    /// A diverged image must be found before the broker acts on it. A cluster that changes too fast for a comparison is
-    /// compared later, by the monitor.
+    /// Detects a diverged image before the broker acts on it. If the metadata changes too fast to compare, the monitor
+    /// compares it later.
     async fn verify_image(&self, core: &Core) -> Result<(), RaftError> {
         let mut comparison = Comparison::Unknown;
         for _ in 0..DISPUTES_MAX {
@@ -81,7 +81,8 @@ impl Node {
         }
     }
 
-    /// Until then, the loss of one more node would leave the quorum without a majority.
+    /// Waits until this node has replaced its earlier generation as a voter. Until then, one more node failure could
+    /// cost the quorum its majority.
     async fn await_vote(&self, core: &Core) {
         let mut metrics = core.raft.metrics();
         let is_predecessor = |id| node_id(id) == self.me.node_id && generation(id) < generation(core.id);
@@ -103,8 +104,9 @@ impl Node {
         }
     }
 
-    /// A copy of a cluster that runs at other addresses inherits the original's broker registrations. Fenced brokers lead
-    /// nothing, so neither this broker nor its clients connect to the original.
+    /// Fences the broker registrations that a copy of a cluster, running at other addresses, inherits from the
+    /// original. Fenced brokers lead no partitions, so neither this broker nor its clients connect to the original
+    /// cluster.
     async fn fence_brokers_of_original(&self, core: &Core) -> Result<(), RaftError> {
         let stored = self.stored_membership();
         if !self.is_relocated(&stored) {
@@ -128,7 +130,7 @@ impl Node {
         !addresses.any(|address| *address == self.me.address || self.connections.is_listed(address))
     }
 
-    /// Logs what the node is waiting for. Returns only if a peer rejects this node for good.
+    /// Logs what the node is waiting for. Returns only if a peer rejects this node permanently.
     async fn log_progress(&self, reason: &Mutex<Option<String>>) -> RaftError {
         let mut waiting = Waiting::new(self);
         loop {

@@ -1,8 +1,8 @@
-//! Connections to other nodes: made when they are needed, and used again.
+//! A pool of outbound connections to other nodes, opened on demand.
 //!
-//! A connection carries one request at a time, so nothing waits behind something large. One that is being made is made,
-//! whether somebody still waits for it or not: openraft gives a message a tenth of a second, and over a slow network a new
-//! connection takes longer. Without that there would never be one.
+//! A connection carries one request at a time, so no request queues behind a large one. A connection attempt runs to
+//! completion even if its caller is cancelled: openraft times out a message after 100 ms, so on a slow network no
+//! connection would otherwise ever be established.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -32,26 +32,26 @@ use crate::frame::MAX_RECORD_BYTES;
 use crate::runtime::{self, TcpStream, blocking};
 use crate::types::{Address, Member};
 
-/// How long a running node gets to show that a caller with its identity is a copy.
+/// The timeout for checking whether a node is still running when another process connects with its identity.
 const DUPLICATE_PROBE_TIMEOUT: Duration = Duration::from_millis(700);
-/// While one is being made, its name is looked up again so often: a container that is made anew has another address, and
-/// nothing answers at the old one.
+/// How often the host name is resolved again during a connection attempt. A recreated container gets a new IP address,
+/// and the old one never responds.
 const LOOK_UP_PAUSE: Duration = Duration::from_millis(250);
-/// Connections to one address that are kept for the next request.
+/// The maximum number of idle connections per address.
 const IDLE_MAX: usize = 4;
-/// A file travels in such pieces.
+/// The chunk size for file transfers.
 const PIECE_BYTES: usize = 256 * 1024;
 
 /// Connections to all other nodes.
 pub(super) struct Connections {
     pub(super) me: Arc<Identity>,
     disk: Arc<dyn Disk>,
-    /// The nodes that are to vote.
+    /// The configured voters.
     list: Vec<MemberAddress>,
     lines: Mutex<BTreeMap<Address, Arc<Line>>>,
-    /// Where each directory said that it listens, the last time we heard of it.
+    /// The last advertised address of each member, by directory id.
     heard: Mutex<BTreeMap<String, Address>>,
-    /// From where each directory called the last time.
+    /// The source IP of each member's last inbound connection, by directory id.
     called: Mutex<BTreeMap<String, IpAddr>>,
     /// Each member's last handshake.
     handshakes: Mutex<BTreeMap<String, Hello>>,
@@ -62,13 +62,13 @@ pub(super) struct Connections {
     pub(super) warnings: Warnings,
 }
 
-/// Connections to one address.
+/// The connection pool for one address.
 #[derive(Default)]
 struct Line {
-    /// What its name stood for the last time.
+    /// The IP addresses from the last name resolution.
     found: Mutex<Vec<IpAddr>>,
     idle: Mutex<Vec<Connection>>,
-    /// Held while one is made: if that takes long, it does not help to make more.
+    /// Held while connecting, because parallel attempts would not speed up a slow one.
     connecting: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -79,16 +79,16 @@ struct Connection {
     role: Role,
 }
 
-/// Whom to ask.
+/// The destination of a request.
 #[derive(Clone, Debug)]
 pub(super) enum Target {
-    /// Whoever listens there.
+    /// Whichever node listens at this address.
     Address(Address),
-    /// This directory, wherever it is.
+    /// The member with this directory id, at any of its known addresses.
     Member(Member),
 }
 
-/// An answer, and who gave it.
+/// A reply and the handshake of the peer that sent it.
 pub(super) struct Answer {
     pub(super) peer: Hello,
     pub(super) reply: Reply,
@@ -115,13 +115,13 @@ impl Connections {
         self.list.iter().any(|listed| Address::from(listed) == *address)
     }
 
-    /// The nodes that are to vote, as this one was told.
+    /// The voters in this node's configuration.
     pub(super) fn list(&self) -> &[MemberAddress] {
         &self.list
     }
 
-    /// Asks a node. The request is on its way at once; it is given up `patience` after it was sent, or when nobody waits
-    /// for the answer any more.
+    /// Sends a request from a spawned task, so it starts before the future is polled. The request times out `patience`
+    /// after it is sent, and is cancelled if the future is dropped.
     pub(super) fn call(
         self: &Arc<Self>,
         target: Target,
@@ -131,7 +131,7 @@ impl Connections {
         self.call_with(target, request, None, patience)
     }
 
-    /// The same, with the file that belongs to the request.
+    /// Like `call`, but sends `file` after the request.
     pub(super) fn call_with(
         self: &Arc<Self>,
         target: Target,
@@ -169,7 +169,7 @@ impl Connections {
                     return Ok((address, connection));
                 }
                 Ok(connection) => {
-                    // Quietly: somebody else has the address now, as after a disk was lost.
+                    // Not logged: another member now has this address, as happens after a disk is replaced.
                     let message = format!("{address} now belongs to node {}", connection.peer.node_id);
                     self.line(&address).keep(connection);
                     failed.get_or_insert(CallError::Unreachable(io::Error::new(ErrorKind::ConnectionRefused, message)));
@@ -183,8 +183,8 @@ impl Connections {
         }))
     }
 
-    /// Where a member may be, the likeliest first. An address that is only in the log is never dialed: this directory may be a
-    /// copy, and the address that of the original cluster.
+    /// Returns a member's candidate addresses, most likely first. An address that appears only in the log is never
+    /// dialed: this directory may be a copy, and the address may belong to the original cluster.
     fn addresses(&self, member: &Member) -> Vec<Address> {
         let heard = self.heard(&member.directory_id);
         let listed = self.list.iter().filter(|listed| listed.node_id == Some(member.node_id)).map(Address::from);
@@ -198,18 +198,18 @@ impl Connections {
         addresses
     }
 
-    /// Where a directory last said that it listens.
+    /// Returns the address that a member last advertised.
     pub(super) fn heard(&self, directory_id: &str) -> Option<Address> {
         lock(&self.heard).get(directory_id).cloned()
     }
 
-    /// Somebody said who it is.
+    /// Records a peer's handshake and advertised address.
     pub(super) fn note(&self, peer: &Hello) {
         remember(&mut lock(&self.heard), &peer.directory_id, peer.address.clone());
         remember(&mut lock(&self.handshakes), &peer.directory_id, peer.clone());
     }
 
-    /// Learns from a listed node where the members are that have not called this node yet.
+    /// Learns, from a listed node's report, the addresses of members that have not connected to this node yet.
     pub(super) fn note_addresses(&self, known: &Known) {
         // An older release dials the addresses in its log, so they belong to the cluster that it runs in.
         let stored =
@@ -222,7 +222,7 @@ impl Connections {
         }
     }
 
-    /// Rejects a caller if another process with the same identity still answers.
+    /// Rejects a caller if another process with the same identity still responds.
     pub(super) async fn check_not_duplicate(&self, caller: &Hello) -> Result<(), Unwelcome> {
         let known = lock(&self.handshakes).get(&caller.directory_id).cloned();
         let Some(known) = known.filter(|known| !known.is_same_process(caller)) else { return Ok(()) };
@@ -245,8 +245,8 @@ impl Connections {
             };
             return confirmed.await.inspect_err(|error| self.log_failure(address, error)).unwrap_or(false);
         }
-        // An older release can only be recognised by its process id, which is no secret. That is enough only if the node
-        // at the address is itself such a release without the secret: it admits any host anyway.
+        // An older release can only be identified by its instance id, which is not secret. That suffices only if the
+        // node at the address is itself such a release without the secret, since it admits any host anyway.
         let Ok(connection) = self.connection(address).await else { return false };
         let peer = &connection.peer;
         let is_same = peer.has_secret.is_none() && !peer.has_proven_secret && peer.is_same_process(caller);
@@ -264,7 +264,7 @@ impl Connections {
         self.warnings.tell(About::Called(address.clone()), &reason);
     }
 
-    /// Sends a request or a reply, with this node's log position if the peer understands that.
+    /// Sends a request or a reply, with this node's log position if the peer's protocol supports it.
     pub(super) async fn send(
         &self,
         wire: &mut Wire,
@@ -280,7 +280,7 @@ impl Connections {
 
     /// Decodes what [`Connections::send`] sent, and records the peer's log position.
     pub(super) fn decode<T: DeserializeOwned>(&self, peer: &Hello, kind: u8, message: Message) -> io::Result<T> {
-        // For each message, because a connection can be older than the rollout's start or end.
+        // Checked for each message, because a connection can outlive the start or end of the secret rollout.
         if peer.has_proven_secret {
             self.me.rollout.complete(peer.node_id);
         } else if !self.me.waives_secret(peer) {
@@ -304,13 +304,13 @@ impl Connections {
         lock(&self.handshakes).get(&member.directory_id).map(|hello| hello.metadata_version).unwrap_or_default()
     }
 
-    /// Somebody called and said who it is.
+    /// Records the handshake and source IP of an inbound connection.
     pub(super) fn note_caller(&self, peer: &Hello, ip: IpAddr) {
         remember(&mut lock(&self.called), &peer.directory_id, ip.to_canonical());
         self.note(peer);
     }
 
-    /// Who may be calling: a node, where one listens or has called from.
+    /// Classifies a source IP. It belongs to a node if one listens there or has connected from there.
     pub(super) fn origin(&self, ip: IpAddr) -> Origin {
         let ip = ip.to_canonical();
         let listens = lock(&self.lines).values().any(|line| lock(&line.found).contains(&ip));
@@ -318,7 +318,8 @@ impl Connections {
         if is_node { Origin::Node(ip) } else { Origin::stranger(ip) }
     }
 
-    /// Whether a member answers now, asked over a new connection. Refused is also one whose place another has taken.
+    /// Checks over a new connection whether a member responds. Also returns `ConnectionRefused` if another member has
+    /// taken its address.
     pub(super) async fn probe(&self, member: &Member) -> Result<(), CallError> {
         let mut failed = CallError::Unreachable(ErrorKind::AddrNotAvailable.into());
         for address in self.addresses(member) {
@@ -449,7 +450,7 @@ impl Connections {
         loop {
             let file = Arc::clone(&file);
             let piece = blocking(move || read_piece(&*file, position)).await??;
-            // The last one is empty, and says so.
+            // An empty chunk marks the end of the file.
             wire.send(PIECE, &piece).await?;
             if piece.is_empty() {
                 return Ok(());
@@ -458,14 +459,14 @@ impl Connections {
         }
     }
 
-    /// Closes what nobody uses.
+    /// Closes the idle connections.
     pub(super) fn close(&self) {
         lock(&self.lines).clear();
     }
 }
 
 impl Line {
-    /// One that was not used for long may have been closed by the other side.
+    /// Takes an idle connection, discarding those that the peer has closed or that were opened under another role.
     fn take(&self, role: &Role) -> Option<Connection> {
         let mut idle = lock(&self.idle);
         while let Some(mut connection) = idle.pop() {
@@ -494,14 +495,14 @@ async fn look_up(address: &Address) -> io::Result<Vec<SocketAddr>> {
     runtime::resolve(&address.host, address.port).await
 }
 
-/// Waits until a name stands for none of the addresses that were `found` any more.
+/// Waits until the host name no longer resolves to any address in `found`.
 async fn until_moved<F>(found: &[SocketAddr], mut look_up: impl FnMut() -> F)
 where
     F: Future<Output = io::Result<Vec<SocketAddr>>>,
 {
     loop {
         tokio::time::sleep(LOOK_UP_PAUSE).await;
-        // A name that is gone for a moment tells of nothing better.
+        // A temporary resolution failure provides no better address.
         let is_elsewhere = |now: Vec<SocketAddr>| !now.is_empty() && !now.iter().any(|address| found.contains(address));
         if look_up().await.is_ok_and(is_elsewhere) {
             return;
@@ -509,7 +510,7 @@ where
     }
 }
 
-/// Tries all addresses of a name. Refused is what nobody listens at, whatever address is taken.
+/// Tries each resolved address in turn. Returns `ConnectionRefused` only if all of them refuse.
 async fn open(found: &[SocketAddr]) -> io::Result<TcpStream> {
     let mut failed = io::Error::new(ErrorKind::NotFound, "the host name did not resolve to an address");
     for (i, address) in found.iter().enumerate() {

@@ -69,18 +69,18 @@ impl Elections {
         lock(&self.state).required_log = log_id;
     }
 
-    /// A leader's message was accepted.
+    /// Renews the leader's lease after accepting one of its messages.
     pub(super) fn heard_leader(&self) {
         let (mut state, now) = (lock(&self.state), Instant::now());
         (state.lease_until, state.campaign_at) = (now + self.lease, now + self.fetch_timeout);
     }
 
-    /// This node voted for another, which needs time to win.
+    /// Postpones this node's campaign after granting a vote, to give that candidate time to win.
     pub(super) fn granted_vote(&self, flush_allowance: Duration) {
         lock(&self.state).campaign_at = Instant::now() + self.election_timeout + flush_allowance * 2;
     }
 
-    /// The reason not to pass a vote request on to openraft, if there is one.
+    /// Returns the reason, if any, to reject a vote request before it reaches openraft.
     pub(super) fn objection(&self, request: &VoteRequest<RaftId>) -> Option<&'static str> {
         let state = lock(&self.state);
         // Of two simultaneous candidates with equal logs, the one with the higher id wins.
@@ -103,7 +103,7 @@ impl Elections {
         lock(&self.state).campaign_at
     }
 
-    /// openraft has been asked to start an election directly. A campaign follows if that election fails.
+    /// Records that an openraft election was triggered without a campaign. A campaign follows if that election fails.
     pub(super) fn started_directly(&self) {
         let (mut state, now) = (lock(&self.state), Instant::now());
         (state.lease_until, state.campaign_at) = (now, now);
@@ -111,8 +111,8 @@ impl Elections {
     }
 }
 
-/// The leader's process has ended. Every voter notices and starts an election at once, which is the only way to end openraft's
-/// leader lease early. The voter with the highest id wins if its log is as long as the others'.
+/// Starts an election after the leader's process has exited. Every voter does so immediately, which is the only way to
+/// end openraft's leader lease early. The voter with the highest id wins if its log is as long as the others'.
 pub(super) async fn leader_is_gone(node: &Node, core: &Core) {
     if node.elections.may_lead(core) && core.raft.trigger().elect().await.is_ok() {
         node.elections.started_directly();
@@ -165,7 +165,7 @@ async fn campaign(node: &Node, core: &Core, membership: &Membership, wait: Durat
     let has_majority = collect_votes(node, core, membership, &request, wait).await;
     let is_started = has_majority && core.wal.vote() < vote && core.raft.trigger().elect().await.is_ok();
     lock(&node.elections.state).candidacy = None;
-    // The second call returns when this node's own vote is durable.
+    // `with_raft_state` returns once this node's own vote is durable.
     if !is_started || core.raft.with_raft_state(|_| ()).await.is_err() {
         return false;
     }
@@ -196,12 +196,13 @@ async fn collect_votes(
         match answer.map(|answer| answer.reply) {
             Ok(Reply::Vote(response)) if response.vote_granted => granted.extend([id]),
             Ok(Reply::Vote(response)) if is_outdated(request, &response) => {
-                // The lowest vote of that term: it cannot depose a leader of the same term.
+                // Adopt the term with its lowest possible vote, which cannot depose a leader of that term.
                 let adopted = VoteRequest::new(Vote::new(response.vote.leader_id.term, 0), request.last_log_id);
                 let _ = core.raft.vote(adopted).await;
                 return false;
             }
-            // The missing voter may be the silent leader. A retry is cheap, and this voter's lease may have expired by then.
+            // The missing voter may be the unresponsive leader. A retry is cheap, and this voter's lease may have
+            // expired by then.
             Ok(_) => deadline = deadline.min(Instant::now() + FIRST_BACKOFF + node.flush_allowance()),
             Err(_) => {}
         }

@@ -1,8 +1,8 @@
-//! Connections that break tell of a process that has ended, long before its silence does.
+//! Fast failure detection: a closed connection reveals a process exit long before any timeout.
 //!
-//! Whoever notices calls again. If the machine says that nobody listens there, the process is gone: the controller gives
-//! its broker up, and if it was the leader, voters elect another at once. A process that only stands still, or a network
-//! that does, breaks no connection, and is given all the time that the configuration says.
+//! When a peer's connection closes, this node reconnects. If the connection is refused, the process has exited: the
+//! controller fences its broker, and if it was the leader, the voters hold an election immediately. A paused process
+//! or a stalled network closes no connection, so the configured timeouts apply.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -19,13 +19,14 @@ use crate::member::Core;
 use crate::meta_properties::is_same_directory;
 use crate::types::Member;
 
-/// A member that answers takes less, on a network that is there.
+/// The probe timeout. A live member on a working network responds sooner.
 const LOOK_TIMEOUT: Duration = Duration::from_millis(300);
-/// A process that is about to end may still accept connections, and then break them.
+/// The maximum number of probes. An exiting process may still accept connections and then reset them.
 const LOOKS: usize = 20;
 const LOOK_PAUSE: Duration = Duration::from_millis(5);
 
-/// A connection of another node has ended.
+/// Probes a peer after its connection has closed. Only one probe per member runs at a time; a further disconnect
+/// repeats it.
 pub(super) async fn parted(node: &Arc<Node>, peer: &Hello) {
     let Some(core) = node.core() else { return };
     let member = peer.member();
@@ -50,8 +51,8 @@ pub(super) async fn parted(node: &Arc<Node>, peer: &Hello) {
     }
 }
 
-/// A new controller does not know who of the registered brokers is there. Only who is gone is given up: no connection of
-/// the others has ended, and who is slow for a moment has the time of a session.
+/// Probes all members when this node becomes the controller. Only brokers whose process has exited are fenced; a
+/// broker that is merely slow keeps its full session timeout.
 pub(super) fn look_for_all(node: &Arc<Node>, core: &Core) {
     let metrics = core.raft.metrics();
     let members: Vec<Member> =
@@ -63,7 +64,7 @@ pub(super) fn look_for_all(node: &Arc<Node>, core: &Core) {
 }
 
 async fn look_for(node: &Node, core: &Core, member: &Member, has_parted: bool) {
-    // Before it is looked for: a process that comes back registers again, and is another run.
+    // Read the broker epoch before probing, so that a broker that restarts and registers meanwhile is not fenced.
     let run = run_of(core, member);
     let Some(is_gone) = is_gone(node, member).await.filter(|is_gone| *is_gone || has_parted) else { return };
     let fate = if is_gone { "its process has exited" } else { "it is not responding" };
@@ -79,18 +80,18 @@ async fn look_for(node: &Node, core: &Core, member: &Member, has_parted: bool) {
 fn run_of(core: &Core, member: &Member) -> Option<BrokerRun> {
     let (image, membership) = (core.published.image(), core.membership());
     let broker = image.broker(member.node_id)?;
-    // The broker outlives an earlier generation of its node.
+    // The failure of an earlier generation of the node must not fence the current broker.
     let (_, newest) = membership.nodes().filter(|(_, other)| other.node_id == member.node_id).last()?;
     let is_same = newest.directory_id == member.directory_id
         && is_same_directory(&broker.directory_id.to_string(), &member.directory_id);
     is_same.then_some(BrokerRun { broker_id: broker.broker_id, broker_epoch: broker.epoch })
 }
 
-/// Whether the process is gone, or only does not answer; `None` if it does.
+/// Returns `Some(true)` if the process has exited, `Some(false)` if it is unresponsive, and `None` if it responds.
 async fn is_gone(node: &Node, member: &Member) -> Option<bool> {
     for _ in 0..LOOKS {
         match tokio::time::timeout(LOOK_TIMEOUT, node.connections.probe(member)).await {
-            // Who is unwelcome is there.
+            // A rejected handshake still shows that the process is alive.
             Ok(Ok(()) | Err(CallError::Unwelcome(_))) => return None,
             Ok(Err(error)) if error.is_refused() => return Some(true),
             Ok(Err(CallError::Unreachable(error))) if is_broken(error.kind()) => {}

@@ -1,11 +1,12 @@
-//! Where a node without a log belongs.
+//! Bootstrap: decides whether a node without a log joins a cluster or creates one.
 //!
-//! It asks the nodes of the list. If one has a log, that is the cluster to join. Only when all of them answer that they have
-//! none, and were told the same list, is there no cluster yet: then the node with the lowest id founds one, with all of
-//! them as voters. So a node that lost its disk finds the others, or waits for them; it never founds a second cluster.
+//! The node polls the configured nodes and joins the cluster of any node that has a log. A new cluster is bootstrapped
+//! only if all of them report no log and the same list. The node with the lowest id then creates it, with all listed
+//! nodes as voters. A node that lost its disk therefore finds the others or waits for them, and never creates a second
+//! cluster.
 //!
-//! Before a cluster is founded, each of its nodes has written down which one it will be: whoever is started again meanwhile
-//! is still the same directory.
+//! Every node persists the cluster id and its directory id before the cluster is created, so a node that restarts
+//! during bootstrap keeps its identity.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,21 +22,21 @@ use crate::meta_properties::{MetaProperties, random_uuid};
 use crate::types::{Member, RaftId, generation, raft_id};
 use crate::wal::WalPosition;
 
-/// Between two rounds of questions.
+/// The interval between polls.
 const PAUSE: Duration = Duration::from_millis(50);
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What a node without a log is to do.
+/// The bootstrap decision for a node without a log.
 pub(super) enum Settled {
-    /// Found a cluster with these voters.
+    /// Bootstrap a cluster with these voters.
     Founds(BTreeMap<RaftId, Member>),
     Joins,
-    /// A peer has seen this directory with a log, so it must not come back under the same id.
+    /// A peer has seen this directory with a log, so the node must not return under the same id.
     HadLog,
 }
 
 impl Node {
-    /// Finds out where a node without a log belongs. Waits for as long as that cannot be known.
+    /// Polls the other nodes until the bootstrap decision can be made.
     pub(super) async fn settle(&self) -> Result<Settled, RaftError> {
         let mut waiting = Waiting::new(self);
         loop {
@@ -64,7 +65,7 @@ impl Node {
         }
     }
 
-    /// Joins the cluster that others know.
+    /// Joins the cluster of a peer that has a log.
     async fn join(&self, round: &Round, waiting: &mut Waiting) -> Result<Option<Settled>, RaftError> {
         for (peer, known) in round.answered.iter().filter(|(_, known)| known.has_log) {
             let Some(cluster_id) = &known.cluster_id else { continue };
@@ -89,10 +90,10 @@ impl Node {
         Ok(None)
     }
 
-    /// Returns the id that the leader gave to this node.
+    /// Sends a join request and returns the Raft id that the leader assigned to this node.
     pub(super) async fn ask_to_join(&self, peer: &Member) -> Result<RaftId, String> {
         let mut target = Target::Member(peer.clone());
-        // The first knows who leads, if anybody does.
+        // The first peer may redirect to the leader.
         for _ in 0..2 {
             let call = self.connections.call(target, Request::Join(self.me.member()), JOIN_TIMEOUT);
             match call.await.map(|answer| answer.reply) {
@@ -107,7 +108,7 @@ impl Node {
         Err("the active controller is changing".to_owned())
     }
 
-    /// Founds a cluster, if that is for this node to do, and all others agree.
+    /// Bootstraps a cluster if this node has the lowest id and all other nodes agree.
     async fn found_cluster(&self, round: &Round, waiting: &mut Waiting) -> Result<Option<Settled>, RaftError> {
         if !round.missing.is_empty() {
             return Ok(None);
@@ -168,7 +169,7 @@ impl Node {
         Ok(Some(Settled::Founds(members)))
     }
 
-    /// Writes down which cluster this directory belongs to.
+    /// Persists the cluster id and this node's identity in the data directory.
     async fn belong_to(&self, cluster_id: &str, generation: u32) -> Result<(), RaftError> {
         let own = self.me.cluster_id.get_or_init(|| cluster_id.to_owned());
         if own != cluster_id {
@@ -189,7 +190,7 @@ impl Node {
     }
 }
 
-/// Agrees to belong to a cluster that is about to be founded.
+/// Handles a bootstrap request by persisting the id of the new cluster.
 pub(super) async fn agree(node: &Node, cluster_id: String) -> Reply {
     if node.known().is_none_or(|known| known.has_log) {
         return Reply::Refused(format!("node {} may already have a metadata log", node.me.node_id));

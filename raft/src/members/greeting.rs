@@ -1,8 +1,8 @@
-//! How two nodes get to know each other, before anything is asked.
+//! The handshake that starts every connection between nodes.
 //!
-//! Whoever calls says who it is, then whoever answers; then each proves in the same order that it knows the secret. A
-//! proof is an HMAC-SHA-256 over both greetings, each of which has a number that was never used before: it is worth
-//! nothing on another connection. Without TLS, what follows is not encrypted.
+//! The caller sends its `Hello`, and the listener replies with its own. Both then prove knowledge of the secret, in
+//! the same order. A proof is an HMAC-SHA-256 over both `Hello` messages, each of which has a fresh nonce, so it
+//! cannot be replayed on another connection. Without TLS, the traffic that follows is not encrypted.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -25,50 +25,51 @@ use crate::error::RaftError;
 use crate::meta_properties::{Recovery, random_uuid};
 use crate::types::{Address, Member};
 
-/// The newest form of the messages that this release speaks. Two nodes speak the older one of theirs.
+/// The newest protocol version that this release supports. Two nodes use the lower of their versions.
 const PROTOCOL: u16 = 2;
-/// More than any greeting, and little enough for whatever else comes to the port.
+/// The size limit of a handshake message. It is small because the sender is not authenticated yet.
 const GREETING_BYTES_MAX: usize = 4 * 1024;
 
-/// What the clocks of two nodes may differ by without a word, ms: more than a greeting takes on its way.
+/// The clock skew in milliseconds above which a warning is logged. It must exceed the handshake latency.
 const CLOCKS_APART_MAX_MS: u64 = 10_000;
 
 const CALLER: u8 = 0;
 const CALLED: u8 = 1;
 
-/// Who a node is.
+/// The handshake message that identifies a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Hello {
     protocol: u16,
-    /// Missing while it belongs to none.
+    /// `None` until the node belongs to a cluster.
     cluster_id: Option<String>,
     pub(super) node_id: i32,
     pub(super) directory_id: String,
-    /// Where it listens.
+    /// The node's advertised address.
     pub(super) address: Address,
-    /// Drawn for this connection.
+    /// Random for each connection.
     pub(super) nonce: String,
-    /// Its clock, milliseconds since 1970.
+    /// The node's wall clock, in milliseconds since 1970.
     #[serde(default)]
     now_ms: Option<i64>,
-    /// The newest metadata version that it can apply.
+    /// The newest metadata version that the node can apply.
     #[serde(default)]
     pub(super) metadata_version: MetadataVersion,
     /// Random for each process.
     #[serde(default)]
     instance: Option<String>,
-    /// `None` while it has no log, and from protocol 1.
+    /// `None` while the node has no log, and always in protocol 1.
     #[serde(default)]
     recovery: Option<Recovery>,
-    /// Whether it is configured with `ottla.cluster.secret`. `None` from releases that do not understand [`CONFIRM`] either.
+    /// Whether the node has `ottla.cluster.secret`. `None` from older releases, which do not support [`CONFIRM`]
+    /// either.
     #[serde(default)]
     pub(super) has_secret: Option<bool>,
-    /// Whether it proved the cluster secret on this connection. Set by the receiver.
+    /// Whether the node proved the cluster secret on this connection. Set by the receiver.
     #[serde(skip)]
     pub(super) has_proven_secret: bool,
 }
 
-/// Which credential a caller offers to a pending member whose release does not say whether it has the cluster secret.
+/// The credential to offer a pending member whose release does not report whether it has the cluster secret.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Attempt {
     WithSecret,
@@ -76,7 +77,7 @@ pub(super) enum Attempt {
 }
 
 impl Hello {
-    /// Whether requests and replies travel in an envelope.
+    /// Whether requests and replies are wrapped in an `Envelope`.
     pub(super) fn uses_envelopes(&self) -> bool {
         self.protocol >= 2
     }
@@ -86,7 +87,8 @@ impl Hello {
         if self.protocol >= 2 { self.recovery.clone() } else { Some(Recovery::default()) }
     }
 
-    /// Whether both handshakes come from the same process. In protocol 1 only the address can tell.
+    /// Whether both handshakes come from the same process. Protocol 1 has no instance id, so only the addresses are
+    /// compared.
     pub(super) fn is_same_process(&self, other: &Hello) -> bool {
         (&self.instance, &self.address) == (&other.instance, &other.address)
     }
@@ -96,7 +98,7 @@ impl Hello {
     }
 }
 
-/// Who this node is.
+/// This node's identity and credentials.
 pub(super) struct Identity {
     pub(super) node_id: i32,
     pub(super) directory_id: Uuid,
@@ -104,7 +106,7 @@ pub(super) struct Identity {
     pub(super) instance: Uuid,
     pub(super) role: watch::Sender<Role>,
     pub(super) address: Address,
-    /// Once it is known, it never changes.
+    /// Never changes once set.
     pub(super) cluster_id: OnceLock<String>,
     pub(super) secret: Option<Secret>,
     pub(super) peer_check: PeerCheck,
@@ -162,7 +164,7 @@ impl Identity {
         self.role.send_modify(|role| role.recovery = recovery);
     }
 
-    /// Whether this process has called itself, under another name.
+    /// Whether this process has connected to itself through another address.
     pub(super) fn is_myself(&self, other: &Hello) -> bool {
         other.instance == Some(self.instance.to_string())
     }
@@ -212,8 +214,8 @@ impl Identity {
         Ok(hello)
     }
 
-    /// Answers a caller's handshake. `vet` may reject the caller once its proof is checked. Returns `None` if the caller only
-    /// asked this node to confirm a handshake of its own.
+    /// Performs the listener's side of the handshake. `vet` may reject the caller after its proof is verified. Returns
+    /// `None` if the peer only asked this node to confirm one of its own outbound handshakes.
     pub(super) async fn answer<F: Future<Output = Result<(), Unwelcome>>>(
         &self,
         wire: &mut Wire,
@@ -246,12 +248,13 @@ impl Identity {
         wire.send(PROOF, &proof(key, &both(CALLED, greeting.payload(), &mine)))
             .await
             .map_err(CallError::Unreachable)?;
-        // After the proof, so that the caller can trust this node's handshake and reach the same conclusion.
+        // Checked after sending the proof, so that the caller can trust this node's `Hello` and reach the same
+        // conclusion.
         self.check_recovery(&hello).map_err(CallError::Unwelcome)?;
         Ok(Some(hello))
     }
 
-    /// The key of both proofs on a connection with this peer.
+    /// The HMAC key for both proofs on a connection with this peer.
     fn key_for(&self, peer: &Hello) -> Option<&Secret> {
         match &self.peer_check {
             _ if peer.has_proven_secret => self.secret.as_ref(),
@@ -278,10 +281,11 @@ impl Identity {
         })
     }
 
-    /// What to say when the clock of whoever has just said who it is goes wrong, or ours.
+    /// Returns a warning if the clock in a just-received handshake is skewed from this node's.
     pub(super) fn doubt_clocks(&self, other: &Hello) -> Option<String> {
         let ahead_ms = other.now_ms?.saturating_sub(wall_ms());
-        // No border is where clocks often are, such as an hour apart: the words would change from one greeting to the next.
+        // The thresholds avoid common skews, such as one hour, at which the message would alternate between
+        // handshakes.
         let unit = match ahead_ms.unsigned_abs() {
             apart_ms if apart_ms <= CLOCKS_APART_MAX_MS => return None,
             ..50_000 => "seconds",
@@ -354,7 +358,7 @@ async fn send_hello(wire: &mut Wire, hello: &Hello) -> Result<Vec<u8>, CallError
     Ok(bytes)
 }
 
-/// Empty without a key.
+/// Computes the proof, which is empty without a key.
 fn proof(key: Option<&Secret>, transcript: &[u8]) -> Vec<u8> {
     key.map_or_else(Vec::new, |key| KeyedHash::Sha256.of(key, transcript))
 }
@@ -364,19 +368,20 @@ fn is_proof(shown: &Message, key: Option<&Secret>, transcript: &[u8]) -> bool {
     shown.kind() == PROOF && key.map_or(shown.payload().is_empty(), is_right)
 }
 
-/// What is proven: who says it, and both greetings.
+/// Builds the transcript that a proof covers: the prover's role and both `Hello` messages.
 fn both(role: u8, caller: &[u8], called: &[u8]) -> Vec<u8> {
     let length = (caller.len() as u64).to_le_bytes();
     [&[role], length.as_slice(), caller, called].concat()
 }
 
-/// What whoever calls says. He turns nobody away: a reason of his would be a stranger's text for the log.
+/// Receives a handshake message without interpreting rejections. The listener uses this, so that an unauthenticated
+/// caller cannot inject text into the log.
 async fn heard(wire: &mut Wire) -> Result<Message, CallError> {
     let message = wire.receive(GREETING_BYTES_MAX).await.map_err(CallError::Unreachable)?;
     message.ok_or_else(|| CallError::Unreachable(ErrorKind::UnexpectedEof.into()))
 }
 
-/// What whoever was called says, or why he does not want to.
+/// Receives the listener's next handshake message, converting a rejection to an error.
 async fn next(wire: &mut Wire) -> Result<Message, CallError> {
     let message = heard(wire).await?;
     match message.kind() {
@@ -388,7 +393,7 @@ async fn next(wire: &mut Wire) -> Result<Message, CallError> {
     }
 }
 
-/// Tells the other why, if it still listens.
+/// Sends the rejection reason to the peer, on a best-effort basis.
 async fn turn_away(wire: &mut Wire, reason: Unwelcome) -> CallError {
     let _ = wire.send_json(UNWELCOME, &reason).await;
     CallError::Unwelcome(reason)

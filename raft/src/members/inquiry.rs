@@ -1,4 +1,4 @@
-//! Asks the other nodes what they know, and reports what a starting node is waiting for.
+//! Polls the other nodes for their state, and reports what a starting node is waiting for.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -20,19 +20,19 @@ use crate::types::Address;
 const FIRST_LOG_DELAY: Duration = Duration::from_secs(5);
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The answers to one inquiry.
+/// The responses to one poll.
 pub(super) struct Round {
     pub(super) answered: Vec<(Hello, Known)>,
-    /// The nodes that did not answer, and why.
+    /// The nodes that did not respond, with the errors.
     pub(super) missing: Vec<(Address, CallError)>,
     /// Whether this node is in the configured list.
     pub(super) has_me: bool,
-    /// Whether every other node of the configured list answered.
+    /// Whether every other node of the configured list responded.
     pub(super) is_list_complete: bool,
 }
 
 impl Round {
-    /// The latest recovery among the nodes that answered.
+    /// The latest recovery among the nodes that responded.
     pub(super) fn recovery(&self) -> Recovery {
         self.answered.iter().filter_map(|(peer, _)| peer.recovery()).max().unwrap_or_default()
     }
@@ -48,7 +48,7 @@ impl Round {
 }
 
 impl Node {
-    /// Asks all other nodes of the configured list at once.
+    /// Polls all other nodes of the configured list concurrently.
     pub(super) async fn inquire(&self) -> Round {
         self.inquire_within(self.connections.request_timeout / 2).await
     }
@@ -57,7 +57,7 @@ impl Node {
         self.ask(BTreeSet::new(), limit).await
     }
 
-    /// Also asks the observers in this node's log whose address is known.
+    /// Like `inquire`, but also polls the observers in this node's log whose addresses are known.
     pub(super) async fn inquire_members(&self) -> Round {
         let membership = self.stored_membership();
         let voters: Vec<_> = membership.voter_ids().collect();
@@ -83,7 +83,7 @@ impl Node {
         for (address, call) in calls {
             let error = match call.await.unwrap_or_else(|_| Err(CallError::Unanswered(io::ErrorKind::TimedOut.into())))
             {
-                // The list has another name for this node.
+                // The configured list uses a different host name for this node.
                 Ok(Answer { peer, .. }) if self.me.is_myself(&peer) => {
                     round.has_me = true;
                     continue;

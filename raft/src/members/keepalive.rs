@@ -1,8 +1,9 @@
-//! Keeps a leader in office while slow flushes block openraft.
+//! Preserves leadership while slow flushes block openraft.
 //!
-//! openraft neither sends nor answers heartbeats while it waits for a flush, so a flush that is slower than the election timeout
-//! would depose the leader at every write. When heartbeats are overdue, the leader sends keepalives, which both sides handle
-//! outside openraft. A node stops doing so when its flush exceeds the stall timeout, so a hung leader is still replaced.
+//! openraft neither sends nor handles heartbeats while it waits for a flush, so a flush that is slower than the
+//! election timeout would depose the leader at every write. When heartbeats are overdue, the leader sends keepalives,
+//! which both sides handle outside openraft. A node stops doing so when its flush exceeds the stall timeout, so a hung
+//! leader is still replaced.
 
 use std::time::Duration;
 

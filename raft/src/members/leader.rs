@@ -1,4 +1,4 @@
-//! What only the leader does, asked from any node.
+//! Operations that only the leader can perform, forwarded to it from any node.
 
 use std::time::Duration;
 
@@ -15,11 +15,12 @@ use crate::member::Core;
 use crate::proposals::Done;
 use crate::types::{Member, RaftId};
 
-/// For so long a leader that was replaced may still tell what came of a command. It often does: the next one has it, too.
+/// How long to keep waiting for a deposed leader's reply. The reply often arrives, because the new leader has the
+/// entry too.
 const FAREWELL: Duration = Duration::from_millis(300);
 
 impl Node {
-    /// Does what a command asks, and waits until this node's image shows it.
+    /// Proposes a command through the leader, and waits until this node's image includes it.
     pub(crate) async fn propose(&self, command: Command) -> Result<Applied, ProposeError> {
         let core = self.core().ok_or(ProposeError::Stopped)?;
         let deadline = Instant::now() + self.propose_timeout;
@@ -30,7 +31,7 @@ impl Node {
             }
             let Some((id, leader)) = self.leader() else {
                 self.await_another(core, None, deadline).await;
-                // A node that was just taken in hears of its leader before it knows where that is.
+                // A node that has just joined learns the leader's id before its address.
                 tokio::time::sleep(self.retry_backoff).await;
                 continue;
             };
@@ -60,7 +61,8 @@ impl Node {
         Err(failed)
     }
 
-    /// As the leader. Who asks for a topic finds it on every broker afterwards.
+    /// Proposes a command on the leader. For a client's command, also waits for the brokers to apply it, so that a new
+    /// topic, for example, is visible on all of them.
     async fn decide(&self, core: &Core, command: Command) -> Result<Done, ProposeError> {
         let is_a_clients = command.is_a_clients();
         let done = core.proposals.propose(command).await?;
@@ -80,18 +82,18 @@ impl Node {
         }
     }
 
-    /// Waits until somebody leads who is not `known`.
+    /// Waits until there is a leader other than `known`.
     async fn await_another(&self, core: &Core, known: Option<RaftId>, until: Instant) {
         let mut metrics = core.raft.metrics();
         let another = metrics.wait_for(|metrics| {
             metrics.running_state.is_err() || metrics.current_leader.is_some_and(|leader| Some(leader) != known)
         });
-        // What follows finds out whether there is one.
+        // The caller checks whether there is a new leader.
         let _ = tokio::time::timeout_at(until, another).await;
     }
 
     async fn propose_to(&self, core: &Core, leader: Member, command: Command) -> Result<Done, ProposeError> {
-        // Until the answer is there: the command is in memory.
+        // The command stays in memory until the reply arrives, so it counts against the budget.
         let _room = core.proposals.admit(&command)?;
         let call = self.connections.call(Target::Member(leader), Request::Propose(command), self.propose_timeout);
         match call.await.map(|answer| answer.reply) {
@@ -121,7 +123,7 @@ impl Node {
         Reply::NotLeader(self.leader().filter(|(id, _)| *id != core.id).map(|(_, leader)| leader))
     }
 
-    /// Tells the active controller that a broker lives.
+    /// Sends a broker heartbeat to the active controller.
     pub(crate) async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<Standing, ErrorCode> {
         let core = self.core().ok_or(ErrorCode::NOT_CONTROLLER)?;
         let (id, leader) = self.leader().ok_or(ErrorCode::NOT_CONTROLLER)?;
@@ -139,13 +141,14 @@ impl Node {
         }
     }
 
-    /// As the active controller. One that lost its majority hears, and does not answer: others may lead by now.
+    /// Handles a broker heartbeat. A controller that has lost its majority records it but returns NOT_CONTROLLER,
+    /// because another node may be the leader by now.
     pub(super) fn hear(&self, core: &Core, heartbeat: &Heartbeat) -> Result<Standing, ErrorCode> {
         let standing = self.office.heard(&core.published.image(), heartbeat);
         if self.is_in_office(core) { standing } else { Err(ErrorCode::NOT_CONTROLLER) }
     }
 
-    /// How far the log was committed when this was called, by the leader's word.
+    /// Returns the leader's commit index as of this call.
     pub(super) async fn committed(&self) -> Result<u64, String> {
         let Some(core) = self.core() else { return Err("this node is starting".to_owned()) };
         let Some((id, leader)) = self.leader() else { return Err("no active controller".to_owned()) };
@@ -167,7 +170,7 @@ impl Node {
         if self.leader().is_none_or(|(id, _)| id != core.id) {
             return self.not_leader(core);
         }
-        // Asks a majority whether this node still leads.
+        // Confirms leadership with a majority.
         match core.raft.get_read_log_id().await {
             Ok((log_id, _)) => Reply::Committed(log_id.map_or(0, |log_id| log_id.index)),
             Err(error) => Reply::Refused(error.to_string()),

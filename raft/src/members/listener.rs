@@ -1,4 +1,4 @@
-//! Other nodes call here.
+//! The controller listener, which accepts and serves connections from other nodes.
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
@@ -18,16 +18,16 @@ use super::{address_check, farewell};
 use crate::frame::MAX_RECORD_BYTES;
 use crate::runtime::{TcpListener, TcpStream};
 
-/// Whoever has not said in this time who it is goes.
+/// A connection is closed if its handshake takes longer than this.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// Connections that are served at a time where any host passes the handshake.
+/// The connection limit when peers are not authenticated.
 const OPEN_CONNECTIONS_MAX: usize = 2048;
 
 /// Bounds the memory of peers that are served without authentication.
 pub(super) struct OpenPortLimits {
     connections: Semaphore,
-    /// One permit for each byte of the requests that are arriving.
+    /// One permit per byte of the requests that are being received.
     request_bytes: Semaphore,
 }
 
@@ -40,7 +40,7 @@ impl Default for OpenPortLimits {
     }
 }
 
-/// Accepts connections until `stop` changes or is gone. The ports are free then.
+/// Accepts connections until `stop` changes or is dropped, then releases the ports.
 pub(super) fn listen(node: &Arc<Node>, sockets: Vec<TcpListener>, stop: &watch::Receiver<bool>) {
     let callers: Arc<Callers> = Arc::default();
     for socket in sockets {
@@ -48,7 +48,7 @@ pub(super) fn listen(node: &Arc<Node>, sockets: Vec<TcpListener>, stop: &watch::
     }
 }
 
-/// Nobody waits to be accepted: only then is it known from where he comes.
+/// Accepts without backpressure, because limits depend on the source address, which is known only after accepting.
 async fn accept(node: Arc<Node>, socket: TcpListener, callers: Arc<Callers>, mut stop: watch::Receiver<bool>) {
     loop {
         let accepted = tokio::select! {
@@ -68,7 +68,7 @@ async fn accept(node: Arc<Node>, socket: TcpListener, callers: Arc<Callers>, mut
     }
 }
 
-/// Hears who has called, and then what it wants.
+/// Performs the handshake on an inbound connection, then serves its requests.
 async fn meet(
     node: Arc<Node>,
     (stream, address): (TcpStream, SocketAddr),
@@ -127,7 +127,7 @@ async fn greet(node: &Node, stream: TcpStream, ip: IpAddr, origin: Origin) -> Re
     in_time.unwrap_or_else(|_| Err(CallError::Unreachable(ErrorKind::TimedOut.into())))
 }
 
-/// Answers one request after the other.
+/// Serves requests one at a time.
 async fn serve(node: &Arc<Node>, peer: Hello, role: Role, mut wire: Wire, mut stop: watch::Receiver<bool>) {
     let budget = node.open_port_limits.as_ref().map(|limits| &limits.request_bytes);
     let served = async {
@@ -140,7 +140,8 @@ async fn serve(node: &Arc<Node>, peer: Hello, role: Role, mut wire: Wire, mut st
     };
     let mut roles = node.me.role.subscribe();
     tokio::select! {
-        // First: the peer's requests are for the member that this node was during the handshake.
+        // Check the role first: the peer's requests are addressed to the identity that this node had during the
+        // handshake.
         biased;
         _ = roles.wait_for(|current| *current != role) => return,
         _ = stop.changed() => return,

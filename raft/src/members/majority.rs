@@ -1,4 +1,4 @@
-//! Until when a leader knows that nobody has taken its place.
+//! The leader lease: tracks how recently a majority confirmed this node's leadership.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -8,23 +8,23 @@ use tokio::time::Instant;
 use super::lock;
 use crate::types::{LeaderId, LogId, Membership, RaftId};
 
-/// When members last accepted what a leader sent them.
+/// The time at which each member last accepted a request from the leader.
 ///
-/// openraft's leader goes on for as long as nobody tells it of another. One that was cut off, or whose process stood
-/// still, would be asked by its own broker whether it may serve, and say yes.
+/// An openraft leader remains leader until it learns of another. Without this check, a partitioned or paused leader
+/// would keep telling its own broker that it may serve.
 #[derive(Default)]
 pub(crate) struct Majority(Mutex<Option<Accepted>>);
 
 struct Accepted {
     leader: LeaderId,
-    /// When it was sent: it was accepted later.
+    /// The send time of the last accepted request, which is a lower bound on when it was accepted.
     sent: BTreeMap<RaftId, Instant>,
     /// The last entry that each member acknowledged.
     matched: BTreeMap<RaftId, Option<LogId>>,
 }
 
 impl Majority {
-    /// A member has accepted something that was sent then.
+    /// Records that a member accepted a request sent at `sent_at`.
     pub(crate) fn accepted(&self, leader: LeaderId, member: RaftId, sent_at: Instant) {
         self.update(leader, |accepted| {
             let last = accepted.sent.entry(member).or_insert(sent_at);
@@ -44,7 +44,7 @@ impl Majority {
         *lock(&self.0).as_ref().filter(|accepted| accepted.leader == leader)?.matched.get(&member)?
     }
 
-    /// Ignores what an earlier leader heard.
+    /// Applies `change`, unless `leader` is older than the newest leader recorded.
     fn update(&self, leader: LeaderId, change: impl FnOnce(&mut Accepted)) {
         let mut accepted = lock(&self.0);
         if accepted.as_ref().is_none_or(|accepted| accepted.leader < leader) {
@@ -60,7 +60,7 @@ impl Majority {
         lock(&self.0).iter().flat_map(|accepted| &accepted.sent).map(|(id, sent)| (*id, sent.elapsed())).collect()
     }
 
-    /// The last moment at which a majority of each configuration had accepted `me` as that leader.
+    /// Returns the latest time at which a majority of each configuration accepted `me` as `leader`.
     pub(super) fn last(&self, leader: LeaderId, me: RaftId, membership: &Membership, now: Instant) -> Option<Instant> {
         let accepted = lock(&self.0);
         let sent = accepted.as_ref().filter(|accepted| accepted.leader == leader).map(|accepted| &accepted.sent);
@@ -68,7 +68,7 @@ impl Majority {
         let of_config = |voters: &std::collections::BTreeSet<RaftId>| {
             let mut times: Vec<Option<Instant>> = voters.iter().map(of_member).collect();
             times.sort_unstable();
-            // Of three the second newest, of four the third.
+            // The second newest of three, or the third newest of four.
             times.get((voters.len().max(1) - 1) / 2).copied().flatten()
         };
         membership.membership().get_joint_config().iter().map(of_config).min().flatten()
@@ -105,7 +105,7 @@ mod tests {
         assert_eq!(last(&[&[1, 2, 3, 4]]), Some(at(10)));
         assert_eq!(last(&[&[1, 2, 3, 4, 5]]), Some(at(10)));
         assert_eq!(last(&[&[1, 2, 3], &[1, 4, 5]]), None);
-        // What an older leader of the same node heard says nothing, nor does it come back.
+        // A newer term discards earlier acknowledgments and ignores late ones for the old term.
         majority.accepted(LeaderId::new(4, 1), 2, at(50));
         majority.accepted(leader, 3, at(60));
         assert_eq!(last(&[&[1, 2, 3]]), None);

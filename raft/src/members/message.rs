@@ -1,4 +1,4 @@
-//! What nodes ask each other.
+//! The requests and replies exchanged between nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -15,7 +15,7 @@ use crate::proposals::Done;
 use crate::types::{Address, LogId, Member, Membership, RaftId, SnapshotMeta, TypeConfig, Vote};
 use crate::wal::{WalPosition, WalStore};
 
-/// A request or reply as nodes send it from protocol 2 on.
+/// The wrapper of every request and reply from protocol 2 on.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Envelope<T> {
     /// The durable end of the sender's log, once it has been admitted to the quorum.
@@ -23,36 +23,36 @@ pub(super) struct Envelope<T> {
     pub(super) message: T,
 }
 
-/// What a node asks another. Fields and variants are only ever added: nodes of two releases speak with each other while a
-/// cluster is upgraded.
+/// A request between nodes. Fields and variants may only be added, because different releases communicate during a
+/// rolling upgrade.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// openraft's.
+    /// Raft log replication.
     AppendEntries(AppendEntriesRequest<TypeConfig>),
-    /// openraft's.
+    /// A Raft vote request.
     Vote(VoteRequest<RaftId>),
-    /// A snapshot, whose file follows in pieces, the last of which is empty.
+    /// Installs a snapshot. The file follows in chunks, terminated by an empty one.
     Snapshot {
         vote: Vote,
         meta: SnapshotMeta,
     },
-    /// What it knows of a cluster.
+    /// Requests the node's view of the cluster.
     Inquire,
-    /// To belong to a cluster that is about to be founded.
+    /// Asks the node to persist the id of a cluster that is being bootstrapped.
     Agree {
         cluster_id: String,
     },
-    /// To be a member. For the leader, as all that follows.
+    /// Asks the leader to add a member.
     Join(Member),
-    /// Up to where the log is committed.
+    /// Requests the leader's commit index.
     Committed,
     Propose(Command),
     Heartbeat(Heartbeat),
-    /// The leader is alive. From protocol 2 on; the reply is `Agreed`.
+    /// Renews the leader's lease. From protocol 2 on; the reply is `Agreed`.
     Keepalive(Vote),
-    /// The progress of all members.
+    /// Requests the replication progress of all members from the leader.
     Describe,
-    /// The hash of its image after this entry. Only for nodes that report a [`Status`].
+    /// Requests the hash of the node's image at this log index. Only sent to nodes that report a [`Status`].
     ImageHash {
         index: u64,
     },
@@ -65,29 +65,29 @@ pub(super) enum Reply {
     Snapshot(SnapshotResponse<RaftId>),
     Known(Box<Known>),
     Agreed,
-    /// Its id from now on.
+    /// The Raft id assigned to the joining node.
     Joined(RaftId),
     Committed(u64),
     Described(super::QuorumDescription),
     Proposed(Result<Done, ProposeError>),
-    /// Or Kafka's number of an error.
+    /// The heartbeat response, or a Kafka error code.
     Standing(Result<Standing, i16>),
     /// `None` if the node is at another entry.
     ImageHash(Option<u32>),
-    /// The request is for the leader, and here it is, if it is known.
+    /// The request must go to the leader, which is included if known.
     NotLeader(Option<Member>),
-    /// The request was not looked at.
+    /// The request was rejected without being processed.
     Refused(String),
 }
 
-/// What a node knows of a cluster.
+/// A node's view of the cluster.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Known {
-    /// Whether it has a log. Without one it belongs to no cluster yet, or has just been taken in.
+    /// Whether the node has a log. If not, it belongs to no cluster yet or has only just joined.
     pub(super) has_log: bool,
-    /// As it is now: a greeting may be older.
+    /// The current cluster id; the one in the handshake may be outdated.
     pub(super) cluster_id: Option<String>,
-    /// The nodes that are to vote, as it was told, in order.
+    /// The node's configured voters, sorted.
     pub(super) nodes: Vec<Address>,
     pub(super) members: BTreeMap<RaftId, Member>,
     pub(super) leader: Option<RaftId>,
@@ -100,12 +100,12 @@ pub(super) struct Known {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Status {
     pub(super) condition: Condition,
-    /// Whether it leads and a majority has recently confirmed that.
+    /// Whether the node is the leader and a majority has recently confirmed that.
     pub(super) is_active_controller: bool,
     pub(super) term: u64,
     pub(super) last_log_id: Option<LogId>,
     pub(super) committed: Option<LogId>,
-    /// 0 until it has started openraft.
+    /// 0 until the node has started openraft.
     pub(super) applied_index: u64,
     pub(super) voters: Vec<BTreeSet<RaftId>>,
     pub(super) witnessed: Positions,
@@ -118,13 +118,13 @@ pub(super) struct Status {
 pub(super) enum Condition {
     #[default]
     Intact,
-    /// It is a copy, rolled back or damaged.
+    /// The log is a copy, rolled back or damaged.
     Stale,
-    /// It is gone, together with any record of how much it held.
+    /// The log is gone, together with any record of its length.
     Lost,
 }
 
-/// A node's own metadata log.
+/// A summary of this node's metadata log.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LogSummary {
     pub(super) condition: Condition,
@@ -136,7 +136,7 @@ pub(super) struct LogSummary {
 }
 
 impl LogSummary {
-    /// Of an intact log, without its membership.
+    /// Summarizes an intact log, leaving the membership empty.
     pub(super) fn of(wal: &WalStore) -> LogSummary {
         LogSummary {
             durable: wal.flush_state().durable,
@@ -147,27 +147,27 @@ impl LogSummary {
         }
     }
 
-    /// Whether the node has belonged to a cluster. If so, it must never help to found another.
+    /// Whether the node has belonged to a cluster. If so, it must never help to bootstrap another.
     pub(super) fn was_member(&self) -> bool {
         self.last_log_id.is_some() || self.condition != Condition::Intact
     }
 }
 
-/// Why nothing came of a request.
+/// The reason that a request failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CallError {
-    /// There is no connection: nothing was asked.
+    /// No connection was established, so the request was not sent.
     #[error("{0}")]
     Unreachable(io::Error),
-    /// Something was asked, and no answer came.
+    /// The request may have been sent, but no reply arrived.
     #[error("{0}")]
     Unanswered(io::Error),
-    /// One of the two does not want to speak with the other.
+    /// One side rejected the handshake.
     #[error("{0}")]
     Unwelcome(Unwelcome),
 }
 
-/// Why a node does not want to speak with another. Both say the same, so it is told from outside.
+/// The reason for rejecting a handshake. Both nodes log the same text, so it is worded in the third person.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub(super) enum Unwelcome {
     #[error("{0}")]
@@ -183,7 +183,7 @@ pub(super) enum Unwelcome {
 }
 
 impl CallError {
-    /// Whether the machine says that nobody listens there.
+    /// Whether the connection was refused, meaning that no process listens at the address.
     pub(super) fn is_refused(&self) -> bool {
         matches!(self, CallError::Unreachable(error) if error.kind() == io::ErrorKind::ConnectionRefused)
     }

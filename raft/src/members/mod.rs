@@ -1,15 +1,17 @@
-//! A metadata quorum of several nodes. A standalone node uses none of this. Start at `node.rs`.
+//! The multi-node metadata quorum. A standalone node uses none of this. Start at `node.rs`.
 //!
-//! - Transport: `connections.rs` and `listener.rs` carry the messages of `message.rs` after the handshake of `greeting.rs`.
+//! - Transport: `connections.rs` and `listener.rs` carry the messages of `message.rs` after the handshake of
+//!   `greeting.rs`.
 //! - Authentication: the handshake proves the cluster secret. `address_check.rs` covers nodes without one, and
-//!   `secret_rollout.rs` the time while one is added.
-//! - Startup: `startup.rs` opens the directory. A node without a log founds or joins a cluster (`founding.rs`). Any other node
-//!   is checked against what its peers have seen of it (`witness.rs`, `admission.rs`). `catch_up.rs` ends the startup.
-//! - Consensus: `election.rs` decides when to campaign, `keepalive.rs` bridges slow flushes,
-//!   `raft_requests.rs` guards openraft against peers that have lost data,
-//!   `farewell.rs` detects a process that has ended, and `monitor.rs` compares images.
-//! - The leader: it keeps the voters equal to the configured list (`voters.rs`) and is the active controller (`office.rs`).
-//!   Commands and heartbeats reach it from any node (`leader.rs`).
+//!   `secret_rollout.rs` the rolling restart that adds one.
+//! - Startup: `startup.rs` opens the directory. A node without a log bootstraps or joins a cluster (`founding.rs`).
+//!   Any other node is checked against what its peers have seen of it (`witness.rs`, `admission.rs`). `catch_up.rs`
+//!   completes the startup.
+//! - Consensus: `election.rs` decides when to campaign, `keepalive.rs` bridges slow flushes, `raft_requests.rs` guards
+//!   openraft against peers that have lost data, `farewell.rs` detects process exits, and `monitor.rs` compares
+//!   images.
+//! - The leader keeps the voters equal to the configured list (`voters.rs`) and is the active controller
+//!   (`office.rs`). Any node forwards commands and heartbeats to it (`leader.rs`).
 
 mod address_check;
 mod admission;
@@ -50,10 +52,11 @@ pub(crate) use startup::Admitted;
 pub use stream::MemberTls;
 pub(crate) use witness::FILE_NAME as PEER_POSITIONS_FILE;
 
-/// Members that are remembered. A peer can name a new one in every handshake; a forgotten node is known again after its next one.
+/// The size limit of per-member maps, since a peer can claim a new identity in every handshake. An evicted member is
+/// added again at its next handshake.
 const MEMBERS_MAX: usize = 1024;
 
-/// Keeps the latest value for a member, for a bounded number of members.
+/// Stores the latest value for a member, evicting another member if the map is full.
 fn remember<T>(known: &mut BTreeMap<String, T>, member_id: &str, latest: T) {
     if let Some(value) = known.get_mut(member_id) {
         *value = latest;
@@ -66,6 +69,6 @@ fn remember<T>(known: &mut BTreeMap<String, T>, member_id: &str, latest: T) {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing panics while holding one; if something did, the process is gone: panics abort.
+    // Poisoning cannot occur, because panics abort the process.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -22,7 +22,7 @@ use crate::runtime::blocking;
 use crate::types::{is_quorum, node_id};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Shorter, because a controller that restarts waits for its observers to call.
+/// Shorter, because a restarting controller waits for its observers to connect.
 const LEADERLESS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const SAVE_INTERVAL: Duration = Duration::from_millis(250);
 /// A node that differs from the controller, with no majority to settle it, stops after this many comparisons in a row.
@@ -79,7 +79,7 @@ fn hash(image: &Image) -> u32 {
     let mut json = Vec::new();
     image.records().fold(0, |hash, record| {
         json.clear();
-        // Snapshots are written the same way, so it cannot fail.
+        // Snapshots use the same serialization, so this cannot fail.
         let _ = serde_json::to_writer(&mut json, &record);
         crc32c::crc32c_append(hash, &json)
     })
@@ -109,7 +109,7 @@ pub(super) async fn run(node: &Node, core: &Core) {
     }
 }
 
-/// The message of a node whose image differs from the cluster's.
+/// The error message for a node whose image differs from the cluster's.
 pub(super) fn diverged() -> String {
     format!(
         "this node's metadata differs from the cluster's at the same log entry, probably because a node was once restored from \

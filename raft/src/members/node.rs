@@ -1,4 +1,4 @@
-//! This node among several: what it is asked, and by whom it is answered.
+//! This node's state in a multi-node quorum, and the dispatch of peer requests.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -32,7 +32,7 @@ use crate::network::{Network, PeerRequest};
 use crate::runtime;
 use crate::types::{Address, Member, Membership, RaftId};
 
-/// This node among several.
+/// This node's state in a multi-node quorum.
 pub(crate) struct Node {
     pub(super) me: Arc<Identity>,
     pub(super) connections: Arc<Connections>,
@@ -45,15 +45,15 @@ pub(crate) struct Node {
     /// The data directory.
     pub(super) dir: PathBuf,
     pub(super) propose_timeout: Duration,
-    /// For so long after a member has accepted a leader it takes no other.
+    /// How long a member refuses to vote after accepting a message from the leader.
     pub(super) lease: Duration,
     pub(super) min_insync_replicas: Option<i32>,
     pub(super) unclean_leader_election: bool,
-    /// Members are taken in one after the other.
+    /// Serializes join requests.
     pub(super) admitting: tokio::sync::Mutex<()>,
-    /// Nodes whose connections broke, and whether another did while they were looked for.
+    /// The members being probed after a disconnect, and whether another disconnect occurred during the probe.
     pub(super) parted: Mutex<BTreeMap<String, bool>>,
-    /// Somebody came, or is somewhere else: the membership may have to change.
+    /// Notified when a node arrives, because the membership may need to change.
     pub(super) came: Notify,
     pub(super) elections: Elections,
     pub(super) image_hashes: ImageHashes,
@@ -62,16 +62,17 @@ pub(crate) struct Node {
     pub(super) retry_backoff: Duration,
     pub(super) disk_stall_timeout: Duration,
     pub(super) wait_reason: watch::Sender<Option<String>>,
-    /// Why this node must stop, once it must.
+    /// Set to the reason when this node must stop.
     failure: watch::Sender<Option<String>>,
-    /// The log as it was found. `None` until the directory is open: no peer may take it for an empty one before that.
+    /// The log's state at startup. `None` until the directory is open, so that no peer mistakes the log for an empty
+    /// one.
     stored: Mutex<Option<LogSummary>>,
-    /// Missing until it is known what this node belongs to.
+    /// Unset until the node has been admitted and openraft has started.
     core: OnceLock<Core>,
 }
 
 impl Node {
-    /// Listens, and answers those who ask, until `stop` changes or is gone.
+    /// Starts the controller listener, which serves peers until `stop` changes or is dropped.
     pub(crate) async fn listen(
         config: &QuorumConfig,
         mut members: Members,
@@ -129,7 +130,7 @@ impl Node {
         Ok(node)
     }
 
-    /// The way to the other members.
+    /// Returns the network for openraft.
     pub(crate) fn network(&self) -> Network {
         Network::new(Arc::new(Tcp(Arc::clone(&self.connections))), Arc::clone(&self.majority))
     }
@@ -138,7 +139,8 @@ impl Node {
         self.me.cluster_id.get()
     }
 
-    /// Takes part from now on: as a member, as the active controller when it leads, and as who changes the membership then.
+    /// Starts the background tasks of a running member, including the controller and membership tasks that act while
+    /// it leads.
     pub(crate) fn take_part(self: &Arc<Self>, core: Core, stop: &watch::Receiver<bool>) {
         let _ = self.core.set(core.clone());
         tokio::spawn(office::run(Arc::clone(self), core.clone(), stop.clone()));
@@ -157,7 +159,7 @@ impl Node {
         });
     }
 
-    /// Records that this node must stop. It answers no more Raft requests. The first reason is kept.
+    /// Records that this node must stop, after which it rejects Raft requests. The first reason is kept.
     pub(super) fn fail(&self, reason: String) {
         self.failure.send_modify(|failure| *failure = failure.take().or(Some(reason)));
     }
@@ -193,7 +195,7 @@ impl Node {
         self.core.get()
     }
 
-    /// Closes the connections that nobody uses: others learn at once that this node goes.
+    /// Closes the idle connections, so that peers detect this node's shutdown immediately.
     pub(crate) fn close(&self) {
         self.connections.close();
     }
@@ -203,7 +205,7 @@ impl Node {
         *lock(&self.stored) = Some(summary);
     }
 
-    /// This node has everything that is committed.
+    /// Marks the log as intact once this node has all committed entries.
     pub(crate) fn mark_intact(&self) {
         if let Some(stored) = lock(&self.stored).as_mut() {
             stored.condition = Condition::Intact;
@@ -215,7 +217,7 @@ impl Node {
         lock(&self.stored).as_ref().map(|stored| Arc::clone(&stored.membership)).unwrap_or_default()
     }
 
-    /// What this node knows of a cluster, or `None` until its directory is open.
+    /// Returns this node's view of the cluster, or `None` until its directory is open.
     pub(super) fn known(&self) -> Option<Known> {
         let (stored, core) = (lock(&self.stored).clone()?, self.core());
         let was_member = stored.was_member();
@@ -261,7 +263,8 @@ impl Node {
         Some((id, member.clone()))
     }
 
-    /// Whether this node leads, and nobody else can: a majority has accepted it a short while ago.
+    /// Whether this node is the leader and holds the lease: a majority accepted it so recently that no other leader
+    /// can exist.
     pub(crate) fn is_in_office(&self, core: &Core) -> bool {
         let metrics = core.raft.metrics();
         let metrics = metrics.borrow();
@@ -270,7 +273,7 @@ impl Node {
         metrics.state == ServerState::Leader && last.is_some_and(|last| now - last < self.lease)
     }
 
-    /// Answers a request. After an error the connection is of no use any more.
+    /// Handles a request. After an error, the connection must be closed.
     pub(super) async fn answer(&self, request: Request, wire: &mut Wire) -> io::Result<Reply> {
         let starting = || Reply::Refused(format!("node {} is starting", self.me.node_id));
         let Some(core) = self.core() else {

@@ -1,4 +1,5 @@
-//! The active controller: whoever leads the quorum keeps the brokers' sessions, and proposes what comes of them.
+//! The active controller. The quorum leader tracks broker sessions and proposes the resulting state changes, such as
+//! fencing.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,20 +17,20 @@ use super::{farewell, lock};
 use crate::member::Core;
 use crate::types::{Proposal, node_id};
 
-/// Before this node looks again whether it leads.
+/// The delay before checking leadership again.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// How long a client may wait for the slowest broker to follow a change that was made.
+/// The maximum time that a client's request waits for the slowest broker to apply a change.
 const SERVED_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The sessions, while this node is the active controller.
+/// The broker sessions, present while this node is the active controller.
 pub(crate) struct Office {
     liveness: LivenessConfig,
     begun: Instant,
     sessions: Mutex<Option<Sessions>>,
-    /// Up to which entry all brokers serve by the log; all there is while this node is not the active controller.
+    /// The log index that all brokers have applied; `u64::MAX` while this node is not the active controller.
     served: watch::Sender<u64>,
-    /// Something was heard that may need a decision.
+    /// Notified after a heartbeat or a disconnect that may require a decision.
     hint: Notify,
 }
 
@@ -43,7 +44,7 @@ impl Office {
         Duration::from_millis(self.liveness.heartbeat_interval_ms)
     }
 
-    /// A broker lives. Noted when it is heard, however much the controller has to do.
+    /// Records a broker heartbeat immediately, regardless of the controller's backlog.
     pub(super) fn heard(&self, image: &Image, heartbeat: &Heartbeat) -> Result<Standing, ErrorCode> {
         let standing = self.with(|sessions, now_ms| {
             sessions.follow(now_ms, image.applied_index(), image);
@@ -53,7 +54,7 @@ impl Office {
         standing.unwrap_or(Err(ErrorCode::NOT_CONTROLLER))
     }
 
-    /// A broker's connection broke, and nobody answers where it was.
+    /// Records that a broker's connection closed and the broker did not respond to a probe.
     pub(super) fn lost(&self, run: BrokerRun, is_refused: bool) {
         self.with(|sessions, now_ms| match is_refused {
             true => sessions.refused(now_ms, run),
@@ -62,13 +63,13 @@ impl Office {
         self.hint.notify_one();
     }
 
-    /// Waits until all brokers that answer serve by an entry of the log, but not for ever.
+    /// Waits until all responsive brokers have applied the entry at `index`, for at most `SERVED_TIMEOUT`.
     pub(super) async fn until_served(&self, index: u64) {
         let mut served = self.served.subscribe();
         let _ = tokio::time::timeout(SERVED_TIMEOUT, served.wait_for(|served| *served >= index)).await;
     }
 
-    /// For how long each broker has not been heard, while this node is the active controller.
+    /// The time since each broker's last heartbeat; empty unless this node is the active controller.
     pub(crate) fn silences(&self) -> BTreeMap<i32, Duration> {
         let silences = self.with(|sessions, _| sessions.silences()).unwrap_or_default();
         silences.into_iter().map(|(id, ms)| (id, Duration::from_millis(ms))).collect()
@@ -97,7 +98,7 @@ impl Office {
 
     fn with<T>(&self, work: impl FnOnce(&mut Sessions, u64) -> T) -> Option<T> {
         let mut sessions = lock(&self.sessions);
-        // Read while they are locked: it must not go back from one call to the next.
+        // Read the clock under the lock, so that it is monotonic across calls.
         let now_ms = self.now_ms();
         let sessions = sessions.as_mut()?;
         let result = work(sessions, now_ms);
@@ -111,7 +112,7 @@ impl Office {
     }
 }
 
-/// Takes office whenever this node is elected.
+/// Runs the active controller whenever this node is the leader.
 pub(super) async fn run(node: Arc<Node>, core: Core, mut stop: watch::Receiver<bool>) {
     let work = async {
         loop {
@@ -134,7 +135,7 @@ pub(super) async fn run(node: Arc<Node>, core: Core, mut stop: watch::Receiver<b
     }
 }
 
-/// Does what a controller does. Ends when this node turns out not to lead.
+/// The active controller's main loop. Returns if this node turns out not to be the leader.
 async fn rule(node: &Arc<Node>, core: &Core) {
     let replaced = core.published.image().controller_id().filter(|id| *id != node.me.node_id);
     if !announce(node, core).await {
@@ -143,7 +144,7 @@ async fn rule(node: &Arc<Node>, core: &Core) {
     tracing::info!(replaced, "this node is the active controller");
     node.office.enter(&core.published.image(), replaced);
     farewell::look_for_all(node, core);
-    // Of the time between two looks no more than a heartbeat interval counts, so look more often.
+    // At most one heartbeat interval is counted between two checks, so check more often than that.
     let mut interval = tokio::time::interval(node.office.heartbeat_interval().max(Duration::from_millis(2)) / 2);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -151,7 +152,8 @@ async fn rule(node: &Arc<Node>, core: &Core) {
             _ = interval.tick() => {}
             () = node.office.hint.notified() => {}
         }
-        // Without a majority nobody was heard, and what is proposed now would come true long after.
+        // Without a majority, heartbeats may not be reaching this node, and a proposal could commit long after it
+        // became obsolete.
         if !node.is_in_office(core) {
             continue;
         }
@@ -163,7 +165,7 @@ async fn rule(node: &Arc<Node>, core: &Core) {
         for command in node.office.decide(&core.published.image()) {
             log_decision(&command);
             let proposals = core.proposals.clone();
-            // Each finds what the one before it left, whichever that is.
+            // The commands are valid in any order.
             tokio::spawn(async move { proposals.propose(command).await });
         }
     }
@@ -180,7 +182,7 @@ fn log_decision(command: &Command) {
     tracing::info!(broker_id = run.broker_id, broker_epoch = run.broker_epoch, "{action}");
 }
 
-/// Tells all nodes. When it is applied here, so is everything before it.
+/// Commits `ControllerElected`. Once that is applied locally, so are all earlier entries.
 async fn announce(node: &Node, core: &Core) -> bool {
     let mut commands = Vec::new();
     if let (None, Some(cluster_id)) = (core.published.image().cluster_id(), node.cluster_id()) {

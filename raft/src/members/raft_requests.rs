@@ -20,7 +20,7 @@ use crate::runtime::blocking;
 use crate::snapshot::{self, SnapshotFile};
 use crate::types::{LogId, SnapshotMeta, Vote, diverge, node_id};
 
-/// Leaders retry, so requests pile up while the disk hangs.
+/// Bounds the requests that accumulate from leader retries while the disk hangs.
 pub(super) const IN_PROGRESS_MAX: usize = 32;
 
 pub(super) async fn answer(node: &Node, core: &Core, request: PeerRequest) -> Reply {
@@ -65,7 +65,7 @@ fn check_history(node: &Node, core: &Core, leader: Vote, mut log_ids: impl Itera
     Some(reason)
 }
 
-/// The message of a node that has committed entries which the active controller lacks.
+/// The error message for a node that has committed entries which the active controller lacks.
 pub(super) fn lost_entries(controller_id: i32, committed: LogId) -> String {
     format!(
         "the cluster has lost committed metadata: this node has committed entry {}, and the active controller, node \

@@ -57,8 +57,8 @@ pub async fn stored_members(config: QuorumConfig) -> Result<Option<StoredMembers
     }))
 }
 
-/// Listens on behalf of a standalone node until a node of the same cluster has passed the handshake. That node is asked to
-/// retry. The sockets are closed when this returns.
+/// Listens on behalf of a standalone node until a node of the same cluster has passed the handshake. That node is told
+/// to retry. The sockets are closed when this returns.
 ///
 /// # Errors
 /// If the data directory cannot be read, or the sockets cannot be used.
@@ -91,15 +91,15 @@ pub struct QuorumDescription {
 /// One member, as the leader sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberDescription {
-    /// Its node id.
+    /// The member's node id.
     pub node_id: i32,
-    /// The id of its data directory.
+    /// The id of the member's data directory.
     pub directory_id: [u8; 16],
-    /// The last entry that it has acknowledged.
+    /// The last entry that the member has acknowledged.
     pub last_log_index: Option<u64>,
-    /// Time since the leader last heard from it; `None` if this leader never has.
+    /// Time since the leader last heard from the member; `None` if this leader never has.
     pub silence: Option<Duration>,
-    /// Host and port of its quorum listener; `None` on a standalone node.
+    /// Host and port of the member's quorum listener; `None` on a standalone node.
     pub address: Option<(String, u16)>,
 }
 
@@ -131,7 +131,8 @@ impl QuorumDescription {
 }
 
 impl Node {
-    /// Asks the leader. `None` if there is no active controller, or it does not respond.
+    /// Requests the quorum description from the leader. `None` if there is no active controller, or it does not
+    /// respond.
     pub(crate) async fn describe(&self, core: &Core) -> Option<QuorumDescription> {
         let (id, leader) = self.leader()?;
         let reply = if id == core.id {

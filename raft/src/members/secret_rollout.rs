@@ -18,7 +18,7 @@ use crate::{frame, runtime};
 
 const FILE_NAME: &str = "secret-rollout";
 const KIND: u8 = 27;
-/// Measured from the start of the process. It closes the rollout for members that never come back.
+/// The rollout deadline, measured from process start. It closes the rollout for members that never return.
 const WINDOW: Duration = Duration::from_secs(24 * 60 * 60);
 
 pub(super) type NodeIds = BTreeSet<i32>;
@@ -48,7 +48,8 @@ impl SecretRollout {
         Ok(bytes.map(|bytes| frame::decode_json(&bytes, KIND).unwrap_or_default()))
     }
 
-    /// For a node that runs without a secret, so that one can be added again later. Blocks on the disk.
+    /// Removes the file on a node that runs without a secret, so that a later rollout can start afresh. Blocks on the
+    /// disk.
     pub(super) fn remove_file(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
         let path = dir.join(FILE_NAME);
         disk.remove_file(&path).and_then(|()| disk.sync_dir(dir)).map_err(RaftError::io("remove", &path))
@@ -72,7 +73,7 @@ impl SecretRollout {
         self.pending().contains(&node_id)
     }
 
-    /// Records that a member has proven the secret. It has to from now on.
+    /// Records that a member has proven the secret, which is required of it from then on.
     pub(super) fn complete(&self, node_id: i32) {
         self.pending.send_if_modified(|pending| pending.as_mut().is_some_and(|pending| pending.remove(&node_id)));
     }

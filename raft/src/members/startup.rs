@@ -1,6 +1,6 @@
 //! Opens the data directory of a cluster node and gets it admitted to the quorum.
 //!
-//! A node that has never had a log founds or joins a cluster (`founding.rs`). Any other node polls its peers until
+//! A node that has never had a log bootstraps or joins a cluster (`founding.rs`). Any other node polls its peers until
 //! `admission.rs` reaches a decision. Its log is not changed before that.
 
 use std::collections::BTreeMap;
@@ -29,7 +29,7 @@ use crate::set_aside::set_aside;
 use crate::types::{Member, Membership, RaftId, Vote, generation, node_id};
 use crate::wal::{Checkpoint, WalPosition};
 
-/// Between two polls of the peers.
+/// The interval between polls of the peers.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a majority without a controller waits for the remaining nodes. When a whole cluster is started, the last node may be
 /// the only one that can contradict a restored directory.
@@ -38,16 +38,16 @@ const GRACE: Duration = Duration::from_secs(3);
 /// A node that may start openraft.
 pub(crate) struct Admitted {
     pub(crate) opened: Opened,
-    /// The voters, if this node is to found the cluster.
+    /// The initial voters, if this node bootstraps the cluster.
     pub(crate) founds: Option<BTreeMap<RaftId, Member>>,
-    /// Whether it founds the cluster or continues with its own log.
+    /// Whether the node bootstraps the cluster or continues with its own log.
     pub(crate) is_original: bool,
 }
 
-/// A data directory as it was found.
+/// The state of a data directory at startup.
 struct Stored {
     directory: Directory,
-    /// `None` if it is damaged.
+    /// `None` if the log is damaged.
     log: Option<Log>,
     summary: LogSummary,
 }
@@ -58,7 +58,7 @@ impl Node {
         let stored = if is_formatted { Some(self.open_stored(config).await?) } else { None };
         let summary = stored.as_ref().map(|stored| stored.summary.clone()).unwrap_or_default();
         if summary.committed.is_none() && summary.last_log_id.is_none() {
-            // Nothing ties it to the time before or after a recovery.
+            // A node with an empty log may join the cluster regardless of any recovery.
             self.me.set_recovery(None);
         }
         let was_member = summary.was_member();
@@ -77,7 +77,7 @@ impl Node {
                 self.readmit(config, stored).await
             }
             (settled, stored) => {
-                // The identity on disk has changed since.
+                // Reopen the directory, because `settle` has changed the identity on disk.
                 drop(stored);
                 let opened = with_config(config, Opened::open).await?;
                 let founds = if let Settled::Founds(voters) = settled { Some(voters) } else { None };
@@ -119,7 +119,7 @@ impl Node {
         Ok(if has_secret { pending } else { NodeIds::new() })
     }
 
-    /// Polls the peers until they let this node in, or until it must stop.
+    /// Polls the peers until this node is admitted or must stop.
     async fn readmit(&self, config: &Arc<QuorumConfig>, mut stored: Stored) -> Result<Admitted, RaftError> {
         let (mut waiting, mut grace_start) = (Waiting::new(self), None);
         let next_member_id = stored.directory.state.meta.next_member_id()?;
@@ -170,7 +170,8 @@ impl Node {
         }
     }
 
-    /// Records durably that a peer has contradicted the directory, and returns whether that is new.
+    /// Durably marks the directory as restored if a peer shows that it was rolled back. Returns whether the mark is
+    /// new.
     async fn check_contradiction(
         &self,
         stored: &mut Stored,
@@ -231,7 +232,7 @@ impl Node {
         };
         with_config(config, move |config| {
             let disk = &*config.disk;
-            // First, so that a crash cannot leave a partial log that looks intact.
+            // Mark the node stale first, so that a crash cannot leave a partial log that looks intact.
             directory.state.is_stale = true;
             directory.state.write(disk, &config.dir)?;
             let log = match log {

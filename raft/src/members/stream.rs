@@ -1,4 +1,4 @@
-//! The way to another node: TCP, and TLS in it where controllers are to speak so.
+//! The transport between nodes: TCP, with TLS if the controller listener uses it.
 
 use std::fmt;
 use std::io::{self, ErrorKind, Result};
@@ -18,17 +18,17 @@ use crate::runtime::{TcpStream, blocking};
 use crate::turns::in_turns;
 use crate::types::Address;
 
-/// Handshakes that are answered at a time, a step of each. Whoever reaches the port can ask for one, and nodes do not wait
-/// behind strangers.
+/// Limit inbound TLS handshakes to one step at a time. Any host can start a handshake, so known nodes have a separate
+/// permit and never queue behind unknown hosts.
 static OF_NODES: Semaphore = Semaphore::const_new(1);
 static OF_STRANGERS: Semaphore = Semaphore::const_new(1);
 
-/// How nodes keep safe what they say to each other. Each is asked for every new connection, since certificates change, and
-/// may wait for the disk.
+/// The TLS configuration for traffic between nodes. The callbacks run for every new connection, because certificates
+/// can be reloaded, and they may block on the disk.
 pub struct MemberTls {
-    /// For those who call here.
+    /// The configuration for inbound connections.
     pub server: Box<dyn Fn() -> Arc<ServerConfig> + Send + Sync>,
-    /// For those that are called.
+    /// The configuration for outbound connections.
     pub client: Box<dyn Fn() -> Arc<ClientConfig> + Send + Sync>,
 }
 
@@ -45,7 +45,7 @@ pub(super) enum Stream {
 }
 
 impl Stream {
-    /// To a node that was called.
+    /// Wraps an outbound connection, performing the TLS handshake if configured.
     pub(super) async fn to(address: &Address, tcp: TcpStream, tls: Option<&Arc<MemberTls>>) -> Result<Stream> {
         let Some(tls) = tls.map(Arc::clone) else { return Ok(Stream::Plain(tcp)) };
         let config = blocking(move || (tls.client)()).await?;
@@ -55,11 +55,11 @@ impl Stream {
         Ok(Stream::Tls(Box::new(stream.into())))
     }
 
-    /// From a node that calls.
+    /// Wraps an inbound connection, performing the TLS handshake if configured.
     pub(super) async fn from(tcp: TcpStream, tls: Option<&Arc<MemberTls>>, origin: Origin) -> Result<Stream> {
         let Some(tls) = tls.map(Arc::clone) else { return Ok(Stream::Plain(tcp)) };
         let hello = LazyConfigAcceptor::new(Acceptor::default(), tcp).await?;
-        // A caller can have the signature wait for its second message.
+        // Limit every step, because a client can defer the expensive signature until its second message.
         let turns = if origin.is_stranger() { &OF_STRANGERS } else { &OF_NODES };
         let answered = in_turns(turns, async move { hello.into_stream((tls.server)()).await });
         let stream = answered.await.map_err(io::Error::other)??;

@@ -1,4 +1,4 @@
-//! openraft's messages, over connections.
+//! Carries openraft's messages over the connection pool.
 
 use std::io;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use super::message::{Reply, Request};
 use crate::network::{Exchange, PeerReply, PeerRequest, Transport};
 use crate::types::{Member, RaftId};
 
-/// A large command over a slow network may take so long.
+/// The AppendEntries timeout, long enough for a large command on a slow network.
 const BATCH_PATIENCE: Duration = Duration::from_secs(60);
 const SNAPSHOT_PATIENCE: Duration = Duration::from_secs(600);
 

@@ -1,8 +1,9 @@
-//! Who is a member, and who votes: the leader keeps it what the list of nodes says.
+//! Membership changes: the leader keeps the voter set equal to the configured list of nodes.
 //!
-//! Whoever comes follows at first. The voters are the nodes of the list, once all of them answer, were told the same list,
-//! and have caught up: one change takes them all in, so one node grows to three and never rests at two. A node that came
-//! back with an empty disk takes its own place at once. Nobody is dropped for being silent.
+//! A joining node starts as a learner. The listed nodes become voters once all of them respond, have the same list and
+//! have caught up. A single change promotes them all, so a quorum grows from one voter to three without stopping at
+//! two. A node that returns with an empty disk replaces its earlier generation without waiting for the others. An
+//! unresponsive member is never removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,18 +19,18 @@ use super::warnings::About;
 use crate::member::Core;
 use crate::types::{Member, RaftId, generation, raft_id};
 
-/// How often the leader looks, while the voters are not the nodes of the list.
+/// The poll interval while the voters differ from the configured list.
 const PAUSE: Duration = Duration::from_millis(500);
-/// While a change is under way there is no other.
+/// The retry backoff while another membership change is in progress.
 const CHANGE_PAUSE: Duration = Duration::from_millis(20);
 const CHANGE_TRIES: usize = 250;
-/// Whoever lacks no more entries has caught up: there are always some under way.
+/// A member at most this many entries behind counts as caught up, because some entries are always in flight.
 const LAG_MAX: u64 = 64;
 
 type Metrics = RaftMetrics<RaftId, Member>;
 type Change = ChangeMembers<RaftId, Member>;
 
-/// Takes a node in, which follows from then on. The same directory again gets the same id.
+/// Adds a node as a learner. Idempotent: the same directory gets the same id.
 pub(super) async fn admit(node: &Node, core: &Core, member: Member) -> Reply {
     let _one_by_one = node.admitting.lock().await;
     let metrics = core.raft.metrics().borrow().clone();
@@ -67,7 +68,7 @@ pub(super) async fn admit(node: &Node, core: &Core, member: Member) -> Reply {
     }
 }
 
-/// Changes the membership, after those who are at it.
+/// Changes the membership, retrying while another change is in progress.
 async fn change(core: &Core, change: impl Fn() -> Change) -> Result<(), String> {
     let mut failed = String::new();
     for _ in 0..CHANGE_TRIES {
@@ -85,7 +86,7 @@ async fn change(core: &Core, change: impl Fn() -> Change) -> Result<(), String> 
     Err(failed)
 }
 
-/// Keeps the membership, whenever this node leads.
+/// Reconciles the membership whenever this node is the leader.
 pub(super) async fn run(node: Arc<Node>, core: Core, mut stop: watch::Receiver<bool>) {
     let work = async {
         let mut settled = None;
@@ -97,7 +98,7 @@ pub(super) async fn run(node: Arc<Node>, core: Core, mut stop: watch::Receiver<b
             };
             let now = (led.vote.leader_id, *led.membership_config.log_id());
             if settled == Some(now) {
-                // Until somebody comes, or the membership is another.
+                // Wait until a node joins, or the leader or the membership changes.
                 tokio::select! {
                     () = node.came.notified() => {}
                     _ = metrics.wait_for(|m| (m.vote.leader_id, *m.membership_config.log_id()) != now) => {}
@@ -133,7 +134,7 @@ async fn tend(node: &Node, core: &Core, metrics: &Metrics) -> Result<Tended, Str
     let configs = membership.get_joint_config();
     let Some(voters) = configs.last() else { return Ok(Tended::Waits) };
     if configs.len() > 1 {
-        // Whoever began it lost its office in between.
+        // Finish a joint configuration left by a leader that was deposed during the change.
         change(core, || ChangeMembers::ReplaceAllVoters(voters.clone())).await?;
         return Ok(Tended::Changed);
     }
@@ -171,13 +172,13 @@ async fn tend(node: &Node, core: &Core, metrics: &Metrics) -> Result<Tended, Str
     Ok(Tended::Changed)
 }
 
-/// A member as it is now, if the log says something else.
+/// Returns the member with its current address, if that differs from the one in the log.
 fn moved(node: &Node, core: &Core, id: RaftId, member: &Member) -> Option<Member> {
     let now = if id == core.id { Some(node.me.address.clone()) } else { node.connections.heard(&member.directory_id) };
     (now.is_some() && now != member.address).then(|| Member { address: now, ..member.clone() })
 }
 
-/// The voters, if some of them have lost their disk and can be replaced by themselves.
+/// Returns the new voter set if any voter that lost its disk has a caught-up later generation.
 fn replacements(
     metrics: &Metrics,
     voters: &BTreeSet<RaftId>,
@@ -192,7 +193,7 @@ fn replacements(
     (next != *voters).then_some(next)
 }
 
-/// The members that are the nodes of the list, if all of them are ready to vote.
+/// Returns the Raft ids of the listed nodes, if all of them are ready to vote.
 async fn listed(
     node: &Node,
     core: &Core,
@@ -217,7 +218,7 @@ async fn listed(
     let others = round.answered.iter().map(|(peer, _)| id_of(&peer.directory_id).map(|(id, _)| *id));
     let ids: BTreeSet<RaftId> = others.chain(round.has_me.then_some(Some(core.id))).collect::<Option<_>>()?;
     let is_complete = ids.len() == mine.len() && ids.iter().all(|id| has_caught_up(metrics, *id));
-    // A list that names nobody says nothing.
+    // An empty list must not remove all voters.
     (is_complete && !ids.is_empty()).then_some(ids)
 }
 

@@ -1,7 +1,8 @@
-//! Warnings about misconfigured connections between nodes, each logged once in five minutes.
+//! Rate-limited warnings about misconfigured connections between nodes. Each is logged at most once in five minutes.
 //!
-//! Whoever reaches the port chooses some of the words, and so could say something else each time. Each address has a few lines,
-//! and those where no node is known have few together: they take none from nodes.
+//! Any host that reaches the port controls part of the text and can vary it to defeat deduplication. Each address
+//! therefore has a line limit, and unknown addresses share a separate limit, so that they cannot suppress warnings
+//! about real nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -14,23 +15,23 @@ use super::callers::Origin;
 use super::lock;
 use crate::types::Address;
 
-/// Lines about one address.
+/// The maximum number of warnings per address and interval.
 const OF_ONE_MAX: usize = 8;
-/// Addresses without a node that there are lines about.
+/// The maximum number of unknown addresses that are logged per interval.
 const STRANGERS_MAX: usize = 8;
-/// The limits start over at this interval, so that old refusals cannot hide new ones for good.
+/// The limits reset at this interval, so that old refusals cannot hide new ones forever.
 const RESET_INTERVAL: Duration = Duration::from_secs(300);
 
-/// Whom a warning is about.
+/// The peer that a warning is about.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum About {
-    /// Who called.
+    /// The source of an inbound connection.
     Caller(Origin),
-    /// Who answers where a node is to listen.
+    /// The destination of an outbound connection.
     Called(Address),
 }
 
-/// What was logged in the current interval.
+/// The warnings logged in the current interval.
 #[derive(Default)]
 pub(super) struct Warnings(Mutex<Logged>);
 
@@ -41,9 +42,9 @@ struct Logged {
 }
 
 impl Warnings {
-    /// Logs it, if that is to be.
+    /// Logs a warning unless it is a duplicate or over the limit.
     pub(super) fn tell(&self, about: About, reason: &str) {
-        // Names in it come from whoever reached the port, and must not end the line.
+        // The text includes peer-supplied names, so replace control characters to prevent log injection.
         let reason = reason.replace(char::is_control, " ");
         if self.is_due(about, &reason) {
             tracing::warn!("{reason}");
@@ -53,7 +54,7 @@ impl Warnings {
     /// Logs that a connection from `peer` was refused.
     pub(super) fn refused(&self, origin: Origin, peer: SocketAddr, reason: &str) {
         let reason = reason.replace(char::is_control, " ");
-        // Without the port, which differs in every retry.
+        // Deduplicate without the source port, which differs in every retry.
         if self.is_due(About::Caller(origin), &format!("{} {reason}", peer.ip())) {
             tracing::warn!(%peer, "refused a connection to the controller listener: {reason}");
         }
@@ -66,7 +67,7 @@ impl Warnings {
             *logged = Logged { reasons: BTreeMap::new(), reset_at: Some(now + RESET_INTERVAL) };
         }
         let told = &mut logged.reasons;
-        // Who calls and who is called often have the same to say.
+        // Inbound and outbound connections often produce the same message.
         if told.values().any(|reasons| reasons.contains(reason)) {
             return false;
         }

@@ -1,4 +1,4 @@
-//! Frames on a connection: records as in files (`frame.rs`), one after the other.
+//! Message framing between nodes, in the same record format as files (`frame.rs`).
 
 use std::io::{Error, ErrorKind, Result};
 use std::time::Duration;
@@ -13,15 +13,15 @@ use super::stream::Stream;
 use crate::frame::{self, HEADER_BYTES};
 use crate::runtime;
 
-/// Who calls, and who answers.
+/// A handshake message that identifies the sender.
 pub(super) const HELLO: u8 = 32;
-/// That it knows what all nodes know.
+/// A proof of the shared secret.
 pub(super) const PROOF: u8 = 33;
-/// That it does not want to speak with the other, and why.
+/// A handshake rejection and its reason.
 pub(super) const UNWELCOME: u8 = 34;
 pub(super) const REQUEST: u8 = 35;
 pub(super) const REPLY: u8 = 36;
-/// A piece of a file.
+/// A chunk of a file.
 pub(super) const PIECE: u8 = 37;
 /// Sent instead of a handshake: asks whether the receiver began the handshake with this nonce. Also the reply.
 pub(super) const CONFIRM: u8 = 38;
@@ -29,17 +29,17 @@ pub(super) const CONFIRM: u8 = 38;
 const READ_BUFFER_BYTES: usize = 8 * 1024;
 /// Frames up to this size need no share of a budget, so heartbeats and votes never wait for one.
 const UNBUDGETED_BYTES_MAX: u32 = 4 * 1024;
-/// How long a frame may hold its share of a budget before it has arrived.
+/// The time limit for receiving a frame that holds a share of the budget.
 const BUDGETED_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A connection with another node.
+/// A framed connection to another node.
 pub(super) struct Wire {
     stream: BufReader<Stream>,
 }
 
-/// A frame that came.
+/// A received frame.
 pub(super) struct Message {
-    /// The kind, and behind it the payload.
+    /// The kind byte followed by the payload.
     body: Vec<u8>,
 }
 
@@ -57,7 +57,7 @@ impl Wire {
         let mut bytes = Vec::with_capacity(HEADER_BYTES + 1 + payload.len());
         frame::encode(&mut bytes, kind, |out| out.extend_from_slice(payload));
         self.stream.get_mut().write_all(&bytes).await?;
-        // TLS may hold back a part.
+        // TLS may buffer part of the frame.
         self.stream.get_mut().flush().await
     }
 
@@ -65,7 +65,7 @@ impl Wire {
         self.send(kind, &serde_json::to_vec(message)?).await
     }
 
-    /// The next frame, or `None` where the other has closed the connection between two.
+    /// Returns the next frame, or `None` if the peer closed the connection between frames.
     pub(super) async fn receive(&mut self, bytes_max: usize) -> Result<Option<Message>> {
         self.receive_within(bytes_max, None).await
     }
@@ -86,7 +86,7 @@ impl Wire {
         if size == 0 || size > bytes_max {
             return Err(Error::new(ErrorKind::InvalidData, "the peer does not speak the Ottla controller protocol"));
         }
-        // Grows with what comes, not with what the length says.
+        // Without a budget, the buffer grows with the bytes received, because the length is untrusted.
         let mut body = Vec::new();
         let mut rest = (&mut self.stream).take(u64::from(length));
         match budget.filter(|_| length > UNBUDGETED_BYTES_MAX) {
@@ -106,7 +106,7 @@ impl Wire {
         Ok(Some(Message { body }))
     }
 
-    /// Whether it can carry a request: it is open, and nothing is left of the one before.
+    /// Whether the connection can be reused: it is open and has no unread data.
     pub(super) fn is_idle(&mut self) -> bool {
         self.stream.buffer().is_empty() && runtime::is_idle(self.stream.get_mut().tcp())
     }
@@ -121,7 +121,7 @@ impl Message {
         &self.body[1..]
     }
 
-    /// What it says, if it is of that kind.
+    /// Decodes the JSON payload. Fails if the message is not of the given kind.
     pub(super) fn json<T: DeserializeOwned>(&self, kind: u8) -> Result<T> {
         if self.kind() != kind {
             return Err(Error::new(ErrorKind::InvalidData, "unexpected message type"));

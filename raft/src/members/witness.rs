@@ -1,8 +1,8 @@
-//! What this node has seen of its peers' logs.
+//! The last known log positions of this node's peers, used to detect rollbacks.
 //!
-//! Every message between running nodes carries the sender's durable log position. A node that later starts with a lower
-//! position has been rolled back, and any peer that remembers the higher one can prove it. The positions are saved in
-//! `peer-positions`; an older or missing file only weakens the evidence.
+//! Every message between running nodes carries the sender's durable log position. A node that later starts with a
+//! lower position has been rolled back, and any peer that remembers the higher one can prove it. The positions are
+//! saved in `peer-positions`; an older or missing file only weakens the evidence.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,8 +1,9 @@
-//! The entries for one member: one batch after the other, and a sign of life while one takes long.
+//! Replication to one member: one batch at a time, with heartbeats while a batch is slow.
 //!
-//! openraft gives a batch no more than a heartbeat interval, and then sends it again. A large command takes longer, however
-//! often it is sent, and its member would hear nothing meanwhile and stand for election. So what was sent goes on; when
-//! openraft sends it again, it hears what came of it, or that nothing has arrived yet: the member was asked in between.
+//! openraft times out a batch after one heartbeat interval and resends it. A large command would never complete that
+//! way, and the member would start an election in the meantime. A batch therefore stays in flight after the timeout.
+//! When openraft resends it, the lane returns the original batch's result, or sends an empty heartbeat and reports no
+//! progress.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -16,7 +17,7 @@ use super::{Exchange, PeerError, PeerReply, PeerRequest, Way, as_deposing, depos
 use crate::members::Majority;
 use crate::types::{LogId, RaftId, TypeConfig, Vote};
 
-/// A member that answers nothing for so long is called anew: the connection may be worth nothing any more.
+/// After this long without a reply, the pending requests are dropped, because the connection may be dead.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 type Request = AppendEntriesRequest<TypeConfig>;
@@ -25,9 +26,9 @@ type Response = Result<AppendEntriesResponse<RaftId>, PeerError<RaftError<RaftId
 pub(super) struct Lane {
     way: Way,
     majority: Arc<Majority>,
-    /// What was sent last, if no answer was heard.
+    /// The batch in flight.
     batch: Option<Sent>,
-    /// What was sent without entries beside it.
+    /// The empty heartbeat in flight alongside the batch.
     sign: Option<Sent>,
     answered_at: Instant,
 }
@@ -37,7 +38,7 @@ struct Sent {
     previous: Option<LogId>,
     last: Option<LogId>,
     at: Instant,
-    /// Never locked: openraft wants this to be shared, and never shares it.
+    /// Never locked. The mutex only provides the `Sync` bound that openraft requires.
     reply: Mutex<Exchange>,
 }
 
@@ -46,7 +47,7 @@ impl Lane {
         Lane { way, majority, batch: None, sign: None, answered_at: Instant::now() }
     }
 
-    /// Sends a batch, or waits for the one that is on its way. Answers before `patience` is over.
+    /// Sends a batch, or waits for the one in flight. Returns before `patience` elapses.
     pub(super) async fn append(&mut self, request: Request, patience: Duration) -> Response {
         let (vote, previous) = (request.vote, request.prev_log_id);
         let response = self.exchange(request, patience).await?;
@@ -67,7 +68,7 @@ impl Lane {
         })
     }
 
-    /// The member has acknowledged the log up to `log_id`.
+    /// Records that the member has acknowledged the log up to `log_id`.
     pub(super) fn note_match(&self, vote: Vote, log_id: Option<LogId>) {
         self.majority.note_match(vote.leader_id, self.way.target, log_id);
     }
@@ -81,7 +82,7 @@ impl Lane {
             let Some((sent, reply)) = wait(&mut self.batch, patience).await else {
                 return self.reassure(&request, patience).await;
             };
-            // Whatever came of something else shows when this is sent.
+            // Ignore a failure or the result of a different batch; sending this request reveals the member's state.
             if let Ok(PeerReply::AppendEntries(Ok(response))) = reply
                 && (sent.vote, sent.previous) == (vote, previous)
             {
@@ -104,7 +105,7 @@ impl Lane {
         }
     }
 
-    /// Tells the member that its leader is there, while a batch is on its way to it.
+    /// Sends a heartbeat to the member while a batch is in flight.
     async fn reassure(&mut self, request: &Request, patience: Duration) -> Response {
         let (vote, previous) = (request.vote, request.prev_log_id);
         if self.answered_at.elapsed() > SILENCE_MAX {
@@ -121,7 +122,7 @@ impl Lane {
         }
         let Some((sent, reply)) = wait(&mut self.sign, patience).await else { return Err(self.timeout(patience)) };
         match self.told(&sent, reply)? {
-            // It speaks of what was sent, which may be older than what is asked now.
+            // The reply is to an earlier heartbeat, which does not match the current request.
             _ if (sent.vote, sent.previous) != (vote, previous) => Err(self.timeout(patience)),
             AppendEntriesResponse::Success if request.entries.is_empty() => Ok(AppendEntriesResponse::Success),
             AppendEntriesResponse::Success if previous.is_some() => Ok(AppendEntriesResponse::PartialSuccess(previous)),
@@ -160,7 +161,7 @@ impl Lane {
     }
 }
 
-/// Takes what was sent when its answer is there. If it does not come in time, or nobody waits for it, it stays.
+/// Waits for the reply and takes the request out of `sent`. On timeout or cancellation, the request stays in flight.
 async fn wait(sent: &mut Option<Sent>, patience: Duration) -> Option<(Sent, std::io::Result<PeerReply>)> {
     let reply = sent.as_mut()?.reply.get_mut().unwrap_or_else(PoisonError::into_inner);
     let reply = tokio::time::timeout(patience, reply).await.ok()?;

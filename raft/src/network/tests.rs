@@ -1,4 +1,4 @@
-//! Three nodes in one process: what stands on both sides of the seam works, and a batch with a hole passes neither.
+//! Three nodes on an in-memory transport: replication works, and both sides reject a batch with a gap.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,10 +14,10 @@ use super::*;
 use crate::types::raft_id;
 use crate::{ProposeError, Quorum, QuorumConfig};
 
-/// Far more than any election takes: only a test that fails waits for it.
+/// Far longer than any election; only a failing test waits this long.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Hands requests over in memory to the nodes that are up.
+/// Delivers requests in memory to the running nodes.
 #[derive(Clone, Default)]
 struct Wires {
     up: Arc<Mutex<BTreeMap<RaftId, Raft>>>,
@@ -80,7 +80,7 @@ impl Nodes {
         Path::join(self.dir.path(), node_id.to_string())
     }
 
-    /// Proposes where the leader is, until it is done.
+    /// Proposes at the leader, retrying until the command is applied.
     async fn propose(&self, value: u32) -> i32 {
         let command = || {
             let configs = BTreeMap::from([("value".to_owned(), value.to_string())]);
@@ -105,7 +105,7 @@ impl Nodes {
         tokio::time::timeout(PATIENCE, proposed).await.expect("no leader was elected")
     }
 
-    /// Waits until every node that is up holds the value.
+    /// Waits until every running node has the value.
     async fn converge(&self, value: u32) {
         for (node_id, quorum) in &self.up {
             let mut images = quorum.watch_image();
@@ -156,7 +156,7 @@ async fn a_node_that_was_away_too_long_gets_a_snapshot() {
     nodes.converge(value).await;
     assert!(nodes.wires.snapshots.load(Ordering::Relaxed) > 0);
 
-    // It can start from what it was sent.
+    // The node can restart from the snapshot that it received.
     nodes.stop(away).await;
     nodes.open(away).await;
     nodes.propose(value + 1).await;

@@ -1,7 +1,7 @@
-//! The power fails at any moment, and the process ends at any moment, while votes, entries and snapshots are written,
-//! while entries are taken back and forgotten, while all of it is read back, and while the directory is formatted.
+//! Crash tests. They inject power losses and process kills at arbitrary points during votes, appends, snapshots,
+//! truncation, purging, recovery and formatting.
 //!
-//! Each seed is one life of a directory with several failures.
+//! Each seed takes one directory through several failures.
 
 mod model;
 
@@ -29,7 +29,7 @@ const SEEDS: u64 = 1_500;
 const FORMATS: u64 = 1_000;
 const LIVES: usize = 4;
 const STEPS: usize = 40;
-/// So small that there are several files.
+/// Small enough that the log spans several files.
 const FILE_BYTES_MAX: u64 = 3_000;
 
 type Stopped = Box<dyn std::error::Error>;
@@ -38,12 +38,12 @@ type Stopped = Box<dyn std::error::Error>;
 fn what_was_acknowledged_is_there_in_its_order() {
     over_seeds("metadata log, votes and snapshots", SEEDS, 6_000, |seed| {
         let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
-        // tokio would let a channel pretend to be full now and then, for fairness.
+        // Disable tokio's cooperative budget, which makes a ready channel return `Pending` now and then.
         runtime.block_on(tokio::task::unconstrained(Run::new(seed).go()))
     });
 }
 
-/// Everything that is open in one life.
+/// The open state of one process run.
 struct Open {
     directory: Directory,
     machine: StateMachine,
@@ -55,7 +55,7 @@ struct Run {
     rng: Rng,
     disk: SimDisk,
     history: History,
-    /// From the first start that succeeded on.
+    /// Set by the first successful start.
     cluster_id: Option<String>,
 }
 
@@ -68,11 +68,11 @@ impl Run {
         let mut states = 0;
         for _ in 0..LIVES {
             self.disk.fail_after(self.rng.u64(..150));
-            // Whatever fails now fails for want of power.
+            // Any error here comes from the injected power loss.
             let _ = self.live().await;
             fail(&self.disk, &mut self.rng);
             while self.rng.u32(..3) == 0 {
-                // Again, while it recovers.
+                // Fail again during recovery.
                 self.disk.fail_after(self.rng.u64(..20));
                 let _ = self.open();
                 fail(&self.disk, &mut self.rng);
@@ -80,7 +80,7 @@ impl Run {
             self.inspect().await;
             states += 1;
             if self.rng.bool() {
-                // What was seen once stays.
+                // State that was recovered once must survive another failure.
                 fail(&self.disk, &mut self.rng);
                 self.inspect().await;
                 states += 1;
@@ -116,7 +116,7 @@ impl Run {
         Ok(())
     }
 
-    /// Votes and entries that are written together, and acknowledged together.
+    /// Writes votes and entries in one group commit.
     async fn write_group(&mut self, open: &mut Open) -> Result<(), Stopped> {
         let mut waiting: Vec<Pin<Box<dyn Future<Output = bool>>>> = Vec::new();
         for _ in 0..self.rng.usize(1..4) {
@@ -128,7 +128,7 @@ impl Run {
                 let entries = self.history.append(&mut self.rng);
                 waiting.push(Box::pin(async move { wal.blocking_append(entries).await.is_ok() }));
             }
-            // In this order.
+            // Poll now, so that the writes are queued in order.
             assert!(futures_pending(waiting.last_mut().expect("one was pushed")).await);
         }
         assert!(open.writer.write_waiting());
@@ -165,13 +165,13 @@ impl Run {
         Ok(())
     }
 
-    /// Applies what is committed and was not yet.
+    /// Applies the committed entries that are not applied yet.
     async fn catch_up(&self, open: &mut Open) {
         let entries = self.history.committed_after(open.machine.last_applied());
         open.machine.apply(entries).await.unwrap();
     }
 
-    /// Starts after a failure and looks at everything; what was lost is forgotten here too.
+    /// Recovers after a failure, checks the state against the model, and drops lost writes from the model.
     async fn inspect(&mut self) {
         let mut open = self.open().unwrap_or_else(|error| panic!("it does not start: {error}"));
         let state = open.wal.get_log_state().await.unwrap();
@@ -200,7 +200,7 @@ impl Run {
     }
 }
 
-/// The machine loses its power, or only the process is killed.
+/// Simulates a power loss or a process kill.
 fn fail(disk: &SimDisk, rng: &mut Rng) {
     match rng.u32(..4) {
         0 => disk.end_process(),
@@ -208,7 +208,7 @@ fn fail(disk: &SimDisk, rng: &mut Rng) {
     }
 }
 
-/// Whether it has to wait.
+/// Polls the future once and returns whether it is pending.
 async fn futures_pending<T>(one: &mut Pin<Box<dyn Future<Output = T>>>) -> bool {
     std::future::poll_fn(|cx| Poll::Ready(one.as_mut().poll(cx).is_pending())).await
 }
@@ -227,7 +227,7 @@ async fn drive<T>(writer: &mut WriterThread, operation: impl Future<Output = T>)
     .await
 }
 
-/// A directory is formatted once, whatever happens meanwhile.
+/// A directory is formatted exactly once, regardless of crashes.
 #[test]
 fn a_cluster_keeps_its_id_from_its_first_start_on() {
     over_seeds("meta.properties", FORMATS, 3_000, |seed| {
@@ -244,7 +244,7 @@ fn a_cluster_keeps_its_id_from_its_first_start_on() {
             if rng.u32(..4) > 0 {
                 disk.fail_after(rng.u64(..16));
             }
-            // Somebody may format it first.
+            // The directory may be formatted explicitly before the first start.
             if rng.u32(..3) == 0 && crate::format(&config).is_ok() {
                 fail(&disk, &mut rng);
                 let written = storage::files::read_file(&disk, &config.dir.join("meta.properties")).unwrap();

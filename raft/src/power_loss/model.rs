@@ -1,4 +1,4 @@
-//! What was written to a log, and what may be left of it.
+//! A model of the log states that are valid after a crash.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::types::Proposal;
 
 const NODE: u64 = 1;
 
-/// What a log holds.
+/// The logical content of a log.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Kept {
     pub(super) vote: Option<Vote>,
@@ -30,15 +30,15 @@ impl Kept {
     }
 }
 
-/// Everything that was written, record by record: after a failure the log is what it was after one of them.
+/// The log's state after each written record. After a crash, the log must equal one of these states.
 #[derive(Debug)]
 pub(super) struct History {
-    /// After each record since the last start; the first is what was found then.
+    /// The state after each record since the last start. The first is the recovered state.
     steps: Vec<Kept>,
-    /// The step that was acknowledged last, and the ones before it with it.
+    /// The index of the last acknowledged step.
     acknowledged: usize,
     term: u64,
-    /// Entries that are never taken back, from the first on, with those that were purged.
+    /// All committed entries, including purged ones. They are never truncated.
     committed: BTreeMap<u64, Arc<Entry>>,
     snapshot: Option<LogId>,
 }
@@ -83,7 +83,7 @@ impl History {
         entries
     }
 
-    /// An entry like no other.
+    /// Generates a unique entry.
     fn entry(&self, index: u64, rng: &mut Rng) -> Entry {
         let log_id = LogId::new(CommittedLeaderId::new(self.term, NODE), index);
         let elected = Command::ControllerElected {
@@ -103,7 +103,7 @@ impl History {
         Entry { log_id, payload }
     }
 
-    /// From where entries are to be taken back, if any may be.
+    /// Picks an uncommitted entry to truncate from, if there is one.
     pub(super) fn truncate(&mut self, rng: &mut Rng) -> Option<LogId> {
         let open = self.now().entries.iter().filter(|entry| !self.committed.contains_key(&entry.log_id.index));
         let open: Vec<LogId> = open.map(|entry| entry.log_id).collect();
@@ -112,7 +112,7 @@ impl History {
         Some(from)
     }
 
-    /// Up to where entries are to be forgotten, if a snapshot has any.
+    /// Picks an entry covered by the snapshot to purge up to, if there is one.
     pub(super) fn purge(&mut self, rng: &mut Rng) -> Option<LogId> {
         let covered = self.now().entries.iter().filter(|entry| Some(entry.log_id) <= self.snapshot);
         let covered: Vec<LogId> = covered.map(|entry| entry.log_id).collect();
@@ -124,7 +124,7 @@ impl History {
         Some(up_to)
     }
 
-    /// Commits some of what was acknowledged.
+    /// Commits a random prefix of the acknowledged entries.
     pub(super) fn commit(&mut self, rng: &mut Rng) -> Option<LogId> {
         let entries: Vec<Arc<Entry>> = self.now().entries.clone();
         let count = rng.usize(..=entries.len());
@@ -150,7 +150,7 @@ impl History {
         self.snapshot
     }
 
-    /// Compares what was found after a failure; the history goes on from there.
+    /// Checks the recovered state against the history, and continues from that state.
     pub(super) fn recovered(&mut self, found: Kept, snapshot: Option<LogId>) {
         if !self.steps[self.acknowledged..].contains(&found) {
             panic!(

@@ -1,4 +1,4 @@
-//! The real operating system.
+//! The production runtime.
 
 use std::io::{self, ErrorKind};
 use std::mem::MaybeUninit;

@@ -22,7 +22,7 @@ pub fn seed(seed: u64) {
     DISK_TIME.take();
 }
 
-/// Called by a simulated disk: the current operation takes this much simulated time.
+/// Called by a simulated disk to charge simulated time to the current operation.
 pub fn spend_disk_time(time: Duration) {
     DISK_TIME.set(DISK_TIME.get() + time);
 }

@@ -20,7 +20,8 @@ pub(super) const FILE_NAME: &str = "wal.checkpoint";
 const FILE_BYTES: usize = 256;
 const KIND: u8 = 24;
 
-/// A place in the log's files. Every write increases it, so a data directory that was rolled back has a lower one.
+/// A byte position in the log's files. Every write increases it, so a data directory that was rolled back has a lower
+/// one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct WalPosition {
     pub(crate) file: u64,

@@ -1,7 +1,8 @@
-//! What is in the log, and where: the part of the store that is in memory.
+//! The in-memory state of the write-ahead log: entry positions and a cache of recent entries.
 //!
-//! The ledger changes when openraft asks for a write, not when the disk has done it; openraft waits for the disk
-//! where it matters. It plans where each record goes, so that an entry can be read as soon as it was handed over.
+//! The ledger is updated when openraft requests a write, before the write is durable; openraft waits for the flush
+//! where necessary. The ledger assigns each record its file position, so that an entry is readable as soon as it is
+//! submitted.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,48 +11,48 @@ use super::record;
 use crate::frame;
 use crate::types::{Entry, LogId, Vote};
 
-/// The usual size of a file.
+/// The size at which a log file rolls.
 pub(super) const FILE_BYTES_MAX: u64 = 4 << 20;
-/// So many of the last entries are kept in memory, at most…
+/// The maximum number of cached entries.
 const CACHED_ENTRIES_MAX: usize = 4096;
-/// …and so many bytes of them, as they are on disk.
+/// The maximum total encoded size of the cached entries.
 const CACHED_BYTES_MAX: usize = 1 << 20;
 
-/// Where an entry lies.
+/// The location of an entry on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Position {
-    /// The number of the file.
+    /// The sequence number of the file.
     pub(super) file: u64,
-    /// Where in it the record begins.
+    /// The record's offset in the file.
     pub(super) offset: u32,
     /// The size of the record.
     pub(super) size: u32,
-    /// The checksum of the record before it.
+    /// The checksum of the previous record.
     pub(super) seed: u32,
 }
 
-/// One of the files.
+/// A log file.
 #[derive(Clone, Copy, Debug)]
 struct WalFile {
     number: u64,
-    /// The highest entry that was ever written to it.
+    /// The highest entry index ever written to the file.
     last_index: Option<u64>,
 }
 
-/// What is in the log. See the module.
+/// The in-memory state of the log.
 #[derive(Default)]
 pub(super) struct Ledger {
-    /// A new file is begun when the active one would grow beyond this.
+    /// The log rolls when the active file would exceed this size.
     file_bytes_max: u64,
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
     pub(super) purged: Option<LogId>,
-    /// The last entry, or what was purged when there is none.
+    /// The last entry, or the last purged entry if the log is empty.
     pub(super) last: Option<LogId>,
-    /// The index of the first position.
+    /// The entry index of `positions[0]`.
     first: u64,
     positions: VecDeque<Position>,
-    /// The last entries; each has a position.
+    /// The most recent entries and their encoded sizes. Each also has a position.
     cache: VecDeque<(Arc<Entry>, usize)>,
     cached_bytes: usize,
     files: VecDeque<WalFile>,
@@ -59,22 +60,22 @@ pub(super) struct Ledger {
     active_bytes: u64,
     /// The checksum of the last record.
     checksum: u32,
-    /// `committed` is not in any file yet.
+    /// Whether `committed` has yet to be written to a file.
     committed_is_news: bool,
 }
 
-/// Bytes for the writer, and what to do around them.
+/// A write for the writer thread to perform.
 #[derive(Default, Debug)]
 pub(super) struct Plan {
-    /// First begin this file, with this head.
+    /// The number and head of a new file to roll to before writing.
     pub(super) roll: Option<(u64, Vec<u8>)>,
-    /// Then write these.
+    /// The records to append.
     pub(super) bytes: Vec<u8>,
-    /// When they are durable, remove these files.
+    /// The files to delete once the write is durable.
     pub(super) obsolete: Vec<u64>,
 }
 
-/// An entry that was looked up.
+/// The result of looking up an entry.
 pub(super) enum Found {
     Cached(Arc<Entry>),
     OnDisk(u64, Position),
@@ -94,9 +95,9 @@ impl Ledger {
         (!self.positions.is_empty()).then_some(self.first)
     }
 
-    /// Plans to write entries; `sizes` are the sizes of their records in `bytes`, in order.
+    /// Plans an append. `sizes` are the sizes of the entries' records in `bytes`, in order.
     ///
-    /// The caller has checked that they follow the last one.
+    /// The caller must have checked that the entries are contiguous with the log.
     pub(super) fn append(&mut self, entries: Vec<Entry>, bytes: Vec<u8>, sizes: &[u32], written_end: u64) -> Plan {
         let length = bytes.len();
         let (plan, mut offset, mut seed) = self.plan(bytes);
@@ -122,18 +123,18 @@ impl Ledger {
         self.plan(bytes).0
     }
 
-    /// Takes note of what is committed; it reaches the disk with the next write, because losing it costs nothing.
+    /// Records the committed id. It is persisted with the next write, because losing it is harmless.
     pub(super) fn save_committed(&mut self, committed: Option<LogId>) {
         self.committed_is_news |= committed != self.committed;
         self.committed = committed;
     }
 
-    /// Plans to write what was committed since the last write, if anything.
+    /// Plans a write of the committed id, if it has changed since the last write.
     pub(super) fn flush_committed(&mut self) -> Plan {
         self.plan(Vec::new()).0
     }
 
-    /// Plans to drop entries from `from` on; `last` is the entry before it.
+    /// Plans to truncate the entries from `from` on; `last` is the preceding entry.
     pub(super) fn truncate(&mut self, from: u64, last: Option<LogId>) -> Plan {
         let mut bytes = Vec::new();
         record::encode_truncate(&mut bytes, from);
@@ -146,7 +147,7 @@ impl Ledger {
         self.plan(bytes).0
     }
 
-    /// Plans to forget entries up to `up_to`, inclusive, and the files that hold no others.
+    /// Plans to purge entries up to and including `up_to`, and to delete the files that contain only purged entries.
     pub(super) fn purge(&mut self, up_to: LogId) -> Plan {
         let mut bytes = Vec::new();
         record::encode_purge(&mut bytes, &up_to);
@@ -163,7 +164,8 @@ impl Ledger {
         plan
     }
 
-    /// Entries from `start` to before `end` that are there, up to the first beyond `bytes_max`.
+    /// Looks up the existing entries in `start..end`, limited to `bytes_max` bytes except that the first is always
+    /// included.
     pub(super) fn find(&self, start: u64, end: u64, bytes_max: usize) -> Vec<Found> {
         let start = start.max(self.first);
         let end = end.min(self.first + self.positions.len() as u64);
@@ -184,13 +186,13 @@ impl Ledger {
         found
     }
 
-    /// Where the entry with that index lies.
+    /// Returns the location of the entry at `index`.
     pub(super) fn position(&self, index: u64) -> Option<Position> {
         self.positions.get(index_in(index.checked_sub(self.first)?)).copied()
     }
 
-    /// Puts `bytes`, and what else is due, into the active file or the next one. The second value is where in the
-    /// file `bytes` begin, the third the checksum that they follow.
+    /// Plans a write of `bytes`, preceded by a pending committed record, rolling the file if necessary. Also returns
+    /// the file offset of `bytes` and the checksum that they are chained to.
     fn plan(&mut self, bytes: Vec<u8>) -> (Plan, u32, u32) {
         let mut plan = Plan::default();
         if self.committed_is_news {
@@ -215,7 +217,8 @@ impl Ledger {
         (plan, u32::try_from(offset).expect("a file ends soon after FILE_BYTES_MAX"), seed)
     }
 
-    /// The first records of a file: what must not be lost with the files before it.
+    /// Builds the first records of a file: the header, plus the vote and purge point, which must outlive earlier
+    /// files.
     pub(super) fn head(&mut self, number: u64) -> Vec<u8> {
         let mut head = Vec::new();
         record::encode_file_header(&mut head, number, self.checksum);
@@ -234,7 +237,7 @@ impl Ledger {
         self.files.back().map_or(0, |file| file.number)
     }
 
-    /// Entries beyond the limits leave the cache, oldest first, but never one that is not in its file yet.
+    /// Evicts the oldest entries while the cache is over its limits, but never an entry that is not written yet.
     fn shrink_cache(&mut self, written_end: u64) {
         while self.cache.len() > CACHED_ENTRIES_MAX || self.cached_bytes > CACHED_BYTES_MAX {
             if self.cache.front().is_none_or(|(entry, _)| entry.log_id.index >= written_end) {
@@ -245,9 +248,9 @@ impl Ledger {
         }
     }
 
-    // What follows is also how a log is read back.
+    // Recovery also uses the methods below.
 
-    /// The index behind the last entry that is there.
+    /// The index after the last entry in the log.
     pub(super) fn end_index(&self) -> Option<u64> {
         Some(self.first_index()? + self.positions.len() as u64)
     }
@@ -294,7 +297,7 @@ impl Ledger {
     }
 }
 
-/// A distance between two entries in memory.
+/// Converts a difference of entry indexes to a collection index.
 fn index_in(distance: u64) -> usize {
     usize::try_from(distance).unwrap_or(usize::MAX)
 }

@@ -1,11 +1,13 @@
-//! The write-ahead log: votes, entries, and what happened to them, in one serial order on disk.
+//! The write-ahead log: votes, entries, truncations and purges in one serial order on disk.
 //!
-//! openraft needs votes and entries to become durable in the order it wrote them. So there is one series of files,
-//! `wal-<number>.log`, each a list of records (`record.rs`), and one thread that writes and flushes (`writer.rs`).
-//! Where each entry lies, and the entries that were written last, are kept in memory (`ledger.rs`). A file goes away
-//! when every entry in it was purged, so each file begins with what must outlive the files before it. `recovery.rs`
-//! reads it all back; `store.rs` is what openraft sees. `checkpoint.rs` records how much was flushed, so that damage is
-//! never mistaken for a torn write, and `salvage.rs` reads what is left of a damaged log.
+//! openraft requires votes and entries to become durable in the order in which it wrote them. There is therefore one
+//! sequence of files, `wal-<number>.log`, each a list of records (`record.rs`), and one thread that writes and flushes
+//! them (`writer.rs`). Entry positions and the most recent entries are kept in memory (`ledger.rs`). A file is deleted
+//! once all its entries are purged, so each file starts with the state that must outlive earlier files.
+//!
+//! `store.rs` implements openraft's storage traits, and `recovery.rs` replays the log at startup. `checkpoint.rs`
+//! records how much was flushed, so that corruption is never mistaken for a torn write. `salvage.rs` reads the intact
+//! parts of a damaged log.
 
 mod checkpoint;
 mod ledger;

@@ -1,11 +1,11 @@
-//! What stands in the log.
+//! The record types of the write-ahead log and their encoding.
 
 use openraft::{CommittedLeaderId, EntryPayload, LogId as OpenraftLogId};
 
 use crate::frame;
 use crate::types::{Entry, LogId, Vote};
 
-/// The version of the files, in their first record.
+/// The file format version, stored in each file's header.
 pub(crate) const FORMAT_VERSION: u16 = 2;
 
 const FILE_HEADER: u8 = 0;
@@ -22,18 +22,18 @@ const MEMBERSHIP: u8 = 2;
 /// Term, node and index.
 const LOG_ID_BYTES: usize = 24;
 
-/// A record, as recovery needs it: of an entry only the id is decoded.
+/// A record as decoded for recovery. Only the id of an entry is decoded.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Record {
-    /// The first record of each file, the only one that is not chained: it names the checksum that it follows.
+    /// The first record of each file. It is not chained, but stores the previous file's last checksum in `follows`.
     FileHeader { version: u16, number: u64, follows: u32 },
-    /// openraft's promise to a candidate or leader.
+    /// This node's vote.
     Vote(Vote),
     /// An entry with this id.
     Entry(LogId),
-    /// Entries from this index on are void.
+    /// Entries from this index on are discarded.
     TruncateFrom(u64),
-    /// Entries up to this one, inclusive, are in a snapshot and may be gone.
+    /// Entries up to this one, inclusive, are in a snapshot and may be deleted.
     PurgeUpTo(LogId),
     /// Entries up to this one, inclusive, are committed.
     Committed(LogId),
@@ -91,14 +91,14 @@ fn put_log_id(out: &mut Vec<u8>, id: &LogId) {
     out.extend_from_slice(&id.index.to_le_bytes());
 }
 
-/// Reads a record; a reason if the payload is not what its kind promises.
+/// Decodes a record. Fails if the payload does not match its kind.
 pub(crate) fn decode(kind: u8, payload: &[u8]) -> Result<Record, &'static str> {
     let mut input = Input(payload);
     let record = match kind {
         FILE_HEADER => {
             let version = u16::from_le_bytes(input.take()?);
             if version != FORMAT_VERSION {
-                // Whatever else another release has put here.
+                // Another version may have a different header, so decode no further.
                 return Ok(Record::FileHeader { version, number: 0, follows: 0 });
             }
             let (number, follows) = (input.u64()?, u32::from_le_bytes(input.take()?));
@@ -119,7 +119,7 @@ pub(crate) fn decode(kind: u8, payload: &[u8]) -> Result<Record, &'static str> {
     if input.0.is_empty() { Ok(record) } else { Err("a record is too long for its type") }
 }
 
-/// Reads an entry as a whole.
+/// Decodes a complete entry.
 pub(crate) fn decode_entry(payload: &[u8]) -> Result<Entry, String> {
     let mut input = Input(payload);
     let log_id = input.log_id()?;

@@ -1,8 +1,8 @@
-//! Reading the log back after a stop, clean or not.
+//! Log recovery after a clean or unclean shutdown.
 //!
-//! A crash may leave the end of the last file torn: half a record, zeros, or garbage. Only records that were never flushed can
-//! be torn, so recovery truncates the log there. A bad record before the checkpoint or in an earlier file, and a log that ends
-//! before the checkpoint, are damage: recovery fails and changes nothing.
+//! A crash may leave the end of the last file torn: a partial record, zeros, or garbage. Only unflushed records can be
+//! torn, so recovery truncates the log there. A bad record before the checkpoint or in an earlier file, or a log that
+//! ends before the checkpoint, is corruption: recovery fails and changes nothing.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,18 +21,18 @@ use crate::error::RaftError;
 use crate::frame::{self, FrameReader, ReadError};
 use crate::types::{LogId, Vote};
 
-/// What was read back.
+/// The result of recovery.
 pub(super) struct Recovered {
     pub(super) ledger: Ledger,
     pub(super) active: ActiveFile,
     pub(super) checkpoint_file: Arc<dyn DiskFile>,
     /// The end of the log, unless the log is new and its header has not been flushed.
     pub(super) durable: WalPosition,
-    /// Bytes cut off the end.
+    /// The number of bytes truncated from the end.
     pub(super) cut_bytes: u64,
 }
 
-/// Opens the log in `dir`, or begins one.
+/// Opens the log in `dir`, or creates one.
 pub(super) fn recover(disk: &dyn Disk, dir: &Path, file_bytes_max: u64) -> Result<Recovered, RaftError> {
     let mut paths = crate::listing::list(disk, dir, ".log")?;
     let checkpoint = Checkpoint::read(disk, dir)?;
@@ -63,7 +63,7 @@ fn begin(disk: &dyn Disk, dir: &Path, file_bytes_max: u64) -> Result<Recovered, 
     let head = ledger.head(number);
     let checkpoint_file = Checkpoint::default().open(disk, dir, true)?;
     let file = files::create_file(disk, &path).map_err(RaftError::io("create", &path))?;
-    // Not flushed here: the first record that matters flushes the head with it.
+    // No flush is needed: the first real write flushes the head too.
     file.write_at(&head, 0).map_err(RaftError::io("write", &path))?;
     let bytes = head.len() as u64;
     ledger.note_file(number, bytes);
@@ -84,13 +84,13 @@ fn corrupt(path: &Path, position: u64, reason: impl Into<String>) -> RaftError {
     RaftError::Corrupt { path: path.to_owned(), position, reason: reason.into() }
 }
 
-/// Where reading a file ended, and why, if not at its end.
+/// The position at which reading a file stopped, and the reason if it stopped early.
 struct FileEnd {
     position: u64,
     bad: Option<&'static str>,
 }
 
-/// Where a record was found.
+/// The location of a record during replay.
 struct Place {
     file: u64,
     position: u64,
@@ -124,20 +124,21 @@ impl Replay<'_> {
             let Some(file) = number else {
                 match self.begin_file(path, record)? {
                     Ok(found) => number = Some(found),
-                    // The rest is no more of this log than the header is.
+                    // A file with a foreign header contains no records of this log.
                     Err(reason) => return Ok(FileEnd { position: 0, bad: Some(reason) }),
                 }
                 self.ledger.note_checksum(checksum);
                 reader.chained_to(checksum);
                 continue;
             };
-            // Its checksum is right, so it was written like this: not a torn end, whichever file it is in.
+            // The checksum is valid, so an undecodable record is corruption rather than a torn write, even in the last
+            // file.
             let record = record.map_err(|reason| corrupt(path, position, reason))?;
             let at = Place { file, position, size: frame.size, seed: frame.seed.unwrap_or_default() };
             self.ledger.note_checksum(checksum);
             self.note(path, record, at)?;
         }
-        // A file in the middle has at least its header; the last one may have lost it.
+        // Only the last file may have lost its header.
         let bad = number.is_none().then_some("the file is empty");
         Ok(FileEnd { position: reader.position(), bad })
     }
@@ -146,8 +147,8 @@ impl Replay<'_> {
         self.disk.open(path, false).map_err(RaftError::io("open", path))
     }
 
-    /// Takes note of a file by its first record; a reason if that is not the header of this file, as when a crash left
-    /// room in which another file had stood.
+    /// Registers a file from its first record. The inner error means that the record is not this file's header, for
+    /// example because a crash exposed the blocks of a deleted file.
     fn begin_file(
         &mut self,
         path: &Path,
@@ -160,7 +161,8 @@ impl Replay<'_> {
         if number_in_name(path) != Some(number) {
             return Ok(Err("the sequence number in the header does not match the file name"));
         }
-        // An old file may have stayed where those after it are gone; then the entries tell whether any are missing.
+        // A purged file may survive while later ones are deleted. Across such a gap, the entry indexes reveal any
+        // missing data.
         let is_next = self.paths.last_key_value().is_some_and(|(last, _)| last + 1 == number);
         if is_next && follows != self.ledger.checksum() {
             return Ok(Err("the file does not continue the previous log file"));
@@ -192,7 +194,7 @@ impl Replay<'_> {
         Ok(())
     }
 
-    /// Reads the last file, cuts off what is torn, and leaves it ready to be written to.
+    /// Reads the last file, truncates a torn tail, and prepares the file for appending.
     fn read_last_file(&mut self, path: &Path, is_first: bool) -> Result<(ActiveFile, u64), RaftError> {
         let end = self.read_file(path)?;
         let number = number_in_name(path).ok_or_else(|| corrupt(path, 0, "the file name has no sequence number"))?;
@@ -204,7 +206,7 @@ impl Replay<'_> {
             file.truncate(bytes).map_err(RaftError::io("truncate", path))?;
         }
         if bytes == 0 {
-            // The crash came between creating the file and flushing its head.
+            // The crash happened between creating the file and flushing its head.
             if is_first && number > 0 {
                 return Err(corrupt(path, 0, "the file is empty, and the earlier log files are missing"));
             }
@@ -214,8 +216,9 @@ impl Replay<'_> {
             self.paths.insert(number, path.to_owned());
             self.ledger.note_file(number, bytes);
         }
-        // Whatever was read is taken for durable from here on, and after a kill it is in the page cache at best.
-        // After a failed flush the kernel keeps the pages but marks them clean, so they are written again.
+        // Everything read is treated as durable from here on, but after a process kill it may be only in the page
+        // cache. After a failed flush the kernel keeps the pages but marks them clean, so they must be rewritten
+        // before syncing.
         let flushed = self.checkpoint.map(|checkpoint| checkpoint.durable).filter(|durable| durable.file == number);
         let unflushed = flushed.map_or(0, |durable| durable.offset)..bytes;
         files::rewrite_and_sync(&*file, unflushed).map_err(RaftError::io("flush", path))?;
@@ -243,7 +246,7 @@ impl Replay<'_> {
         Err(corrupt(path, end.position, reason))
     }
 
-    /// Checks that what was read is whole, and finds the last entry.
+    /// Checks that the log starts at the expected entry, and finds the last entry.
     fn finish(mut self, dir: &Path, last_file: &Path) -> Result<Ledger, RaftError> {
         let ledger = &mut self.ledger;
         let expected = ledger.purged.map_or(0, |purged| purged.index + 1);
@@ -259,7 +262,7 @@ impl Replay<'_> {
             None => ledger.purged,
         };
         if ledger.committed > ledger.last {
-            // Not flushed on its own, so after a crash it may tell of entries that were lost.
+            // The committed id is written lazily, so after a crash it may refer to entries that were lost.
             let (committed, last) = (ledger.committed.map(|id| id.index), ledger.last.map(|id| id.index));
             tracing::warn!(committed, last, "the metadata log lost unflushed entries in a crash");
             ledger.committed = ledger.last;
@@ -296,7 +299,7 @@ fn read_log_id(disk: &dyn Disk, dir: &Path, position: Position) -> Result<LogId,
     }
 }
 
-/// The bytes of one record.
+/// Reads the raw bytes of one record.
 pub(super) fn read_record(file: &dyn DiskFile, position: Position) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; position.size as usize];
     files::read_exact(file, &mut bytes, u64::from(position.offset))?;

@@ -49,8 +49,8 @@ impl SalvagedLog {
     }
 }
 
-/// Whether `bytes`, which start at a bad record, say that the entry `index` or a later one was committed. An entry is flushed
-/// before it is committed, so the bad record is then damage and not a torn write.
+/// Whether `bytes`, which start at a bad record, contain a commit of entry `index` or a later one. An entry is flushed
+/// before it is committed, so the bad record is then corruption rather than a torn write.
 pub(super) fn commits_entry(bytes: &[u8], index: u64) -> bool {
     chained_records(bytes).any(|(kind, payload)| {
         matches!(record::decode(kind, payload), Ok(Record::Committed(log_id)) if log_id.index >= index)

@@ -1,4 +1,4 @@
-//! What openraft sees of the log.
+//! openraft's log storage traits, implemented on the write-ahead log.
 
 use std::fmt::Debug;
 use std::io;
@@ -20,10 +20,10 @@ use crate::error::RaftError;
 use crate::types::{Entry, Failure, LogId, TypeConfig, Vote, read_failed, write_failed};
 use crate::{frame, runtime};
 
-/// One read hands out no more than this, in bytes as they are on disk, unless a single entry is larger.
+/// The maximum encoded size of one limited read, unless a single entry is larger.
 const READ_BYTES_MAX: usize = 8 << 20;
 
-/// The log. Clones are the same log.
+/// A handle to the log. Clones share the same log.
 #[derive(Clone)]
 pub(crate) struct WalStore {
     disk: Arc<dyn Disk>,
@@ -33,14 +33,14 @@ pub(crate) struct WalStore {
 }
 
 impl WalStore {
-    /// Opens the log in `dir`, or begins one there. Blocks while it reads.
+    /// Opens the log in `dir`, or creates one. Blocks while reading.
     pub(crate) fn open(disk: Arc<dyn Disk>, dir: PathBuf) -> Result<WalStore, RaftError> {
         let (store, writer) = WalStore::recover(disk, dir, FILE_BYTES_MAX)?;
         writer.spawn().map_err(RaftError::io("start the writer of", &store.dir))?;
         Ok(store)
     }
 
-    /// The log, and what writes it when it is run. A new file is begun when one would grow beyond `file_bytes_max`.
+    /// Recovers the log and returns it with its writer, which the caller must run. Files roll at `file_bytes_max`.
     pub(crate) fn recover(
         disk: Arc<dyn Disk>,
         dir: PathBuf,
@@ -62,12 +62,12 @@ impl WalStore {
         Ok((WalStore { disk, dir: dir.into(), ledger, writer }, thread))
     }
 
-    /// The last entry that was purged: a snapshot must reach at least as far.
+    /// The last purged entry. A snapshot must cover at least this entry.
     pub(crate) fn purged(&self) -> Option<LogId> {
         self.ledger().purged
     }
 
-    /// The index that the next entry gets.
+    /// The index of the next entry to append.
     pub(crate) fn end(&self) -> u64 {
         self.ledger().next_index().unwrap_or(0)
     }
@@ -96,14 +96,14 @@ impl WalStore {
         }
     }
 
-    /// Writes what is only in memory. After it, the store is not written to again.
+    /// Writes the pending committed id. Called at shutdown; no writes may follow.
     pub(crate) async fn flush(&self) -> io::Result<()> {
         let plan = self.ledger().flush_committed();
         self.write(plan).await
     }
 
     fn ledger(&self) -> MutexGuard<'_, Ledger> {
-        // Nothing panics while holding it; if something did, the process is gone: panics abort.
+        // Poisoning cannot occur, because panics abort the process.
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -123,7 +123,7 @@ impl WalStore {
     }
 }
 
-/// Fetches what was found. Blocks if any of it is on disk.
+/// Loads the looked-up entries. Blocks if any of them is not cached.
 fn load(disk: &dyn Disk, dir: &Path, found: Vec<Found>) -> io::Result<Vec<Entry>> {
     let mut open = None;
     found
@@ -223,7 +223,7 @@ impl RaftLogStorage<TypeConfig> for WalStore {
             record::encode_entry(&mut bytes, entry).map_err(write_failed)?;
             let size = bytes.len() - start;
             if size > frame::HEADER_BYTES + frame::MAX_RECORD_BYTES {
-                // Recovery would take it for garbage.
+                // Recovery would treat the record as corrupt.
                 let message =
                     format!("entry {} is {size} bytes, which exceeds the maximum record size", entry.log_id.index);
                 return Err(write_failed(io::Error::new(io::ErrorKind::InvalidInput, message)));
@@ -250,7 +250,7 @@ impl RaftLogStorage<TypeConfig> for WalStore {
         };
         let plan = self.ledger().truncate(log_id.index, last);
         self.write(plan).await.map_err(write_failed)?;
-        // Entries will come again under these indexes, and must stay in memory until they are written.
+        // New entries will reuse these indexes, and must stay cached until they are written.
         self.writer.written_end.store(log_id.index, Ordering::Release);
         Ok(())
     }
@@ -261,7 +261,7 @@ impl RaftLogStorage<TypeConfig> for WalStore {
     }
 }
 
-/// Refuses to leave a hole: it would show only at the next start, when it is too late.
+/// Rejects an append that would leave a gap, which would otherwise be detected only at the next start.
 fn check_contiguous(next: Option<u64>, entries: &[Entry]) -> io::Result<()> {
     let mut next = next.or_else(|| entries.first().map(|entry| entry.log_id.index));
     for entry in entries {

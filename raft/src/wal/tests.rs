@@ -1,4 +1,4 @@
-//! The log against openraft's own suite, torn ends, and long lives.
+//! Tests the log with openraft's storage suite, torn writes, and randomized operations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -32,11 +32,11 @@ impl StoreBuilder<TypeConfig, WalStore, StateMachine, TempDir> for Builder {
 
 type StoreSuite = Suite<TypeConfig, WalStore, StateMachine, Builder, TempDir>;
 
-/// All of openraft's own cases but `get_initial_state_membership_from_log_and_sm`, which appends entries with a hole
-/// between them: this log refuses that. What it asks is asked without the hole below.
+/// Runs openraft's suite except `get_initial_state_membership_from_log_and_sm`, which appends entries with a gap that
+/// this log rejects. An equivalent test without the gap is below.
 #[tokio::test]
 async fn openrafts_own_suite_passes() {
-    // Side by side, because some of them sleep.
+    // Run concurrently, because some cases sleep.
     let mut running = tokio::task::JoinSet::new();
     macro_rules! cases {
         ($($case:ident),* $(,)?) => {
@@ -117,7 +117,7 @@ fn id(term: u64, index: u64) -> LogId {
     LogId::new(CommittedLeaderId::new(term, 1), index)
 }
 
-/// An entry whose contents tell its index.
+/// Builds an entry whose content encodes its index.
 fn entry(index: u64, padding: usize) -> Entry {
     let configs = BTreeMap::new();
     let cluster_id = format!("{index}-{}", "x".repeat(padding));
@@ -146,13 +146,13 @@ fn last_file(dir: &Path) -> std::path::PathBuf {
     list(&OsDisk, dir, ".log").unwrap().pop().unwrap()
 }
 
-/// Cuts the file, and fills its end with zeros or garbage, at every byte: what was flushed before that byte is there,
-/// nothing else is, and the log goes on from there.
+/// Truncates the file at every byte and appends zeros or garbage. Recovery must keep exactly the complete records
+/// before that byte, and the log must accept further writes.
 #[tokio::test]
 async fn a_torn_end_is_cut_at_the_last_whole_record() {
     let dir = tempfile::tempdir().unwrap();
     let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
-    // How long the file is after each step, and what must be there then.
+    // The file length and the expected state after each step.
     let (mut ends, mut checkpoints) = (Vec::new(), Vec::new());
     let mut note = |vote: Option<Vote>, last: Option<u64>| {
         ends.push((fs::metadata(last_file(dir.path())).unwrap().len(), vote, last));
@@ -175,11 +175,11 @@ async fn a_torn_end_is_cut_at_the_last_whole_record() {
         for tail in [&b""[..], &[0; 100], &[0xff; 100], b"\x05\0\0\0garbage"] {
             let torn = copy(dir.path());
             let contents = [&whole[..cut], tail].concat();
-            // What looks like garbage may be the very bytes that were cut off.
+            // The garbage may happen to equal the truncated bytes.
             let intact = contents.iter().zip(&whole).take_while(|(a, b)| a == b).count();
             let step = ends.iter().rposition(|(end, ..)| *end as usize <= intact).unwrap_or(0);
             let (_, vote, last) = ends[step];
-            // The write that is torn was never flushed, so the checkpoint is the one from before it.
+            // A torn write was never flushed, so use the checkpoint from before it.
             fs::write(torn.path().join(CHECKPOINT), &checkpoints[step]).unwrap();
             fs::write(last_file(torn.path()), contents).unwrap();
             let mut wal = WalStore::open(Arc::new(OsDisk), torn.path().to_owned()).unwrap();
@@ -289,7 +289,7 @@ async fn a_crash_between_creating_a_file_and_writing_to_it_is_survived() {
     }
 }
 
-/// Random writes, with restarts and crash copies in between, against a list in memory.
+/// Compares random writes, restarts and crash copies against an in-memory model.
 #[tokio::test]
 async fn behaves_like_a_list() {
     for seed in 0..6 {
@@ -311,7 +311,7 @@ async fn behaves_like_a_list() {
                     wal.save_vote(&new).await.unwrap();
                     vote = Some(new);
                 }
-                // What is committed is never taken back.
+                // Committed entries are never truncated.
                 6 if !model.is_empty() && kept < next => {
                     let from = random.u64(kept.max(*model.keys().next().unwrap())..next);
                     wal.truncate(id(1, from)).await.unwrap();

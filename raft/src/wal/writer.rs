@@ -1,8 +1,8 @@
 //! The thread that writes the log.
 //!
-//! It takes what waits, writes it with one call, flushes once, and then tells everybody in order: a slow disk makes
-//! groups larger, not queues longer. After an error it writes nothing more. The kernel may have dropped the pages
-//! that it could not flush, and report success the next time.
+//! It performs group commit: all queued jobs are written with one call, flushed once, and acknowledged in order, so a
+//! slow disk yields larger groups rather than a longer queue. After an error it stops writing, because the kernel may
+//! have dropped the unflushed pages and report success for the next flush.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,27 +19,27 @@ use super::checkpoint::{Checkpoint, WalPosition};
 use super::ledger::Plan;
 use crate::types::{LogId, TypeConfig};
 
-/// Writes that may wait. openraft awaits most of them one by one, so it is rarely more than two.
+/// The queue capacity. openraft awaits most writes one by one, so more than two are rarely queued.
 const QUEUED_JOBS_MAX: usize = 64;
 
-/// Whom to tell when it is durable.
+/// The callback to notify when a job is durable.
 pub(super) enum Done {
     Flushed(LogFlushed<TypeConfig>),
     Reply(oneshot::Sender<io::Result<()>>),
 }
 
-/// What the writer is asked to do.
+/// A request to the writer thread.
 enum Task {
     Write(Job),
     /// Record in the checkpoint that this entry is committed. Needs no flush.
     Commit(Option<LogId>),
 }
 
-/// What the writer has made durable, and how fast.
+/// The writer's durable position and recent flush latency.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FlushState {
     pub(crate) durable: WalPosition,
-    /// When the write that is in progress began.
+    /// The start time of the write in progress.
     pub(crate) flushing_since: Option<Instant>,
     /// The durations of the last flushes, newest first.
     recent: [Duration; 3],
@@ -54,15 +54,15 @@ impl FlushState {
     }
 }
 
-/// Something to write.
+/// A write request.
 pub(super) struct Job {
     pub(super) plan: Plan,
-    /// The last entry in it, if there are entries.
+    /// The index of the job's last entry, if it has entries.
     pub(super) last_index: Option<u64>,
     pub(super) done: Done,
 }
 
-/// The file at the end of the log, and how many bytes of it are valid.
+/// The last file of the log and its valid length.
 pub(super) struct ActiveFile {
     pub(super) file: Arc<dyn DiskFile>,
     pub(super) number: u64,
@@ -82,7 +82,7 @@ pub(super) struct Files {
     pub(super) checkpoint: Checkpoint,
 }
 
-/// The way to the thread.
+/// A handle to the writer thread.
 #[derive(Clone)]
 pub(super) struct Writer {
     tasks: mpsc::Sender<Task>,
@@ -92,7 +92,8 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    /// The way to whoever runs the second value; it ends when the last `Writer` is gone and everything is written.
+    /// Creates a handle and the `WriterThread`, which the caller must run. The thread ends when the last `Writer` is
+    /// dropped and the queue is drained.
     pub(super) fn new(disk: Arc<dyn Disk>, dir: PathBuf, files: Files, written_end: u64) -> (Writer, WriterThread) {
         let Files { active, checkpoint_file, checkpoint } = files;
         let (tasks, queue) = mpsc::channel(QUEUED_JOBS_MAX);
@@ -105,7 +106,7 @@ impl Writer {
         )
     }
 
-    /// Hands over a job. It is dropped, and with it whoever waits for it, only if the thread has ended.
+    /// Queues a job. The job and its callback are dropped only if the thread has ended.
     pub(super) async fn send(&self, job: Job) -> io::Result<()> {
         self.tasks.send(Task::Write(job)).await.map_err(|_| io::Error::other("the metadata log is closed"))
     }
@@ -120,12 +121,12 @@ impl Writer {
     }
 }
 
-/// The path of a file of the log.
+/// The path of the log file with this sequence number.
 pub(super) fn path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("wal-{number:020}.log"))
 }
 
-/// What the thread does, and with what.
+/// The state of the writer thread.
 pub(crate) struct WriterThread {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
@@ -161,7 +162,7 @@ impl WriterThread {
         Ok(())
     }
 
-    /// Writes what waits, if anything does.
+    /// Writes the queued jobs. Returns false if the queue was empty.
     #[cfg(test)]
     pub(crate) fn write_waiting(&mut self) -> bool {
         match self.queue.try_recv() {
@@ -228,7 +229,7 @@ impl WriterThread {
             if let Some((number, head)) = &job.plan.roll {
                 self.write(&group)?;
                 group.clear();
-                // The old file must be whole on disk before there is a new one: only the last may be torn.
+                // Flush the old file before creating the new one, because only the last file may be torn.
                 self.active.file.sync()?;
                 let file = files::create_file(&*self.disk, &path(&self.dir, *number))?;
                 self.active = ActiveFile { file, number: *number, bytes: 0 };
@@ -268,7 +269,7 @@ impl WriterThread {
         }
         match job.done {
             Done::Flushed(callback) => callback.log_io_completed(result),
-            // Whoever asked may have gone.
+            // The caller may have been cancelled.
             Done::Reply(reply) => drop(reply.send(result)),
         }
     }

@@ -12,11 +12,11 @@ use storage::{Disk, DiskFile, files};
 
 pub(crate) const DATA_DIR: &str = "/data";
 
-/// Clones are the same volume.
+/// A simulated volume. Clones share the same data.
 #[derive(Clone, Debug)]
 pub(crate) struct Volume {
     pub(crate) disk: SimDisk,
-    /// The identity of all its files. A block-level snapshot keeps it, and a copy of the files does not.
+    /// The file system identity of the volume's files. A block-level snapshot preserves it; a file copy does not.
     pub(crate) identity: u64,
     flush_ms: Arc<AtomicU64>,
 }

@@ -1,4 +1,4 @@
-//! The faults. Each leaves at least one intact copy of everything that is committed, unless it says otherwise.
+//! Fault scenarios. Unless noted otherwise, each leaves at least one intact copy of all committed data.
 
 use std::path::Path;
 
@@ -37,7 +37,7 @@ pub(crate) fn inject(world: &mut World) {
     fault(world);
 }
 
-/// Any member, and often the controller.
+/// Picks a random member, with a bias toward the controller.
 fn pick(world: &mut World) -> usize {
     if world.random.bool() { world.controller() } else { *world.random.choice(&world.members).unwrap() }
 }
@@ -60,7 +60,7 @@ fn restore(world: &mut World, node: usize, backup: &Backup, is_snapshot: bool) {
     world.machine(node).volume = Volume::restored(&Backup { identity, files: backup.files.clone() });
 }
 
-/// Interrupts a node that is in the middle of its startup, sometimes.
+/// Randomly starts a node and cuts its power during startup.
 fn interrupt_startup(world: &mut World, node: usize) {
     if world.random.bool() {
         world.start(node);
@@ -116,7 +116,7 @@ fn roll_back_one(world: &mut World) {
     world.take_down(node);
     pause(world);
     let is_snapshot = world.random.bool();
-    // A backup of a directory that has since been replaced by an empty one is refused, not repaired.
+    // Skip a backup of a directory that has since been replaced by an empty one, because the cluster would reject it.
     if same_directory(&backup, &world.machine(node).volume.backup()) {
         restore(world, node, &backup, is_snapshot);
     }
@@ -194,7 +194,7 @@ fn restore_all(world: &mut World) {
     }
     world.rewind_to(&newest.unwrap());
     if is_snapshot {
-        // Snapshots can be told from current directories only by comparing all of them.
+        // A restored snapshot can be detected only by comparing the directories of all nodes.
         world.members.clone().into_iter().for_each(|node| world.start(node));
     }
 }
@@ -212,7 +212,7 @@ fn damage(world: &mut World, node: usize, is_wanted: impl Fn(&Path) -> bool) {
         1 => content.truncate(position),
         _ => drop(backup.files.remove(index)),
     }
-    // A release refuses a directory that names a later format.
+    // Skip damage that looks like a later format version, which the node would reject.
     if !backup.files.iter().any(|(_, content)| {
         content.starts_with(b"version=") && content.get(8).is_some_and(|digit| (b'3'..=b'9').contains(digit))
     }) {
@@ -257,7 +257,7 @@ fn wipe_one(world: &mut World) {
     if !world.run_until(30_000, |world| world.quorum(node).is_some()) {
         world.fail("the replaced node does not become ready");
     }
-    // Ready means that the cluster can lose another node.
+    // Once the node is ready, the cluster must tolerate another node failure.
     let other = shuffled_voters(world).into_iter().find(|other| *other != node).unwrap();
     world.kill(other);
     world.expect_progress(10_000);

@@ -20,7 +20,7 @@ use world::World;
 const SEEDS: u64 = 16;
 const FAULTS_PER_SEED: usize = 6;
 
-/// Returns everything that happened, with its simulated time.
+/// Runs one seed and returns the trace of events with their simulated times.
 fn run(seed: u64) -> Vec<String> {
     let mut world = World::new(seed);
     world.heal();

@@ -17,11 +17,11 @@ use crate::disk::{DATA_DIR, Volume};
 const PORT: u16 = 9093;
 const PROPOSAL_INTERVAL: Duration = Duration::from_millis(400);
 
-/// What the test and a machine share.
+/// The state shared between the test and a machine.
 pub(crate) struct Machine {
     pub(crate) node_id: i32,
     pub(crate) host: String,
-    /// The hosts of its configured list.
+    /// The hosts in the node's configured list.
     pub(crate) list: Vec<String>,
     pub(crate) volume: Volume,
     pub(crate) process: Process,
@@ -45,12 +45,12 @@ pub(crate) struct Load {
     proposed: u64,
 }
 
-/// The keys that an image has.
+/// Returns the config keys in an image.
 pub(crate) fn keys(image: &Image) -> BTreeSet<String> {
     image.configs(&ConfigResource::DefaultBroker).iter().flat_map(|configs| configs.keys().cloned()).collect()
 }
 
-/// The program of a machine. Without a process, the machine refuses connections.
+/// The main function of a simulated machine. Without a running process, the machine refuses connections.
 pub(crate) async fn run(machine: Rc<RefCell<Machine>>, load: Rc<RefCell<Load>>) -> turmoil::Result {
     if matches!(machine.borrow().process, Process::Starting) {
         let config = config(&machine.borrow());

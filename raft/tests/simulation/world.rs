@@ -136,7 +136,7 @@ impl World {
         self.kill(node);
     }
 
-    /// The disk fails in the middle of whatever it is doing, and the machine goes silent.
+    /// Simulates a power cut: the disk fails mid-operation, and the machine stops responding.
     pub(crate) fn cut_power(&mut self, node: usize) {
         self.note(&format!("power cut of {node}"));
         let disk = self.machine(node).volume.disk.clone();
@@ -148,7 +148,7 @@ impl World {
         disk.restart(&mut self.random);
     }
 
-    /// Stops a node in any way.
+    /// Takes a node down by a kill, a clean stop or a power cut, at random.
     pub(crate) fn take_down(&mut self, node: usize) {
         match self.random.u8(..3) {
             0 => self.kill(node),
