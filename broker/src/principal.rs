@@ -1,41 +1,40 @@
-//! Who a client is, as rules and quotas know it.
+//! A client's identity, as used by ACLs and quotas.
 
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
 const USER: &str = "User:";
 const ANONYMOUS: &str = "ANONYMOUS";
-/// As whom brokers log in with what the cluster's secret makes of it.
+/// The user name with which brokers authenticate using the cluster secret.
 pub(crate) const BROKER: &str = "ottla-broker";
 
 static NOBODY: LazyLock<Principal> = LazyLock::new(Principal::anonymous);
 
-/// A user who logged in, or nobody in particular.
+/// An authenticated or anonymous user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Principal {
-    /// `User:alice`, as in rules.
+    /// The form used in ACLs, such as `User:alice`.
     text: Arc<str>,
-    /// `alice`.
+    /// The bare name, such as `alice`.
     name: Arc<str>,
-    /// Whether it came by a delegation token, with which it gets no other.
+    /// Whether the client authenticated with a delegation token. It then cannot obtain further tokens.
     pub(crate) by_token: bool,
-    /// Whether it is a broker that knows the cluster's secret, which may do all that brokers do among themselves. A name
-    /// alone makes nobody one.
+    /// Whether the peer authenticated with the cluster secret, which allows all inter-broker operations. The user name
+    /// alone does not grant this.
     pub(crate) is_broker: bool,
 }
 
 impl Principal {
-    /// A client that was not asked who it is.
+    /// The principal of a client that did not authenticate.
     pub(crate) fn anonymous() -> Principal {
         Principal::user(ANONYMOUS)
     }
 
-    /// The same, for whoever only looks.
+    /// A shared instance of the anonymous principal.
     pub(crate) fn nobody() -> &'static Principal {
         &NOBODY
     }
 
-    /// The user of that name.
     pub(crate) fn user(name: &str) -> Principal {
         Principal { text: format!("{USER}{name}").into(), name: name.into(), by_token: false, is_broker: false }
     }
@@ -45,22 +44,22 @@ impl Principal {
         Principal { by_token: true, ..Principal::user(name) }
     }
 
-    /// Another broker, which knows the cluster's secret.
+    /// A broker that authenticated with the cluster secret.
     pub(crate) fn broker() -> Principal {
         Principal { is_broker: true, ..Principal::user(BROKER) }
     }
 
-    /// `User:alice`.
+    /// The form used in ACLs, such as `User:alice`.
     pub(crate) fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// `alice`.
+    /// The bare name, such as `alice`.
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
-    /// The same, to keep.
+    /// The bare name, for cheap cloning.
     pub(crate) fn shared_name(&self) -> &Arc<str> {
         &self.name
     }

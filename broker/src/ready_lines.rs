@@ -1,9 +1,9 @@
-//! What other people's programs wait for on a broker's standard output: Testcontainers, start scripts and CI jobs look
-//! for words that Kafka logs when it has started. Each comes once, when it is true.
+//! Prints the startup lines that Kafka logs, because Testcontainers, start scripts and CI jobs wait for them on
+//! standard output. They are printed once, when the broker is ready.
 
 use std::io::{self, Write};
 
-/// Says that broker `node_id` serves. That nobody reads it is no reason to stop.
+/// Prints the ready lines. Write errors are ignored.
 pub(crate) fn print(node_id: i32) {
     let lines = lines(node_id);
     let mut out = io::stdout().lock();
@@ -11,7 +11,7 @@ pub(crate) fn print(node_id: i32) {
 }
 
 fn lines(node_id: i32) -> String {
-    // The first two are what waits for a broker with a ZooKeeper: its first log, and its first look at leaders.
+    // Tools written for ZooKeeper-based brokers wait for the first two lines.
     format!(
         "[LogManager id={node_id}] Creating new log file where there was none: done\n\
          [Controller id={node_id}] Checking need to trigger auto leader balancing: none\n\

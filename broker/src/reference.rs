@@ -1,11 +1,11 @@
-//! The reference pages that come from the tables: what is served, and what can be set.
+//! Generates the reference documentation for supported APIs and settings.
 
 use std::fmt::Write;
 
 use crate::config;
 use crate::dispatch::ROUTES;
 
-/// The APIs and versions that are served, as a Markdown table.
+/// The supported APIs and versions, as a Markdown table.
 pub fn apis() -> String {
     let mut table = String::from("| API | key | versions |\n|---|---|---|\n");
     for route in ROUTES.iter() {
@@ -16,17 +16,17 @@ pub fn apis() -> String {
     table
 }
 
-/// Every key of the configuration, as Markdown tables: the broker's and the topics'.
+/// All broker and topic settings, as Markdown tables.
 pub fn configuration() -> String {
     config::reference()
 }
 
-/// Names that may be set although they are no keys, `*` for any ending; some of them only to the values beside them.
+/// Names that are accepted although they are not settings; `*` matches any suffix. Some accept only the listed values.
 pub fn harmless_names() -> impl Iterator<Item = (&'static str, &'static [&'static str])> {
     config::harmless_names().chain(config::FIRST_TOPICS_KEYS.map(|name| (name, &[][..])))
 }
 
-/// Environment variables whose names do not say which key they set, if any.
+/// Environment variables whose names do not map directly to a setting.
 pub fn special_variables() -> impl Iterator<Item = &'static str> {
     config::special_variables()
 }
@@ -38,7 +38,7 @@ mod tests {
     const COMPAT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../COMPAT.md");
     const CONFIGURATION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/configuration.md");
 
-    /// Compares what stands between two markers of a page with `expected`. UPDATE=1 rewrites the page instead.
+    /// Compares the generated section of a page with `expected`. With `UPDATE=1`, rewrites the section instead.
     fn check(path: &str, expected: &str) {
         const BEGIN: &str = "<!-- generated: begin -->\n";
         const END: &str = "<!-- generated: end -->\n";

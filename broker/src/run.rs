@@ -1,4 +1,4 @@
-//! A broker as a process: its runtime, its signals, its exit code.
+//! Runs the broker as a process: the async runtime, signals and exit code.
 
 use std::os::unix::process::CommandExt;
 use std::pin::pin;
@@ -17,14 +17,14 @@ use crate::disk_work::BLOCKING_THREADS;
 use crate::start::{BrokerError, start_unless};
 use crate::{logging, ready_lines};
 
-/// Nothing else goes as deep as schemas do.
+/// Schema processing needs the deepest stack.
 const THREAD_STACK_BYTES: usize = schemas::STACK_BYTES;
-/// More than the processors: one may always be waiting for the disk (see `disk_work`).
+/// Workers beyond the processor count, because one may always be blocked on the disk (see `disk_work`).
 const WORKERS_MORE: usize = 1;
 /// How long a shutdown may wait for a stuck disk before the process ends anyway.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs a broker until SIGTERM or SIGINT; logs what goes wrong. Answers the exit code: 0 after a clean shutdown.
+/// Runs a broker until SIGTERM or SIGINT and logs any failure. Returns exit code 0 after a clean shutdown.
 pub fn run(input: ConfigInput) -> ExitCode {
     let (source, warnings) = match ConfigSource::load(&input) {
         Ok(loaded) => loaded,
@@ -76,10 +76,11 @@ fn restart() -> std::io::Error {
     Command::new(program).arg0(arguments.next().unwrap_or_default()).args(arguments).exec()
 }
 
-/// As the JVM does: shells and services begin with 1,024 for the sake of old programs, and each client and each log takes one.
+/// Raises the open file limit to its maximum, as the JVM does. The usual default is 1,024, and every connection and
+/// log needs a descriptor.
 fn open_as_many_files_as_allowed() {
     let limit = getrlimit(Resource::Nofile);
-    // Where it is refused, running out of them is told with the cure.
+    // If this fails, the error for running out of descriptors explains the remedy.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
 }
 

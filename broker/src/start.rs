@@ -1,4 +1,4 @@
-//! Starting a broker: everything assembled, started in order, stopped in reverse.
+//! Broker startup and shutdown. Components start in dependency order and stop in reverse.
 
 mod mode;
 mod ports;
@@ -35,7 +35,7 @@ use mode::Chosen;
 use ports::{bind_all, bind_controllers, turn_away};
 use registration::{bootstrap_address, register};
 
-/// How often clients are looked for that were silent for long.
+/// The interval for expiring the state of idle clients.
 const FORGETTING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The broker epoch of a controller-only node. No registration has it, so no image gives the node a partition.
@@ -44,31 +44,31 @@ const UNREGISTERED: i64 = i64::MIN;
 /// Why a broker did not start, or had to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum BrokerError {
-    /// The configuration does not make sense; the text names the key and the cure.
+    /// The configuration is invalid. The message names the setting and the remedy.
     #[error("{0}")]
     Config(String),
-    /// A port could not be taken.
+    /// A listener could not be bound.
     #[error("cannot listen on {address}: {source}; is another broker running? Set listeners to another address")]
     Listen {
         /// The listener as configured.
         address: String,
-        /// The operating system's reason.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The port that `ottla.http.listener` or its like names.
+    /// An HTTP listener, such as `ottla.http.listener`, could not be bound.
     #[error("cannot listen on {address} for HTTP: {source}; set {key} to a free port, or to none")]
     ListenHttp {
-        /// The setting.
+        /// The name of the setting.
         key: &'static str,
-        /// As configured.
+        /// The listener as configured.
         address: String,
-        /// The operating system's reason.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The data directory.
+    /// The data directory is unusable.
     #[error("cannot use the data directory: {0}")]
     Storage(#[from] storage::StorageError),
-    /// It has partitions, and nothing says whose they are.
+    /// The data directory has partitions but no metadata.
     #[error("the data directory {} has partitions, such as {partition}, but no {METADATA_DIR}: Apache Kafka wrote it, or \
          the metadata was lost. The directory is unchanged. Set log.dirs to another directory and migrate the topics \
          (see docs/migration.md), or restore {METADATA_DIR} from a backup", path.display())]
@@ -78,24 +78,24 @@ pub enum BrokerError {
         /// A partition in it.
         partition: String,
     },
-    /// The metadata log.
+    /// The metadata quorum failed to start.
     #[error("{0}")]
     Raft(#[from] raft::RaftError),
-    /// No thread, no random bytes, no runtime.
+    /// The operating system failed to provide a resource, such as a thread or random bytes.
     #[error("operating system error: {0}")]
     System(#[from] io::Error),
-    /// The metadata log died while the broker ran.
+    /// The metadata log failed while the broker was running.
     #[error("the metadata log stopped: {0}")]
     QuorumFailed(String),
-    /// The cluster does not take this broker, or has another one by its name.
+    /// The cluster rejected this broker, or another process registered with its id.
     #[error("the cluster rejected this broker: {0}")]
     Refused(String),
-    /// Nobody waits any more for the other nodes of the cluster.
+    /// Startup was cancelled while waiting for the other nodes.
     #[error("the broker was stopped before it finished joining the cluster")]
     GivenUp,
 }
 
-/// A broker that serves, and the means to stop it.
+/// A handle to a running broker.
 pub struct RunningBroker {
     broker: Arc<Broker>,
     addresses: Vec<SocketAddr>,
@@ -112,15 +112,15 @@ pub struct RunningBroker {
     registry: Option<HttpServer>,
 }
 
-/// Starts a broker. Returns when it serves.
+/// Starts a broker and returns once it is serving.
 ///
 /// # Errors
-/// [`BrokerError`], with the cure in its text.
+/// [`BrokerError`], whose message includes the remedy.
 pub async fn start(source: ConfigSource) -> Result<RunningBroker, BrokerError> {
     start_unless(source, pending()).await
 }
 
-/// The same, but one of several nodes waits for the others only until `given_up`.
+/// Like [`start`], but a cluster member stops waiting for the other nodes when `given_up` resolves.
 ///
 /// # Errors
 /// As [`start`], and [`BrokerError::GivenUp`].
@@ -130,7 +130,7 @@ pub(crate) async fn start_unless(
 ) -> Result<RunningBroker, BrokerError> {
     let started = Instant::now();
     let Chosen { source, config, is_joinable } = mode::choose(source).await?;
-    // Ports first: a second broker on the same machine must fail before it touches the data.
+    // Bind first, so that a second broker on the same host fails before it touches the data.
     let listeners = bind_all(&config)?;
     refuse_foreign(&config)?;
     let certificates = prepare_certificates(&config).await?;
@@ -170,7 +170,7 @@ pub(crate) async fn start_unless(
     login::fetch_keys(broker.logins()).await;
     let images = broker.cluster().followed();
     tokio::spawn(login::renew(Arc::clone(broker.logins()), Arc::clone(&partitions), images, stopped.clone()));
-    // Both are in the order of the configuration.
+    // Both lists are in configuration order.
     for (bound, door) in listeners.into_iter().zip(broker.logins().doors()) {
         server::serve(&broker, bound, door, &stopped);
     }
@@ -178,7 +178,7 @@ pub(crate) async fn start_unless(
     let (ms, topics, node_id) = (started.elapsed().as_millis() as u64, broker.image().topic_count(), broker.node_id());
     let console = http.as_ref().filter(|_| is_broker).map(|server| display(server.url()));
     let schema_registry = registry.as_ref().map(|server| display(server.url()));
-    // Whoever waits for this line may know it by this name.
+    // Keep this log target: scripts that wait for the line may match on it.
     info!(
         target: "broker::broker",
         node_id, topics, ms, listeners = ?addresses, ipv6, bootstrap, console, schema_registry,
@@ -214,7 +214,7 @@ fn spawn_maintenance(broker: &Arc<Broker>, stopped: &watch::Receiver<bool>) {
     tokio::spawn(forget_expired_tokens(Arc::clone(broker.cluster()), stopped.clone()));
 }
 
-/// A broker whose logs are open, and which the cluster lets serve.
+/// A broker that has opened its logs and been unfenced.
 struct Entered {
     broker: Arc<Broker>,
     session: Option<Session>,
@@ -223,8 +223,7 @@ struct Entered {
     stop: watch::Sender<bool>,
 }
 
-/// Takes part in the metadata quorum, registers, opens the logs, and waits until the broker is in service. One that is alone
-/// is from the start.
+/// Joins the metadata quorum, registers, opens the logs and waits to be unfenced. A single node is never fenced.
 async fn enter(
     source: ConfigSource,
     (config, certificates): (&BrokerConfig, Vec<Arc<Certificates>>),
@@ -235,7 +234,7 @@ async fn enter(
     let (node_id, is_broker) = (config.node_id, config.roles() != Roles::Controller);
     let needs_session = is_broker && config.membership.is_some();
     let quorum = start_quorum(config.quorum(members), health).await?;
-    // As while it runs: what was set then must not keep the broker from starting, or nobody could take it back.
+    // As at runtime, an invalid dynamic setting is not fatal. It could not be removed if it prevented startup.
     let config = Arc::new(source.resolve(&quorum.image(), node_id).unwrap_or_else(|problem| {
         error!(%problem, "failed to apply dynamic settings; delete them with kafka-configs");
         config.clone()
@@ -252,7 +251,7 @@ async fn enter(
     let partitions = Arc::new(Partitions::new(node_id, log_dir, quorum.image(), config, flusher.clone()));
     partitions.registered(broker_epoch);
     if needs_session {
-        // Others may lead what this broker led, until the controller says that it serves.
+        // Start without a lease: other brokers may lead this broker's partitions until the controller unfences it.
         partitions.renew_lease(0);
     }
     let mut session_seed = [0; 4];
@@ -315,7 +314,7 @@ fn ipv6_addresses(listeners: &[BoundListener]) -> Option<Vec<SocketAddr>> {
     (!addresses.is_empty()).then_some(addresses)
 }
 
-/// Opens a listener for HTTP, if there is to be one.
+/// Starts an HTTP listener, if one is configured.
 fn serve<R: Routes>(
     listener: Option<&HttpListener>,
     routes: impl Fn(&HttpListener) -> R,
@@ -328,7 +327,7 @@ fn serve<R: Routes>(
         .map_err(|source| BrokerError::ListenHttp { key: listener.service.key, address: listener.to_string(), source })
 }
 
-/// Makes the certificates that the configuration asks for, and reads those of all listeners.
+/// Generates any certificates that the configuration asks for, and loads those of all listeners.
 async fn prepare_certificates(config: &BrokerConfig) -> Result<Vec<Arc<Certificates>>, BrokerError> {
     let config = config.clone();
     let prepared = tokio::task::spawn_blocking(move || {
@@ -338,7 +337,7 @@ async fn prepare_certificates(config: &BrokerConfig) -> Result<Vec<Arc<Certifica
     prepared.await.map_err(io::Error::other)?.map_err(BrokerError::Config)
 }
 
-/// Forgets what clients used and pushed that were silent for long. Runs until `stop` changes.
+/// Expires the quota and telemetry state of idle clients. Runs until `stop` changes.
 async fn forget_silent_clients(broker: Arc<Broker>, mut stop: watch::Receiver<bool>) {
     loop {
         tokio::select! {
@@ -351,12 +350,13 @@ async fn forget_silent_clients(broker: Arc<Broker>, mut stop: watch::Receiver<bo
             worker.quotas().expire(now_ms);
             worker.telemetry().expire(now_ms);
         };
-        // A panic in it was reported by the panic hook already.
+        // The panic hook has already reported any panic.
         let _ = tokio::task::spawn_blocking(forget).await;
     }
 }
 
-/// Without metadata every partition would be one of no topic, and be set aside: whoever wrote it would not find it again.
+/// Rejects a directory with partitions but no metadata. Every partition would otherwise be set aside as a stray, where
+/// the program that wrote it could not find it.
 fn refuse_foreign(config: &BrokerConfig) -> Result<(), BrokerError> {
     let path = config.data_dir();
     // A member of a cluster fetches lost metadata from its peers. Apache Kafka does not write the format file.
@@ -370,28 +370,28 @@ fn refuse_foreign(config: &BrokerConfig) -> Result<(), BrokerError> {
 }
 
 impl RunningBroker {
-    /// What handlers see.
+    /// The broker state that handlers use.
     #[cfg(test)]
     pub(crate) fn inside(&self) -> &Arc<Broker> {
         &self.broker
     }
 
-    /// The addresses it listens on, in the order of `listeners`; of each, the first.
+    /// The first bound address of each listener, in the order of `listeners`.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
 
-    /// Its `node.id`.
+    /// The broker's `node.id`.
     pub fn node_id(&self) -> i32 {
         self.broker.node_id()
     }
 
-    /// Where health and metrics are served, if they are.
+    /// The address of the health and metrics endpoints, if enabled.
     pub fn http_address(&self) -> Option<SocketAddr> {
         self.http.as_ref().map(HttpServer::address)
     }
 
-    /// Where the Schema Registry is served, if it is.
+    /// The address of the Schema Registry, if enabled.
     pub fn registry_address(&self) -> Option<SocketAddr> {
         self.registry.as_ref().map(HttpServer::address)
     }
@@ -405,7 +405,7 @@ impl RunningBroker {
         mode::until_joined(cluster.config_source().clone(), !cluster.quorum().status().observers.is_empty()).await;
     }
 
-    /// Resolves if the broker cannot go on: the process must exit, and be started again.
+    /// Resolves on a fatal error. The process must then exit and be restarted.
     pub async fn failed(&self) -> BrokerError {
         let quorum = self.broker.cluster().quorum();
         let Some(session) = &self.session else { return BrokerError::QuorumFailed(quorum.failed().await) };
@@ -415,18 +415,17 @@ impl RunningBroker {
         }
     }
 
-    /// Lets others take over what this broker leads, stops serving, makes everything durable and marks the directory as
-    /// cleanly shut down.
+    /// Transfers leadership, stops serving, flushes all logs and marks the directory as cleanly shut down.
     ///
     /// # Errors
-    /// The disk's; nothing acknowledged is lost, and the next start recovers.
+    /// A disk error. No acknowledged data is lost, and the next start runs recovery.
     pub async fn stop(self) -> Result<(), BrokerError> {
         self.health.enter(Phase::Stopping);
         if let Some(session) = &self.session {
             self.broker.partitions().hand_over().await;
             session.leave(self.broker.cluster()).await;
         }
-        // Nobody listens any more when every task is gone, which is as good.
+        // Sending fails only if every task has already exited.
         let _ = self.stop.send(true);
         let (broker, flusher, thread, cleaner) = (self.broker, self.flusher, self.flusher_thread, self.cleaner);
         let closing = Arc::clone(&broker);

@@ -1,6 +1,6 @@
-//! Requests that wait for a partition: fetches for bytes, produces for durability.
+//! Requests waiting on a partition: fetches wait for data, and produce requests for durability.
 //!
-//! Both are woken by whoever makes the progress, once, when there is enough of it. Nobody polls.
+//! The task that makes progress wakes each waiter once, when its condition is met. There is no polling.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
@@ -24,12 +24,12 @@ impl FetchWaiter {
         Arc::new(FetchWaiter { missing_bytes: AtomicUsize::new(min_bytes.max(1)), woken: Notify::new() })
     }
 
-    /// Returns when enough has come. Cancel-safe.
+    /// Resolves when enough bytes are available. Cancel-safe.
     pub(crate) async fn wait(&self) {
         self.woken.notified().await;
     }
 
-    /// `bytes` more count towards the minimum.
+    /// Counts `bytes` towards the minimum.
     pub(crate) fn progress(&self, bytes: usize) {
         let before = self
             .missing_bytes
@@ -48,7 +48,7 @@ pub(crate) struct FetchWaiters {
 }
 
 impl FetchWaiters {
-    /// Adds a waiter. It leaves by being dropped; the dead are swept as the list grows, so it stays as long as
+    /// Adds a waiter; dropping it unregisters it. Dropped waiters are swept before the list grows, so its size tracks
     /// the number of parked fetches.
     pub(crate) fn register(&self, waiter: &Arc<FetchWaiter>) {
         let mut waiters = lock(&self.waiters);
@@ -58,12 +58,12 @@ impl FetchWaiters {
         waiters.push(Arc::downgrade(waiter));
     }
 
-    /// Whether anybody waits.
+    /// Whether any fetch is waiting.
     pub(crate) fn any(&self) -> bool {
         lock(&self.waiters).iter().any(|waiter| waiter.strong_count() > 0)
     }
 
-    /// `bytes` have become readable.
+    /// Reports that `bytes` have become readable.
     pub(crate) fn progress(&self, bytes: usize) {
         let mut waiters = lock(&self.waiters);
         if waiters.is_empty() {
@@ -78,7 +78,7 @@ impl FetchWaiters {
         });
     }
 
-    /// Something other than bytes changed (the partition is gone): everybody looks again.
+    /// Wakes all fetches to read again, for example because the partition was removed.
     pub(crate) fn wake_all(&self) {
         for waiter in lock(&self.waiters).drain(..) {
             if let Some(waiter) = waiter.upgrade() {
@@ -88,7 +88,7 @@ impl FetchWaiters {
     }
 }
 
-/// What a producer with acks=all gets told: the records are durable, or what went wrong.
+/// The outcome of waiting for an append to become durable.
 pub(crate) type Durable = Result<(), ErrorCode>;
 
 /// The appends of one partition that wait to be durable, in offset order.
@@ -105,16 +105,16 @@ impl DurabilityWaiters {
         receiver
     }
 
-    /// Everything below `durable_offset` is durable now.
+    /// Completes the waiters whose records end at or before `durable_offset`.
     pub(crate) fn resolve(&self, durable_offset: i64) {
         let resolved: Vec<_> = lock(&self.waiters).extract_if(.., |(end, _)| *end <= durable_offset).collect();
         for (_, sender) in resolved {
-            // A receiver that is gone belongs to a connection that is gone.
+            // A dropped receiver means that the connection has closed.
             let _ = sender.send(Ok(()));
         }
     }
 
-    /// Durability cannot be reached: everybody is told.
+    /// Fails all waiters with `error`.
     pub(crate) fn fail(&self, error: ErrorCode) {
         let failed = std::mem::take(&mut *lock(&self.waiters));
         for (_, sender) in failed {

@@ -1,5 +1,5 @@
-//! A broker whose disk takes no more writes leaves its replicated partitions to others. What only it has, it goes on leading,
-//! for those who read.
+//! Fails replicated partitions over to other brokers when the local disk rejects writes. The broker keeps leading
+//! partitions that have no other replica, so that they stay readable.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::cluster::Cluster;
 
 const PARTITIONS_PER_COMMAND: usize = 1000;
 
-/// Looks as often as the broker says that it lives, until `stop` changes.
+/// Checks once per heartbeat interval until `stop` changes.
 pub(super) async fn give_up(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let interval = Duration::from_millis(cluster.config().heartbeat_interval_ms);
     loop {
@@ -24,7 +24,7 @@ pub(super) async fn give_up(cluster: Arc<Cluster>, mut stop: watch::Receiver<boo
         }
         let mut given_up = 0;
         for partitions in failed(&cluster).chunks(PARTITIONS_PER_COMMAND) {
-            // Where nobody decides now, it is asked again.
+            // If no controller is available, the next check retries.
             let Ok(count) = leave_to_others(&cluster, partitions).await else { break };
             given_up += count;
         }
@@ -38,17 +38,18 @@ pub(super) async fn give_up(cluster: Arc<Cluster>, mut stop: watch::Receiver<boo
     }
 }
 
-/// Has others lead partitions and be in sync, and not this broker, where there are others. Answers of how many that is so.
+/// Removes this broker from the leadership and ISR of partitions that have other in-sync replicas. Returns how many it
+/// left.
 ///
 /// # Errors
-/// Nobody decides now.
+/// Fails if no controller is available.
 pub(super) async fn leave_to_others(cluster: &Arc<Cluster>, partitions: &[PartitionId]) -> Result<usize, ErrorCode> {
     let command = Command::GiveUpPartitions { replica: cluster.run(), partitions: partitions.to_vec() };
     let applied = cluster.propose(command).await?;
     Ok(applied.into_items().iter().filter(|outcome| outcome.is_ok()).count())
 }
 
-/// Those that cannot be written to here, and could be elsewhere.
+/// The partitions that are unwritable here and that another replica can take over.
 fn failed(cluster: &Cluster) -> Vec<PartitionId> {
     let partitions = cluster.partitions();
     let is_offline = partitions.log_dir().state().offline().is_some();

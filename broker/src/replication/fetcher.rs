@@ -1,8 +1,7 @@
-//! Fetches from one broker everything that this one follows there.
+//! The replica fetcher, which replicates all partitions that this broker follows from one leader.
 //!
-//! There is one connection, with one fetch session, in which only what changed is named; and mostly one fetch, which waits
-//! there until something happens. When another partition is to be followed, the next fetch does not wait for the answer to
-//! that one: the other side answers it then.
+//! It uses one connection with an incremental fetch session, and normally has a single long-polling fetch in flight.
+//! When a partition is added, it sends the next fetch early, which makes the leader answer the previous one.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::pin::Pin;
@@ -30,64 +29,66 @@ use crate::disk_work::{self, Writers};
 use crate::instruments::FetcherTraffic;
 use crate::partition::{Asked, Partition, PartitionKey, Received, flush_all, take_answers};
 
-/// What comes later says nothing to us.
+/// Later versions add nothing that the fetcher uses.
 const NEWEST_VERSION: i16 = 17;
-/// The first rest after a refusal: mostly one of two brokers has heard of a new leader a moment before the other.
+/// The initial backoff. It is short because an error usually means that one broker learned of a new leader just before
+/// the other.
 const FIRST_REST: Duration = Duration::from_millis(5);
-/// A leader does not answer because records are committed; where consumers wait for that, it is asked again so soon.
+/// The fetch wait while local consumers are waiting for the high watermark. A high watermark advance alone does not
+/// make the leader respond.
 const AWAITED_WAIT_MS: i32 = 5;
-/// Fetches on their way.
+/// The maximum number of fetches in flight.
 const IN_FLIGHT_MAX: usize = 2;
 
-/// A partition that is followed.
+/// The fetch state of one followed partition.
 struct Followed {
     partition: Arc<Partition>,
-    /// What the other side knows of it, since the request of that number; none if it has to be told.
+    /// The position last sent to the leader and the number of that request; `None` if it must be sent again.
     asked: Option<(Asked, u64)>,
     troubles: Troubles,
 }
 
-/// What has failed of a partition since records of it were last written, or found to be none.
+/// A partition's failures since its last successful fetch.
 #[derive(Default)]
 struct Troubles {
     failures: u32,
-    /// Whether records came and could not be written.
+    /// Whether fetched records could not be appended.
     is_unwritten: bool,
     /// The offset at which the replica's damaged copies were last searched.
     salvaged_offset: Option<i64>,
 }
 
 impl Troubles {
-    /// Notes that records could not be written. Whether somebody has to be told: once, however long it lasts, and whatever
-    /// the leader refused before.
+    /// Records a failed append. Returns true only for the first one, regardless of earlier fetch errors, so that it is
+    /// reported once.
     fn are_unwritten(&mut self) -> bool {
         !std::mem::replace(&mut self.is_unwritten, true)
     }
 }
 
-/// The fetch session, as the next request names it.
+/// The fetch session id and epoch for the next request.
 #[derive(Default)]
 struct Session {
-    /// 0 until the other side has given one.
+    /// 0 until the leader assigns an id.
     id: i32,
     next_epoch: i32,
 }
 
-/// An answer on its way.
+/// A pending fetch response.
 type Coming<'a> = Pin<Box<dyn Future<Output = Result<FetchResponse, ClientError>> + Send + 'a>>;
 
-/// Follows one broker.
+/// Replicates from one source broker.
 pub(super) struct Fetcher {
     cluster: Arc<Cluster>,
     source: i32,
     followed: HashMap<PartitionKey, Followed>,
-    /// Those to name in the next request.
+    /// Partitions to include in the next request.
     news: HashSet<PartitionKey>,
-    /// Those that are not followed any more, which the other side does not know.
+    /// Partitions to remove from the session with the next request.
     forgotten: Vec<PartitionKey>,
-    /// Those in which consumers wait to be shown what is here already.
+    /// Partitions whose local consumers are waiting for the high watermark to advance.
     awaited: HashSet<PartitionKey>,
-    /// Those that were refused, with when to ask for them again.
+    /// Partitions in backoff, with their retry times.
     resting: Vec<(Instant, PartitionKey)>,
     traffic: Arc<FetcherTraffic>,
 }
@@ -106,7 +107,7 @@ impl Fetcher {
         }
     }
 
-    /// Runs until `stop` changes. Without anything to follow it has no connection.
+    /// Runs until `stop` changes. Holds no connection while there is nothing to follow.
     pub(super) async fn run(mut self, mut stop: watch::Receiver<bool>) {
         let mut moves = self.cluster.partitions().replicas().moves();
         let mut failures = 0;
@@ -140,7 +141,7 @@ impl Fetcher {
         }
     }
 
-    /// How long to wait after so many failures in a row.
+    /// The exponential backoff after `failures` consecutive failures.
     fn rest(&self, failures: u32) -> Duration {
         let longest = Duration::from_millis(self.cluster.config().replica_fetch_backoff_ms);
         (FIRST_REST * 2u32.saturating_pow(failures.saturating_sub(1).min(16))).min(longest)
@@ -150,7 +151,7 @@ impl Fetcher {
         BrokerRun { broker_id: self.cluster.node_id(), broker_epoch: self.cluster.partitions().broker_epoch() }
     }
 
-    /// Takes on partitions that have begun to follow this source, and drops those that have ended it.
+    /// Adds partitions that have started following this source and drops those that have stopped.
     fn look_around(&mut self) {
         for partition in self.cluster.partitions().replicas().take_arrivals(self.source) {
             self.news.insert(partition.key());
@@ -161,12 +162,12 @@ impl Fetcher {
         self.forgotten.extend(self.followed.extract_if(|_, followed| is_gone(followed)).map(|(key, _)| key));
     }
 
-    /// Fetches over one connection until it fails, or nothing is followed any more.
+    /// Fetches over one connection until it fails or no partitions remain.
     async fn fetch(&mut self, moves: &mut watch::Receiver<()>, failures: &mut u32) -> Result<(), ClientError> {
         let (cluster, image) = (Arc::clone(&self.cluster), self.cluster.image());
         let connection = tokio::select! {
             connection = cluster.peers().connect(&image, self.source) => connection?,
-            // With another image there may be another address, or nothing to do.
+            // The new image may have another address for the leader, or no partitions to fetch.
             _ = moves.changed() => return Ok(()),
         };
         let version = connection.version_up_to::<FetchRequest>(NEWEST_VERSION)?;
@@ -211,8 +212,8 @@ impl Fetcher {
         rested.into_iter().for_each(|key| self.ask_for(key));
     }
 
-    /// Names what the other side does not know; everything, when there is no session yet. Then it is answered at once, as
-    /// others cannot follow a fetch that waits before the session is known.
+    /// Builds an incremental request, or a full one if there is no session yet. A full request does not wait, because
+    /// no further fetch can be sent until the session id is known.
     async fn request(&mut self, session: &mut Session, number: u64) -> FetchRequest {
         let is_full = session.id == 0;
         if is_full {
@@ -271,7 +272,8 @@ impl Fetcher {
         }
     }
 
-    /// The other side is about to be told that records are here: where the topic wants that, the disk has them first.
+    /// Flushes logs where the topic requires it, because the next fetch offset tells the leader that the records are
+    /// replicated.
     async fn make_durable(&mut self) {
         let followed = self.news.iter().filter_map(|key| self.followed.get(key));
         let unsafe_ones = followed.filter(|followed| !followed.partition.is_kept());
@@ -287,7 +289,7 @@ impl Fetcher {
         }
     }
 
-    /// Does what an answer calls for.
+    /// Processes a fetch response.
     async fn take(&mut self, answer: FetchResponse, asked_in: u64, connection: &Connection) -> Result<(), ClientError> {
         let (mut received, mut lost, mut unreadable) = (Vec::new(), Vec::new(), Vec::new());
         let records_of = |data: &PartitionData| data.records.as_ref().map_or(0, Records::len);
@@ -298,7 +300,7 @@ impl Fetcher {
             for data in topic.partitions {
                 let key = (topic.topic_id, data.partition_index);
                 let Some(followed) = self.followed.get(&key) else { continue };
-                // If it was named since then, this is about something else.
+                // Ignore the response if a later request has sent a new position.
                 let Some((asked, _)) = followed.asked.filter(|(_, since)| *since <= asked_in) else { continue };
                 let partition = Arc::clone(&followed.partition);
                 if let Some(throttled) = Throttled::find(&self.cluster, End::Follower, key, self.cluster.node_id()) {
@@ -307,7 +309,7 @@ impl Fetcher {
                 match data.error_code {
                     ErrorCode::NONE => received.push(received_of(partition, asked, data, total_bytes)),
                     ErrorCode::OFFSET_OUT_OF_RANGE => lost.push((partition, asked)),
-                    // The leader has sent all that it may for now, which is nobody's failure.
+                    // Replication throttling does not count as a failure.
                     ErrorCode::THROTTLING_QUOTA_EXCEEDED => {
                         let wait = Duration::from_millis(self.cluster.config().replica_fetch_backoff_ms);
                         self.rest_for(key, wait);
@@ -332,7 +334,7 @@ impl Fetcher {
         Ok(())
     }
 
-    /// Applies the leader's answers to the logs.
+    /// Applies the leader's responses to the logs.
     async fn write(&mut self, received: Vec<Received>) {
         let mut unwritten = Vec::new();
         for Received { partition, asked, answer, result, .. } in take_answers(received).await {
@@ -371,7 +373,8 @@ impl Fetcher {
             }
         }
         if !unwritten.is_empty() {
-            // Producers wait for everybody in sync. If it is not heard, the leader will notice by itself.
+            // Leave the ISR, because producers wait for every member. If this proposal fails, the leader detects the
+            // lag itself.
             let cluster = Arc::clone(&self.cluster);
             tokio::spawn(async move { leave_to_others(&cluster, &unwritten).await });
         }
@@ -397,7 +400,7 @@ impl Fetcher {
         }
     }
 
-    /// The next request names the partition, if there is anything new to say.
+    /// Schedules the partition for the next request if its position has changed.
     fn go_on(&mut self, partition: &Partition, asked: Asked, answer: LeaderAnswer) {
         let is_same = partition.next_fetch(self.source, self.run_of_this()) == Some(asked);
         let is_known = matches!(answer, LeaderAnswer::Records { .. });
@@ -412,14 +415,14 @@ impl Fetcher {
                 followed.troubles = Troubles::default();
                 self.ask_for(key);
             }
-            // It was refused there, and has to be named in any case.
+            // The leader dropped the partition from the session, so it must be sent again.
             (false, false) => drop(self.news.insert(key)),
             (false, true) => self.let_rest(key),
         }
     }
 
-    /// The next request names the partition; unless it is throttled, and copies of its kind have taken all that they may.
-    /// Then the other side forgets it until it is named again.
+    /// Includes the partition in the next request. If replication throttling applies, removes it from the session
+    /// until the delay has passed.
     fn ask_for(&mut self, key: PartitionKey) {
         let wait = Throttled::find(&self.cluster, End::Follower, key, self.cluster.node_id())
             .and_then(|throttled| throttled.wait());
@@ -441,7 +444,7 @@ impl Fetcher {
         self.rest_for(key, self.rest(failures));
     }
 
-    /// Asks for what was refused there after a while.
+    /// Retries a rejected partition after `wait`.
     fn rest_for(&mut self, key: PartitionKey, wait: Duration) {
         let Some(followed) = self.followed.get_mut(&key) else { return };
         followed.asked = None;
@@ -456,7 +459,7 @@ fn received_of(partition: Arc<Partition>, asked: Asked, data: PartitionData, tot
     } else {
         LeaderAnswer::Records { log_start: data.log_start_offset, high_watermark: data.high_watermark }
     };
-    // The log keeps them in memory for a while, as they lie in the answer if they are most of it.
+    // The log caches these bytes for a while. Copy them unless they make up most of the response buffer.
     let batches = if batches.len() > total_bytes / 2 { batches } else { Bytes::copy_from_slice(&batches) };
     Received { partition, asked, answer, batches, result: None }
 }

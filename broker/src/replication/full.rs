@@ -1,5 +1,5 @@
-//! A broker that refuses producers for want of space lets others lead, whose disks may have room. It follows them for as long
-//! as anything fits, and joins those in sync again.
+//! Moves leadership away from a broker that rejects producers for lack of disk space, since other brokers may have
+//! room. The broker keeps following while data fits, and rejoins the ISR.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,12 +14,12 @@ use super::preferred::TOGETHER_MAX;
 use crate::cluster::Cluster;
 use crate::partition::HandingOver;
 
-/// Between the first two times that this broker does so, and then twice as long each time: where all disks are full, leadership
-/// would go round in circles.
+/// The initial backoff between step-downs, doubled each time. If all disks are full, leadership would otherwise
+/// circulate endlessly.
 const PAUSE: Duration = Duration::from_secs(30);
 const PAUSE_MAX: Duration = Duration::from_secs(600);
 
-/// Looks as often as the broker says that it lives, until `stop` changes.
+/// Checks once per heartbeat interval until `stop` changes.
 pub(super) async fn step_down(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let interval = Duration::from_millis(cluster.config().heartbeat_interval_ms);
     let (mut pause, mut next_pause) = (interval, PAUSE);
@@ -34,7 +34,7 @@ pub(super) async fn step_down(cluster: Arc<Cluster>, mut stop: watch::Receiver<b
         }
         let led = led(&cluster);
         if led.is_empty() {
-            // Others have kept what they were given: this is no circle.
+            // Leadership has not come back, so it is not circulating.
             next_pause = PAUSE;
         }
         let mut left = 0;
@@ -48,7 +48,8 @@ pub(super) async fn step_down(cluster: Arc<Cluster>, mut stop: watch::Receiver<b
     }
 }
 
-/// What this broker leads, and others could. Coordinators' logs have room in reserve.
+/// The led partitions that another replica can take over. Internal topics are excluded because they may use the disk
+/// reserve.
 fn led(cluster: &Cluster) -> Vec<PartitionId> {
     let image = cluster.image();
     let mut led = image.spared(cluster.node_id());
@@ -60,7 +61,7 @@ fn led(cluster: &Cluster) -> Vec<PartitionId> {
     led
 }
 
-/// Answers how many have another leader. What has not is looked at again the next time.
+/// Returns how many partitions moved. The next check retries the rest.
 async fn leave(cluster: &Arc<Cluster>, partitions: &[PartitionId]) -> usize {
     let open = partitions.iter().filter_map(|id| cluster.partitions().open_by_id(id.topic_id, id.partition)).collect();
     let Some(_handing_over) = HandingOver::begin(open).await else { return 0 };

@@ -1,4 +1,4 @@
-//! Asks the controller for the ISRs that leaders want: those of all partitions in one command, one command at a time.
+//! Sends leaders' ISR proposals to the controller, batched across partitions, one command at a time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use crate::cluster::Cluster;
 use crate::instruments::FAILED_ISR_UPDATES;
 use crate::partition::{Partition, Wish};
 
-/// After this a leader that was not answered, or refused for now, may ask again.
+/// The backoff before retrying a proposal that timed out or was rejected.
 const RETRY_PAUSE: Duration = Duration::from_millis(60);
 
-/// Partitions in one command, which has a limit in bytes.
+/// Partitions per command, to stay within the command size limit.
 const TOGETHER_MAX: usize = 1_000;
 
-/// Runs until `stop` changes. Sleeps while everybody is in sync.
+/// Runs until `stop` changes. Sleeps while all replicas are in sync.
 pub(super) async fn keep_isrs(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let replicas = cluster.partitions().replicas();
     let mut next_look = None;
@@ -58,7 +58,7 @@ async fn until(moment: Option<Instant>) {
     }
 }
 
-/// Answers whose wishes were not fulfilled.
+/// Submits the proposals and returns the partitions whose proposal failed.
 async fn ask(cluster: &Arc<Cluster>, wishes: Vec<Wish>) -> Vec<Arc<Partition>> {
     let wanted = wishes.iter().map(|(partition, change)| {
         let (topic_id, index) = partition.key();
@@ -70,7 +70,7 @@ async fn ask(cluster: &Arc<Cluster>, wishes: Vec<Wish>) -> Vec<Arc<Partition>> {
         Ok(applied) => {
             applied.into_items().into_iter().map(|outcome| outcome.map_err(|refusal| refusal.error)).collect()
         }
-        // It may be done all the same, now or later.
+        // The outcome is unknown: the command may still be applied.
         Err(_) => vec![Err(ErrorCode::REQUEST_TIMED_OUT); wishes.len()],
     };
     let outcomes = outcomes.into_iter().chain(std::iter::repeat(Err(ErrorCode::REQUEST_TIMED_OUT)));

@@ -1,4 +1,4 @@
-//! Where a leader's logs begin and end, for followers that stand outside of them.
+//! Looks up the leader's log start and end offsets after a follower gets OFFSET_OUT_OF_RANGE.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use crate::partition::{Asked, Partition, Received};
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
-/// Asks for both ends of each log. Those that are refused are left out, and fetched again as they were.
+/// Queries both ends of each log. A partition whose query is rejected keeps its position and is fetched again.
 ///
 /// # Errors
-/// When there is no answer.
+/// Fails if the leader does not respond.
 pub(super) async fn find_ends(
     connection: &Connection,
     node_id: i32,
@@ -30,7 +30,7 @@ pub(super) async fn find_ends(
         Some(LeaderAnswer::OutOfRange { log_start: *starts.get(&place)?, log_end: *ends.get(&place)? })
     };
     let found = lost.into_iter().map(|(partition, asked)| {
-        // An end below this one's start, and a start behind its end, say nothing.
+        // This range contains every offset, so the follower changes nothing.
         let nothing = LeaderAnswer::OutOfRange { log_start: 0, log_end: i64::MAX };
         let answer = answer(&partition).unwrap_or(nothing);
         Received { partition, asked, answer, batches: Bytes::new(), result: None }

@@ -26,14 +26,14 @@ pub(super) struct LogReporter {
     logged: BTreeMap<PartitionKey, Undecided>,
 }
 
-/// What is wrong with this broker's replicas.
+/// Problems found in this broker's replicas.
 struct Findings {
     offline: BTreeMap<PartitionKey, Offline>,
     /// The offsets from which the ends of open logs are implausible.
     implausible: BTreeMap<PartitionKey, i64>,
 }
 
-/// Checks the last batch of each log that takes part in an election, and has those repaired that are wrong.
+/// Checks the last batch of each log that takes part in an election, and reports implausible logs as corrupt.
 async fn find_implausible(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<PartitionKey, i64> {
     let node_id = cluster.node_id();
     if leaderless(&image, node_id).next().is_none() {

@@ -1,7 +1,6 @@
-//! Replicas are brought together: what other brokers lead is fetched from them, and what they fetch from here is told them;
-//! and the controller hears who is in sync.
+//! Replication tasks: replica fetchers, followers' fetch sessions, ISR updates, repair and leadership transfers.
 //!
-//! The rules are those of `state::replica`, by way of `crate::partition`. Here are the tasks and sessions.
+//! The protocol logic is in `state::replica` and is reached through `crate::partition`.
 
 mod failed;
 mod fetcher;
@@ -27,7 +26,8 @@ pub(crate) use repair::REPORTS_PER_COMMAND;
 pub(crate) use sessions::{FollowerFetching, FollowerRequest, FollowerSessions, Told};
 pub(crate) use throttle::{End, Throttled};
 
-/// Starts what keeps replicas in sync. It ends when `stop` changes, and does nothing while every partition has one replica.
+/// Starts the replication tasks. They run until `stop` changes and are idle while every partition has a single
+/// replica.
 pub(crate) fn start(cluster: Arc<Cluster>, stop: watch::Receiver<bool>) {
     tokio::spawn(isr::keep_isrs(Arc::clone(&cluster), stop.clone()));
     tokio::spawn(failed::give_up(Arc::clone(&cluster), stop.clone()));
@@ -37,7 +37,7 @@ pub(crate) fn start(cluster: Arc<Cluster>, stop: watch::Receiver<bool>) {
     tokio::spawn(follow_all(cluster, stop));
 }
 
-/// Starts a fetcher for each broker that anything is followed from.
+/// Starts a fetcher for each broker that leads a locally followed partition.
 async fn follow_all(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let replicas = cluster.partitions().replicas();
     let (mut moves, mut fetched) = (replicas.moves(), BTreeSet::new());
@@ -48,7 +48,7 @@ async fn follow_all(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
             }
         }
         tokio::select! {
-            // It lasts as long as the partitions do.
+            // Cannot fail: the sender lives as long as the partitions.
             _ = moves.changed() => {}
             _ = stop.changed() => return,
         }

@@ -1,5 +1,5 @@
-//! Gives leaderships back to the brokers that are to lead first. Each leader does so itself, since only it can see to it that
-//! nothing is lost on the way.
+//! Moves leadership back to preferred replicas. The current leader initiates the move, because only it can ensure that
+//! no records are lost.
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ use tracing::info;
 use crate::cluster::Cluster;
 use crate::partition::HandingOver;
 
-/// Partitions that move at a time: each takes records only from those who wait for all replicas, until it has moved.
+/// Partitions moved at a time. Each accepts only acks=all until its move completes.
 pub(super) const TOGETHER_MAX: usize = 100;
 
-/// Runs until `stop` changes, or not at all if leaders are to stay where they are.
+/// Runs until `stop` changes. Returns at once if automatic leader rebalancing is disabled.
 pub(super) async fn give_back(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let Some(rebalance) = cluster.config().leader_rebalance() else { return };
     loop {
@@ -33,7 +33,7 @@ pub(super) async fn give_back(cluster: Arc<Cluster>, mut stop: watch::Receiver<b
     }
 }
 
-/// Answers how many have moved. What has not is looked at again the next time.
+/// Returns how many partitions moved. The next check retries the rest.
 async fn elect(cluster: &Arc<Cluster>, partitions: &[PartitionId]) -> usize {
     let open = partitions.iter().filter_map(|id| cluster.partitions().open_by_id(id.topic_id, id.partition)).collect();
     let Some(_handing_over) = HandingOver::begin(open).await else { return 0 };

@@ -75,7 +75,7 @@ pub(super) async fn on_disk<T: Send + 'static>(
     disk_work::run(Writers::Followers, move || work(&partitions)).await.ok()
 }
 
-/// Takes the corrupt replicas offline that the partition can do without. The last in-sync replica keeps serving.
+/// Takes corrupt replicas offline if their partition can spare them. The last in-sync replica keeps serving.
 async fn close_corrupt(cluster: &Arc<Cluster>) {
     let node_id = cluster.node_id();
     for key in cluster.partitions().corrupt_replicas() {
@@ -108,7 +108,7 @@ async fn leave_isr(cluster: &Arc<Cluster>, key: PartitionKey) -> Result<usize, E
     leave_to_others(cluster, &[id_of(key)]).await
 }
 
-/// Tells the controller of new losses, and repairs the replicas whose loss it knows.
+/// Reports new losses to the controller, and repairs the replicas whose loss it has recorded.
 async fn repair_offline(cluster: &Arc<Cluster>) {
     let (image, node_id) = (cluster.image(), cluster.node_id());
     let (mut unreported, mut known) = (Vec::new(), Vec::new());

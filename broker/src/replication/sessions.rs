@@ -1,7 +1,7 @@
-//! The fetch sessions of followers: where each partition's follower stands, and which partitions have news for it.
+//! Followers' fetch sessions, which track each partition's fetch position and pending changes.
 //!
-//! There is one for each broker that follows this one, as it has one fetcher for all that it follows here. It says once
-//! what it wants, and then only what changed; and so costs a fetch, however many partitions there are.
+//! Each follower broker has one session, since it runs one fetcher per leader. It lists its partitions once and then
+//! sends only changes, so the cost of a fetch does not grow with the number of partitions.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -12,11 +12,11 @@ use protocol::ErrorCode;
 use crate::mutex::lock;
 use crate::partition::{Feed, PartitionKey, TopicKey, Wanted};
 
-/// The session id of a request or answer outside any session.
+/// The session id of a sessionless request or response.
 const NO_SESSION: i32 = 0;
-/// Epoch of a full request that asks for a session.
+/// The epoch of a full request that creates a session.
 const INITIAL_EPOCH: i32 = 0;
-/// Epoch of a full request that wants none.
+/// The epoch of a full request that uses no session.
 const FINAL_EPOCH: i32 = -1;
 
 /// The session part of a follower's request.
@@ -24,13 +24,13 @@ pub(crate) struct FollowerRequest {
     pub(crate) broker_id: i32,
     pub(crate) session_id: i32,
     pub(crate) epoch: i32,
-    /// Those that it may read from where they stand.
+    /// Partitions with a valid fetch position.
     pub(crate) wanted: Vec<Wanted>,
-    /// Those that it gives up, or is refused.
+    /// Partitions that the follower removed or that were rejected.
     pub(crate) forgotten: Vec<PartitionKey>,
 }
 
-/// One follower's session, or what stands for it during a fetch outside any.
+/// One follower's session. A sessionless fetch uses a temporary one.
 pub(crate) struct FollowerSession {
     id: i32,
     feed: Arc<Feed>,
@@ -40,7 +40,7 @@ pub(crate) struct FollowerSession {
 #[derive(Default)]
 struct State {
     next_epoch: i32,
-    /// Of the request that came last.
+    /// The number of the latest request.
     request: u64,
     positions: HashMap<PartitionKey, Position>,
     next_turn: u64,
@@ -48,18 +48,19 @@ struct State {
 
 struct Position {
     wanted: Wanted,
-    /// High watermark and log start as the follower was told them last.
+    /// The high watermark and log start offset last sent to the follower.
     told: Option<(i64, i64)>,
-    /// Who was given records comes after the others.
+    /// The read order. A partition that returned records moves to the end.
     turn: u64,
-    /// The number of the fetch that said so. One before it has nothing to say any more: the follower would not listen.
+    /// The number of the fetch that set this position. Earlier fetches skip the partition, because the follower would
+    /// ignore their result.
     named_in: u64,
 }
 
-/// A follower's fetch that has begun.
+/// A follower's in-progress fetch.
 pub(crate) struct FollowerFetching {
     pub(crate) session: Arc<FollowerSession>,
-    /// Whether the follower knows what it was told before.
+    /// Whether the response may omit unchanged partitions.
     pub(crate) is_incremental: bool,
     request: u64,
 }
@@ -70,12 +71,12 @@ impl FollowerFetching {
         self.session.wanted(partitions, self.request)
     }
 
-    /// As [`FollowerSession::tell`], by this fetch.
+    /// As [`FollowerSession::tell`], for this fetch.
     pub(crate) fn tell(&self, partition: PartitionKey, told: Told) -> bool {
         self.session.tell(partition, told, self.request)
     }
 
-    /// The follower is told of an error: it comes again with this one when it has done something about it.
+    /// Removes a partition after an error. The follower adds it again once it has handled the error.
     pub(crate) fn forget(&self, partition: PartitionKey) {
         let mut state = lock(&self.session.state);
         if state.positions.get(&partition).is_some_and(|position| position.named_in <= self.request) {
@@ -83,13 +84,13 @@ impl FollowerFetching {
         }
     }
 
-    /// Whether another fetch has come, which waits until this one is answered.
+    /// Whether a newer fetch has arrived and is waiting behind this one.
     pub(crate) fn is_over(&self) -> bool {
         lock(&self.session.state).request != self.request
     }
 }
 
-/// What a partition's answer says.
+/// The offsets reported for one partition in a response.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Told {
     pub(crate) high_watermark: i64,
@@ -99,7 +100,7 @@ pub(crate) struct Told {
 }
 
 impl FollowerSession {
-    /// What the answer carries.
+    /// The session id for the response.
     pub(crate) fn id(&self) -> i32 {
         self.id
     }
@@ -108,7 +109,7 @@ impl FollowerSession {
         &self.feed
     }
 
-    /// Where the follower stands in those of `partitions` that it wants, in the order in which they are read.
+    /// The fetch positions of those `partitions` that are in the session, in read order.
     fn wanted(&self, partitions: &HashSet<PartitionKey>, request: u64) -> Vec<Wanted> {
         let state = lock(&self.state);
         let known = partitions.iter().filter_map(|key| state.positions.get(key));
@@ -117,8 +118,8 @@ impl FollowerSession {
         positions.into_iter().map(|position| position.wanted.clone()).collect()
     }
 
-    /// Remembers what an answer says of a partition; true if that is news. What the follower has still to hear of comes with
-    /// the next answer.
+    /// Records a partition's response and returns whether it has anything new. A partition with outstanding records or
+    /// commits stays in the feed for the next response.
     fn tell(&self, partition: PartitionKey, told: Told, request: u64) -> bool {
         let mut locked = lock(&self.state);
         let state = &mut *locked;
@@ -140,14 +141,14 @@ impl FollowerSession {
         is_news || told.has_records
     }
 
-    /// Whether a log begins elsewhere than the follower was told, which it is to know at once.
+    /// Whether the log start offset differs from the one last sent. The follower must learn of that immediately.
     pub(crate) fn is_start_news(&self, partition: PartitionKey, log_start: i64) -> bool {
         let state = lock(&self.state);
         let told = state.positions.get(&partition).and_then(|position| position.told);
         told.is_some_and(|(_, told)| told != log_start)
     }
 
-    /// Another request has come: the one before it waits no longer.
+    /// Ends the wait of the previous request and returns the new request's number.
     fn end_wait(&self) -> u64 {
         let mut state = lock(&self.state);
         state.request += 1;
@@ -157,7 +158,7 @@ impl FollowerSession {
         request
     }
 
-    /// `named_in` is the number of the fetch that says so.
+    /// Applies a request's session changes. `named_in` is the request's number.
     fn take(&self, wanted: Vec<Wanted>, forgotten: Vec<PartitionKey>, named_in: u64) {
         let mut state = lock(&self.state);
         for key in forgotten {
@@ -181,23 +182,23 @@ pub(crate) struct FollowerSessions {
 }
 
 impl FollowerSessions {
-    /// `seed` makes the ids of a restarted broker differ.
+    /// `seed` makes session ids differ across restarts.
     pub(crate) fn new(seed: u32) -> FollowerSessions {
         FollowerSessions { sessions: Mutex::default(), next_id: AtomicI32::new((seed >> 2) as i32 | 1) }
     }
 
-    /// Finds or makes the session of a request, and notes where the follower stands. A fetch of the same session that still
-    /// waits is answered. Answers whether the follower knows what it was told before, too.
+    /// Looks up or creates the request's session and records the fetch positions. Wakes any earlier fetch of the
+    /// session so that it responds.
     ///
     /// # Errors
-    /// `FETCH_SESSION_ID_NOT_FOUND`, `INVALID_FETCH_SESSION_EPOCH`; the follower then sends a full request.
+    /// `FETCH_SESSION_ID_NOT_FOUND` or `INVALID_FETCH_SESSION_EPOCH`; the follower then sends a full request.
     pub(crate) fn begin(&self, request: FollowerRequest) -> Result<FollowerFetching, ErrorCode> {
         let FollowerRequest { broker_id, session_id, epoch, wanted, forgotten } = request;
         if let INITIAL_EPOCH | FINAL_EPOCH = epoch {
             let id = match epoch {
-                // No session, and one that there was ends.
+                // A sessionless fetch also closes any existing session.
                 FINAL_EPOCH => NO_SESSION,
-                // Odd, and so never none.
+                // Ids are odd, so they never equal `NO_SESSION`.
                 _ => self.next_id.fetch_add(2, Ordering::Relaxed) & i32::MAX,
             };
             let state = State { next_epoch: 1, ..State::default() };
@@ -236,7 +237,7 @@ mod tests {
     use super::*;
 
     const FOLLOWER: i32 = 2;
-    /// A fetch after all others.
+    /// A request number later than any other.
     const LAST: u64 = u64::MAX;
 
     fn wanted(partition: i32, fetch_offset: i64) -> Wanted {
@@ -248,7 +249,7 @@ mod tests {
         FollowerRequest { broker_id: FOLLOWER, session_id, epoch, wanted, forgotten: Vec::new() }
     }
 
-    /// Offsets of what is to be looked at, in order.
+    /// The changed partitions and their fetch offsets, in read order.
     fn news(session: &FollowerSession) -> Vec<(i32, i64)> {
         let mut partitions = HashSet::new();
         session.feed().take(&mut partitions);
@@ -272,7 +273,7 @@ mod tests {
         assert!(news(&session).is_empty());
         session.feed().tell(first);
         assert_eq!(news(&session), [(0, 5)]);
-        // What was sent comes again until the follower says that it has it.
+        // The partition stays pending until the follower's fetch offset passes the records.
         assert!(session.tell(first, told(5, 6, true), LAST));
         assert_eq!(news(&session), [(0, 5)]);
         let same = sessions.begin(request(session.id(), 1, vec![wanted(0, 6)])).unwrap();

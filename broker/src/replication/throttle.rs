@@ -1,7 +1,7 @@
-//! Which replicas are copied no faster than `--throttle` of a reassignment allows (KIP-73): a topic names them, and a broker
-//! has one limit for those that it sends and one for those that it takes.
+//! Replication throttling, as set by a reassignment's `--throttle` (KIP-73). Topic configs list the throttled
+//! replicas, and each broker has one rate limit as leader and one as follower.
 //!
-//! A replica in sync is never held up, since producers wait for it.
+//! In-sync replicas are never delayed, because producers wait for them.
 
 use std::time::Duration;
 
@@ -11,14 +11,14 @@ use crate::cluster::Cluster;
 use crate::partition::PartitionKey;
 use crate::quota::Copies;
 
-/// Which end of a copy a broker is.
+/// This broker's side of the replication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum End {
     Leader,
     Follower,
 }
 
-/// A copy that a limit is about.
+/// The throttle that applies to one replica.
 pub(crate) struct Throttled<'a> {
     copies: &'a Copies,
     limit: u64,
@@ -27,7 +27,7 @@ pub(crate) struct Throttled<'a> {
 }
 
 impl Throttled<'_> {
-    /// The limit on what `follower` copies of a partition, as seen from this end; mostly there is none.
+    /// Returns the throttle, if any, on this side of `follower`'s replication of a partition.
     pub(crate) fn find<'a>(
         cluster: &'a Cluster,
         end: End,
@@ -49,12 +49,12 @@ impl Throttled<'_> {
         })
     }
 
-    /// Counts what was copied.
+    /// Records replicated bytes.
     pub(crate) fn copied(&self, bytes: usize) {
         self.copies.add(bytes, self.now_ms);
     }
 
-    /// For how long it has to wait.
+    /// How long replication must pause, if at all.
     pub(crate) fn wait(&self) -> Option<Duration> {
         if self.is_in_sync { None } else { self.copies.wait(self.limit, self.now_ms) }
     }
@@ -69,7 +69,7 @@ fn is_in_sync(image: &Image, (topic, index): PartitionKey, replica: i32) -> bool
     partition.is_some_and(|partition| partition.isr.contains(&replica))
 }
 
-/// Whether a list such as `0:1,0:2,1:1` has this partition on this broker; a star has all.
+/// Whether a list such as `0:1,0:2,1:1` includes this partition and broker. `*` matches all.
 fn has(replicas: &str, partition: i32, broker: i32) -> bool {
     let is_it = |replica: &str| {
         replica == "*"

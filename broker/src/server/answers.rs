@@ -1,4 +1,4 @@
-//! Answers, in the order of their requests.
+//! A connection's response queue, which sends responses in request order.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -14,36 +14,37 @@ use super::send::Sink;
 
 /// The chunks of an encoded response. Empty if it had to be dropped, which closes the connection.
 pub(crate) type Answer = Vec<Bytes>;
-/// An answer that waits for something.
+/// A response that is not ready yet.
 pub(crate) type PendingAnswer = Pin<Box<dyn Future<Output = Answer> + Send>>;
 
-/// A place in the queue of answers.
+/// An entry in the response queue.
 pub(crate) enum Slot {
     Ready(Answer),
-    /// Polled when it reaches the head of the queue, so a connection builds one long answer at a time.
+    /// Polled only at the head of the queue, so a connection builds one large response at a time.
     Pending(PendingAnswer),
 }
 
-/// Requests of one connection that may wait for their answers at the same time.
+/// The maximum number of pending responses per connection.
 const IN_FLIGHT_MAX: usize = 16;
-/// How many chunks go into one system call; Linux takes 1024.
+/// Chunks per system call; Linux allows up to 1024.
 const MAX_SLICES: usize = 64;
-/// So many bytes leave before the next request begins, however many of those have come.
+/// Once this much output is buffered, it is sent before the next request starts.
 const MAX_BYTES: usize = 64 << 10;
-/// No answer stays behind for others once so many bytes of requests have come, which take a fraction of a millisecond.
+/// Responses are no longer held back for batching after this many request bytes, which take a fraction of a
+/// millisecond to handle.
 const GATHER_MAX_BYTES: usize = 256 << 10;
 
-/// What a connection still has to answer, and the half of the socket that it goes to.
+/// A connection's outstanding responses and the write half of its socket.
 pub(crate) struct Answers<W> {
     stream: W,
-    /// How long the peer may read nothing.
+    /// The write timeout: how long the peer may go without reading.
     patience: Duration,
     queue: VecDeque<Slot>,
-    /// Answers that are known and come before everything in the queue.
+    /// Ready output, which precedes everything in `queue`.
     out: Chunks,
-    /// When the peer's patience ends; set while something could not be written.
+    /// When the write timeout expires; set while a write is blocked.
     deadline: Option<Instant>,
-    /// Of the requests that came since something was sent.
+    /// The request bytes received since the last write.
     asked_bytes: usize,
 }
 
@@ -52,18 +53,18 @@ impl<W: Sink> Answers<W> {
         Answers { stream, patience, queue: VecDeque::new(), out: Chunks::default(), deadline: None, asked_bytes: 0 }
     }
 
-    /// Whether one more request may begin. What cannot leave, because the peer does not read, grows no further.
+    /// Whether another request may start. Bounds the output buffered for a peer that does not read.
     pub(crate) fn has_room(&self) -> bool {
         self.queue.len() < IN_FLIGHT_MAX && !self.out.is_full()
     }
 
-    /// Notes that a request of this size has come.
+    /// Records the arrival of a request of this size.
     pub(crate) fn asked(&mut self, bytes: usize) {
         self.asked_bytes = self.asked_bytes.saturating_add(bytes);
     }
 
-    /// Whether what is known may stay for the answer to one more request, if that has come already: for short answers sending
-    /// is a quarter of all work, and as much again for the client.
+    /// Whether ready responses may be held back to share a write with the response to an already received request. For
+    /// small responses, sending is a quarter of the broker's work and costs the client as much again.
     pub(crate) fn may_gather(&self) -> bool {
         self.queue.is_empty() && !self.out.chunks.is_empty() && self.asked_bytes < GATHER_MAX_BYTES
     }
@@ -72,7 +73,7 @@ impl<W: Sink> Answers<W> {
         self.queue.is_empty() && self.out.chunks.is_empty() && !self.out.is_broken
     }
 
-    /// Adds the answer to the request that came last.
+    /// Queues the response to the latest request.
     pub(crate) fn push(&mut self, slot: Slot) {
         match slot {
             Slot::Ready(answer) if self.queue.is_empty() && !self.out.is_broken => self.out.extend(answer),
@@ -80,11 +81,11 @@ impl<W: Sink> Answers<W> {
         }
     }
 
-    /// Writes until everything is answered. Cancel-safe: what was written is not written again, and what was not stays.
+    /// Writes until all responses are sent. Cancel-safe: no bytes are lost or repeated.
     ///
     /// # Errors
-    /// The socket's; `TimedOut` when the peer, which asked, reads nothing for as long as its patience lasts. What it
-    /// asked for is kept in memory meanwhile, so that has an end.
+    /// A socket error, or `TimedOut` if the peer reads nothing within the write timeout. The timeout bounds how long
+    /// its responses occupy memory.
     pub(crate) async fn drive(&mut self) -> io::Result<()> {
         loop {
             self.gather().await;
@@ -105,7 +106,7 @@ impl<W: Sink> Answers<W> {
             }
             let answer = match self.queue.front_mut() {
                 Some(Slot::Pending(pending)) => pending.await,
-                // There was no room for it until now.
+                // It did not fit into the output buffer earlier.
                 Some(Slot::Ready(_)) => continue,
                 None => return Ok(()),
             };
@@ -114,12 +115,13 @@ impl<W: Sink> Answers<W> {
         }
     }
 
-    /// Nothing more will be answered.
+    /// Finishes the write half; no more responses follow.
     pub(crate) async fn finish(mut self) {
         self.stream.finish().await;
     }
 
-    /// What is known at the head of the queue leaves in the same system call: one flush is the end of many waits.
+    /// Moves ready responses from the head of the queue to the output, so that they share a system call. One flush
+    /// often completes many of them.
     async fn gather(&mut self) {
         while !self.out.is_full() {
             let known = match self.queue.front_mut() {
@@ -215,7 +217,7 @@ mod tests {
             answers.push(Slot::Pending(Box::pin(async move { waits.await.unwrap() })));
             answers.push(Slot::Ready(answer(if text == "first " { "second " } else { "fourth" })));
         }
-        // The later one is known first.
+        // Complete the later response first.
         for (done, text) in late.into_iter().rev() {
             done.send(answer(text)).unwrap();
         }
@@ -227,7 +229,7 @@ mod tests {
         assert_eq!(all, "first second third fourth");
     }
 
-    /// Takes all at once, and keeps what each call had.
+    /// A sink that accepts everything and records the bytes of each call.
     impl Sink for Vec<Vec<u8>> {
         async fn send(&mut self, chunks: &VecDeque<Bytes>) -> io::Result<usize> {
             self.push(chunks.iter().flatten().copied().collect());
@@ -304,7 +306,7 @@ mod tests {
         answers.push(Slot::Ready(answer("0123456789")));
         answers.push(Slot::Pending(Box::pin(async move { waits.await.unwrap() })));
         let mut read = [0; 10];
-        // Given up again and again: while the peer does not read, and while the second answer is not known.
+        // Cancel `drive` repeatedly, both while the peer is not reading and while the second response is pending.
         for byte in &mut read {
             assert!(timeout(Duration::from_millis(1), answers.drive()).await.is_err());
             *byte = theirs.read_u8().await.unwrap();

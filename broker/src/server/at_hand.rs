@@ -1,10 +1,11 @@
-//! Asking without waiting.
+//! Polling a future once.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::task::Poll;
 
-/// What a future gives if it has nothing to wait for. Else it is dropped, so it has to be cancel-safe, or a reference.
+/// Returns the future's output if it is immediately ready. Otherwise drops the future, so pass a cancel-safe one or a
+/// reference.
 pub(super) async fn at_hand<F: Future>(future: F) -> Option<F::Output> {
     let mut future = pin!(future);
     poll_fn(|context| match future.as_mut().poll(context) {

@@ -1,9 +1,9 @@
-//! One connection: frames in, answers out in the same order, by one task: a second one would have to be woken for each
-//! answer.
+//! Serves one connection. A single task reads requests and writes responses in order, which avoids waking a second
+//! task for every response.
 //!
-//! Each request is started before the next is read, which fixes the order of effects (an idempotent producer has five
-//! requests in flight and counts on it). What a request then waits for (an fsync, a long poll, a rebalance) happens in
-//! the queue of answers, so later requests need not wait for it to start.
+//! Each request is started before the next is read, which fixes the order of effects. An idempotent producer with five
+//! requests in flight relies on that. Waiting (for an fsync, a long poll or a rebalance) happens in the response
+//! queue, so it does not keep later requests from starting.
 
 use std::io;
 use std::net::SocketAddr;
@@ -34,16 +34,16 @@ use crate::dispatch::{self, Step};
 use crate::login::Door;
 use crate::memory::Frame;
 
-/// How long TLS and SASL may take together. A connection that nobody uses is kept for minutes otherwise.
+/// The combined timeout for the TLS handshake and SASL. Otherwise an unused connection would stay open for minutes.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// After the peer has closed its side, how long its last answers may take.
+/// How long to keep sending responses after the peer has closed its side.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
-/// How much later than its last answer a client sees the end, unless it leaves by itself.
+/// How long to wait after a final response before closing, unless the client closes first.
 const PARTING_TIME: Duration = Duration::from_millis(100);
-/// What stands before each request and says how long it is.
+/// The size of a request's length prefix.
 const LENGTH_BYTES: u64 = 4;
 
-/// Serves one connection until either side is done with it, or `stop` changes.
+/// Serves a connection until either side closes it or `stop` changes.
 pub(crate) async fn serve(
     broker: Arc<Broker>,
     stream: TcpStream,
@@ -52,18 +52,18 @@ pub(crate) async fn serve(
     stop: watch::Receiver<bool>,
 ) {
     let Ok(local) = stream.local_addr() else { return };
-    // Answers are written whole, so waiting for more to send only adds latency.
+    // Responses are written whole, so Nagle's algorithm would only add latency.
     let _ = stream.set_nodelay(true);
     let info = Arc::new(ConnectionInfo::new(peer, local, &door));
     let deadline = Instant::now() + LOGIN_TIMEOUT;
     match door.tls() {
         None => converse(broker, info, stream.into_split(), deadline, stop).await,
-        // Few are at this at a time, and all others need not have room for it.
+        // Boxed, so that the TLS state does not enlarge every connection's future.
         Some(tls) => Box::pin(serve_tls(broker, info, (tls, stream), deadline, stop)).await,
     }
 }
 
-/// The same where everything is encrypted.
+/// Performs the TLS handshake and then serves the connection.
 async fn serve_tls(
     broker: Arc<Broker>,
     info: Arc<ConnectionInfo>,
@@ -92,7 +92,7 @@ async fn serve_tls(
     if let Some(name) = server_name {
         info.came_to(&name);
     }
-    // Who has to log in is not known by a certificate.
+    // With SASL, the principal comes from SASL and not from the client certificate.
     if info.session.is_none() {
         match door.principal_of(certificate.as_deref()) {
             Ok(principal) => info.is_of(principal),
@@ -104,7 +104,7 @@ async fn serve_tls(
     converse(broker, info, split(stream), deadline, stop).await;
 }
 
-/// Answers what comes from `reader`, until there is no more, or `stop` changes.
+/// Serves requests from `reader` until it ends or `stop` changes.
 async fn converse<R: Source, W: Sink + Send>(
     broker: Arc<Broker>,
     info: Arc<ConnectionInfo>,
@@ -149,8 +149,8 @@ async fn converse<R: Source, W: Sink + Send>(
     }
 }
 
-/// Finds out whether a client speaks Kafka's protocol, and serves it until it has logged in where it has to. Answers whether
-/// it may stay.
+/// Checks that the client speaks the Kafka protocol and, if required, serves it until it has authenticated. Returns
+/// whether the connection may continue.
 async fn begin<R: Source, W: Sink + Send>(
     broker: &Arc<Broker>,
     info: &Arc<ConnectionInfo>,
@@ -180,14 +180,14 @@ async fn begin<R: Source, W: Sink + Send>(
     if !info.is_stranger() {
         return logging_in.await;
     }
-    // One that is silent holds a connection that others may want.
+    // An idle unauthenticated client occupies a connection slot.
     timeout_at(deadline, logging_in).await.unwrap_or_else(|_| {
         info.door.refuse(info.peer, "the client did not authenticate within 10 s");
         Ok(false)
     })
 }
 
-/// Says what is wrong with a client that speaks something else, and what to answer it.
+/// Logs a protocol mismatch and returns the bytes to send before closing.
 fn turned_away(broker: &Broker, info: &ConnectionInfo, stranger: Stranger) -> &'static [u8] {
     match stranger {
         Stranger::Tls => TRAFFIC.tls.add(1),
@@ -201,7 +201,8 @@ fn turned_away(broker: &Broker, info: &ConnectionInfo, stranger: Stranger) -> &'
     stranger.farewell()
 }
 
-/// Serves until no more requests come, or somebody has logged in. An error means that no more answers can be sent.
+/// Serves requests until the stream ends or the client completes authentication. An error means that no more responses
+/// can be sent.
 async fn serve_requests<R: Source, W: Sink + Send>(
     broker: &Arc<Broker>,
     info: &Arc<ConnectionInfo>,
@@ -216,7 +217,7 @@ async fn serve_requests<R: Source, W: Sink + Send>(
         let arrived = if may_begin { frames.arrived() } else { None };
         let frame = match arrived {
             Some(frame) => {
-                // Somebody woken by the request before this one must not wait for what this one does.
+                // Let tasks woken by the previous request run before this one starts.
                 yield_now().await;
                 frame
             }
@@ -242,7 +243,7 @@ async fn serve_requests<R: Source, W: Sink + Send>(
                         frame
                     }
                     Ok(None) => continue,
-                    // Somebody who waits for an answer is not idle.
+                    // A client that is waiting for a response is not idle.
                     Err(ReadError::Idle { inside: false }) if !answers.is_empty() => continue,
                     Err(error) => {
                         log_end(info, &error);
@@ -272,8 +273,8 @@ async fn serve_requests<R: Source, W: Sink + Send>(
     }
 }
 
-/// Lets the client read its last answer before the end comes. Some that find both at once never look at the answer, and do
-/// not learn why they were refused.
+/// Gives the client time to read its final response before closing. Some clients that see the response and the close
+/// together ignore the response, and never learn why they were rejected.
 async fn part<R: Source, W: Sink + Send>(
     frames: &mut FrameReader<R>,
     answers: &mut Answers<CountedSocket<W>>,
@@ -285,8 +286,8 @@ async fn part<R: Source, W: Sink + Send>(
     Ok(())
 }
 
-/// The next request. Of one whose client was told to be silent nothing is read until then, and that is no idleness:
-/// `None` when that is over.
+/// Reads the next request. While the client is throttled, reads nothing and does not count the time as idle; returns
+/// `None` when the throttle ends.
 async fn next<R: Source>(
     frames: &mut FrameReader<R>,
     idle: Duration,
@@ -298,7 +299,7 @@ async fn next<R: Source>(
     }
 }
 
-/// A request that came before the answer which told its client to be silent begins after that.
+/// Waits out a throttle that began after the current request was read, while still sending responses.
 async fn hold<W: Sink + Send>(
     broker: &Broker,
     info: &ConnectionInfo,
@@ -314,7 +315,7 @@ async fn hold<W: Sink + Send>(
     Ok(())
 }
 
-/// Starts a request. Earlier ones are answered meanwhile, when that takes time.
+/// Starts a request, and keeps sending earlier responses while it does.
 async fn start<W: Sink + Send>(
     broker: &Arc<Broker>,
     info: &Arc<ConnectionInfo>,

@@ -1,13 +1,13 @@
-//! Bytes from a socket, cut into frames.
+//! Splits a socket's byte stream into request frames.
 //!
-//! A buffer grows with the bytes that arrive, never with the size that is announced, and growing past the first
-//! step takes a permit from the broker's byte budget. While nothing arrives a connection holds no buffer at all.
+//! A buffer grows with the bytes received, never with the announced size, and growing past the first step needs a
+//! permit from the byte budget. An idle connection holds no buffer.
 //!
-//! A request that is too large for the budget, or finds it used up, is received into a spill file. So a connection that stalls
-//! in the middle of a request delays no other.
+//! A request that exceeds the budget, or finds it exhausted, is received into a spill file. A connection that stalls
+//! mid-request therefore delays no other.
 //!
-//! Most requests are small and soon done: those that one thread reads are cut from one block, which is used again once
-//! they are.
+//! Most requests are small and short-lived. They are sliced from a per-thread block, which is reused once they are
+//! dropped.
 
 use std::cell::Cell;
 use std::future::{Future, pending, poll_fn};
@@ -27,28 +27,28 @@ use crate::memory::{ByteBudget, BytePermit, Frame, Memory};
 /// The smallest buffer for a request that does not fit into a block. An unauthenticated connection gets it without asking the
 /// budget, because it has no spill file to fall back on.
 const FIRST_STEP_BYTES: usize = 16 * 1024;
-/// A thread's block, and the first buffer of a request: most fit.
+/// The size of the per-thread block, which is every request's first buffer. Most requests fit.
 const BLOCK_BYTES: usize = 4 * 1024;
-/// With less than this left of it, a block is not begun.
+/// A block with less space left than this is reclaimed or replaced.
 const BLOCK_REST_BYTES: usize = 2 * 1024;
-/// A peer that has sent this much of a frame may be believed about eight times more.
+/// A buffer may grow to this multiple of the bytes received so far.
 const GROWTH: usize = 8;
-/// Who has sent a frame is believed to send another of its size, up to this: its buffer is not moved while it grows.
+/// The next frame is assumed to be as large as the last, up to this size, which avoids copying while the buffer grows.
 const BELIEVED_MAX_BYTES: usize = 1 << 20;
-/// How long a frame may stand still in the middle. A half-sent frame holds budget that others wait for.
+/// How long a partially received frame may stall. It holds budget that other connections need.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 thread_local! {
-    /// What is left of this thread's block.
+    /// The unused part of this thread's block.
     static BLOCK: Cell<BytesMut> = Cell::default();
 }
 
-/// Where requests come from. Reading is cancel-safe, and so is all that follows.
+/// The read half of a connection. Reading and all methods below must be cancel-safe.
 pub(crate) trait Source: AsyncRead + Unpin + Send {
-    /// Waits until there is something to read, or nothing more will come. There may be less than it seems.
+    /// Waits until the stream is readable or has ended. May wake spuriously.
     fn readable(&mut self) -> impl Future<Output = io::Result<()>> + Send;
 
-    /// The same; answers whether there is something.
+    /// Waits for data or the end of the stream, and returns whether there is data.
     fn has_more(&mut self) -> impl Future<Output = io::Result<bool>> + Send;
 }
 
@@ -62,17 +62,17 @@ impl Source for OwnedReadHalf {
     }
 }
 
-/// Why no more frames come.
+/// Why no further frame can be read.
 #[derive(Debug)]
 pub(crate) enum ReadError {
     /// The peer closed between frames.
     Closed,
-    /// The peer closed inside a frame: `got` of `announced` bytes had come.
+    /// The peer closed mid-frame, after sending `got` of `announced` bytes.
     CutShort {
         announced: usize,
         got: usize,
     },
-    /// Nothing came for the allowed time; `inside` a frame, or between two.
+    /// The read timed out, either `inside` a frame or between frames.
     Idle {
         inside: bool,
     },
@@ -89,14 +89,14 @@ pub(crate) enum ReadError {
 pub(crate) struct FrameReader<S> {
     stream: S,
     buffer: BytesMut,
-    /// Whether the buffer is cut from a thread's block.
+    /// Whether `buffer` is a slice of a thread's block.
     in_block: bool,
-    /// What was allocated for the buffer, with what has been cut from it.
+    /// The size of the buffer's allocation, including the frames already split off.
     buffer_bytes: usize,
     budget: Arc<ByteBudget>,
     limit: usize,
     permit: Option<BytePermit>,
-    /// Of the last frame, with its length.
+    /// The size of the last frame, including its length prefix.
     last_bytes: usize,
     /// Set once the peer has authenticated. Only then may it use spill files.
     memory: Option<Arc<Memory>>,
@@ -105,7 +105,7 @@ pub(crate) struct FrameReader<S> {
 }
 
 impl<S: Source> FrameReader<S> {
-    /// `limit` is what one frame may have.
+    /// `limit` is the maximum frame size.
     pub(crate) fn new(stream: S, budget: Arc<ByteBudget>, limit: usize) -> FrameReader<S> {
         FrameReader {
             stream,
@@ -121,14 +121,14 @@ impl<S: Source> FrameReader<S> {
         }
     }
 
-    /// Who speaks is known now: other frames are taken from it, out of another budget.
+    /// Switches to the regular request budget and size limit once the peer is admitted.
     pub(crate) fn admit(&mut self, memory: &Arc<Memory>, limit: usize) {
         (self.budget, self.memory, self.limit) = (Arc::clone(&memory.requests), Some(Arc::clone(memory)), limit);
-        // What has come of the next one is counted there with what follows.
+        // Any buffered part of the next frame is charged to the new budget as it grows.
         self.permit = None;
     }
 
-    /// Waits for the first four bytes of the connection, and leaves them where they are.
+    /// Returns the first four bytes of the connection without consuming them.
     pub(crate) async fn peek_first(&mut self, idle: Duration) -> Result<[u8; 4], ReadError> {
         while self.buffer.len() < 4 {
             self.fill(idle, false).await?;
@@ -160,10 +160,10 @@ impl<S: Source> FrameReader<S> {
         Ok(self.cut(size))
     }
 
-    /// Reads nothing until `end`, unless the peer closes and has left nothing to read.
+    /// Suspends reading until `end`. Fails early if the peer closes with nothing left to read.
     pub(crate) async fn pause(&mut self, end: Instant) -> Result<(), ReadError> {
         let has_ended = async {
-            // What it has sent is read later, whether or not it is still there then.
+            // Pending data is read after the pause, even if the peer has closed by then.
             if !self.buffer.is_empty() || self.stream.has_more().await.map_err(ReadError::Io)? {
                 pending::<()>().await;
             }
@@ -172,7 +172,7 @@ impl<S: Source> FrameReader<S> {
         timeout_at(end, has_ended).await.unwrap_or(Ok(()))
     }
 
-    /// The next frame, if it has arrived whole already.
+    /// Returns the next frame if it is already fully buffered.
     pub(crate) fn arrived(&mut self) -> Option<Frame> {
         if self.buffer.len() < 4 {
             return None;
@@ -232,7 +232,7 @@ impl<S: Source> FrameReader<S> {
     }
 
     fn hold(&mut self, target: usize) {
-        // Never the rest of a buffer that others cut frames from: what is longer than a block can be kept without a copy.
+        // Always allocate a dedicated buffer, so that a frame larger than a block can be retained without a copy.
         let mut own = BytesMut::with_capacity(target);
         own.extend_from_slice(&self.buffer);
         self.buffer.clear();
@@ -256,7 +256,7 @@ impl<S: Source> FrameReader<S> {
                 self.hold(target);
             }
         }
-        // A buffer is held from when something arrives, not from when somebody begins to wait for it.
+        // Acquire the buffer only when data arrives, not while waiting for it.
         let read = poll_fn(|context| {
             if self.buffer.capacity() == self.buffer.len() {
                 self.begin_block();
@@ -277,10 +277,10 @@ impl<S: Source> FrameReader<S> {
         }
     }
 
-    /// Goes on at the start of what is left of the thread's block, or of a new one.
+    /// Continues in the unused part of the thread's block, or in a new block.
     fn begin_block(&mut self) {
         let mut block = BLOCK.take();
-        // What was cut from it may be gone, and then it begins again.
+        // The block can be reused if all frames sliced from it have been dropped.
         if block.capacity() < BLOCK_REST_BYTES && !block.try_reclaim(BLOCK_BYTES) {
             block = BytesMut::with_capacity(BLOCK_BYTES);
         }
@@ -288,7 +288,7 @@ impl<S: Source> FrameReader<S> {
         (self.buffer, self.in_block, self.buffer_bytes) = (block, true, BLOCK_BYTES);
     }
 
-    /// Holds no buffer any more; its bytes have been taken.
+    /// Releases the buffer, whose contents must have been consumed.
     fn let_go(&mut self) {
         let rest = std::mem::take(&mut self.buffer);
         if std::mem::take(&mut self.in_block) {
@@ -306,7 +306,7 @@ mod tests {
 
     const PATIENCE: Duration = Duration::from_secs(30);
 
-    /// Frames of these sizes, all of them sent before the first is read.
+    /// Sends frames of these sizes, all before reading the first, and reads them back.
     async fn read_back(sizes: &[usize]) -> Vec<Frame> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
@@ -336,7 +336,7 @@ mod tests {
         for frame in frames {
             let Frame { bytes, buffer_bytes, .. } = frame;
             assert!(buffer_bytes >= bytes.len());
-            // The capacity of the rest of its buffer, when nobody else holds it, is what shows.
+            // The retained capacity is observable only when the buffer is not shared.
             if let Ok(alone) = bytes.try_into_mut() {
                 assert!(buffer_bytes >= alone.capacity(), "{buffer_bytes} told, {} kept", alone.capacity());
             }

@@ -1,4 +1,4 @@
-//! Accepting connections.
+//! Binds listeners and accepts connections.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,35 +17,32 @@ use crate::broker::Broker;
 use crate::config::Listener;
 use crate::login::Door;
 
-/// Connections the kernel may hold ready while we are busy.
+/// The length of the kernel's accept queue.
 const BACKLOG: i32 = 1024;
-/// Before accepting again after an error such as "too many open files".
+/// The backoff after an accept error such as "too many open files".
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// A dead peer behind a silent network is noticed after this and a few probes.
+/// The TCP keepalive time. A dead peer is detected after this plus a few probes.
 const KEEPALIVE: Duration = Duration::from_secs(120);
 
-/// A listener that holds its port.
+/// A listener with its bound sockets.
 pub(crate) struct BoundListener {
     pub(crate) listener: Arc<Listener>,
-    /// Of the first socket.
+    /// The address of the first socket.
     pub(crate) address: SocketAddr,
-    /// One for each address: of the machine, and of `localhost`, there is one in IPv4 and one in IPv6.
+    /// One socket per address. The wildcard address and `localhost` have one each for IPv4 and IPv6.
     pub(crate) sockets: Vec<TcpListener>,
 }
 
-/// Takes the port of `listener`.
+/// Binds the sockets of `listener`.
 ///
 /// # Errors
-/// The operating system's, when the address is in use or not ours.
+/// Fails if the address is in use or not local.
 pub(crate) fn bind(listener: Arc<Listener>) -> io::Result<BoundListener> {
     let (address, sockets) = bind_tcp(&listener)?;
     Ok(BoundListener { listener, address, sockets })
 }
 
-/// The same, of any protocol. Answers the address of the first socket, too.
-///
-/// # Errors
-/// The operating system's.
+/// Binds TCP sockets for a listener of any protocol. Also returns the first socket's address.
 pub(crate) fn bind_tcp(listener: &Listener) -> io::Result<(SocketAddr, Vec<TcpListener>)> {
     let mut bound: Option<(SocketAddr, Vec<TcpListener>)> = None;
     let mut missing = None;
@@ -57,7 +54,7 @@ pub(crate) fn bind_tcp(listener: &Listener) -> io::Result<(SocketAddr, Vec<TcpLi
             (Ok(socket), Some((_, sockets))) => sockets.push(socket),
             (Ok(socket), None) => bound = Some((socket.local_addr()?, vec![socket])),
             (Err(error), _) if is_family_missing(&error) => missing = Some(error),
-            // Another program may have the port for IPv6 alone. Clients that come by IPv4 can be served all the same.
+            // Another program may hold the port for IPv6 only. IPv4 clients can still be served.
             (Err(error), Some(_)) => {
                 warn!(
                     %address, %error,
@@ -76,12 +73,13 @@ fn bind_address(address: SocketAddr) -> io::Result<TcpListener> {
     socket.set_reuse_address(true)?;
     socket.set_nonblocking(true)?;
     if address.is_ipv6() {
-        // IPv4 has a socket of its own, where it is wanted.
+        // IPv4 gets its own socket where needed.
         socket.set_only_v6(true)?;
     }
     if address.ip().is_loopback() {
-        // No way is congested there, and BBR would still set a timer for each packet: a third of what many readers cost. Every
-        // Linux has Reno. It is said before anybody connects, because a connection that has begun to pace goes on with it.
+        // Loopback has no congestion, yet BBR sets a timer per packet, a third of the cost of serving many consumers.
+        // Reno is available on every Linux. Set it before listening, because a connection that has started pacing
+        // keeps doing so.
         let _ = socket.set_tcp_congestion(b"reno");
     }
     socket.bind(&address.into())?;
@@ -89,7 +87,7 @@ fn bind_address(address: SocketAddr) -> io::Result<TcpListener> {
     TcpListener::from_std(socket.into())
 }
 
-/// Whether the machine has no addresses of the family at all, as many containers have none of IPv6.
+/// Whether the host lacks the address family, as many containers lack IPv6.
 fn is_family_missing(error: &io::Error) -> bool {
     let missing = [Errno::ADDRNOTAVAIL, Errno::AFNOSUPPORT, Errno::PROTONOSUPPORT];
     Errno::from_io_error(error).is_some_and(|errno| missing.contains(&errno))
@@ -131,7 +129,8 @@ async fn accept(broker: Arc<Broker>, door: Arc<Door>, socket: TcpListener, mut s
                 client = %peer, ms,
                 "connection refused: the client's IP address exceeded its connection_creation_rate quota"
             );
-            // Closed at once, it would be opened again at once. It keeps its place meanwhile, so they have a bound.
+            // Delay the close, or the client would reconnect immediately. The connection keeps its slot meanwhile,
+            // which bounds the number of delayed connections.
             tokio::spawn(async move {
                 tokio::time::sleep(pause).await;
                 drop((stream, place));
@@ -141,7 +140,7 @@ async fn accept(broker: Arc<Broker>, door: Arc<Door>, socket: TcpListener, mut s
         TRAFFIC.accepted.add(1);
         let socket = socket2::SockRef::from(&stream);
         let _ = socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE));
-        // What is under way to a client does not count: a bound on that too (SO_SNDBUF) halves what many readers get.
+        // Limit only unsent data. Limiting in-flight data too (SO_SNDBUF) halves the throughput with many consumers.
         if let Some(bytes) = broker.config().socket_send_buffer_bytes {
             let _ = socket.set_tcp_notsent_lowat(bytes.saturating_mul(2));
         }

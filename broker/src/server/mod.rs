@@ -1,4 +1,4 @@
-//! Sockets: accepting, reading frames, answering in order.
+//! The network layer: accepts connections, reads request frames and writes responses in order.
 
 mod answers;
 mod at_hand;

@@ -1,4 +1,5 @@
-//! Records that were read of a socket, many at once, and decrypted where they lie. What nobody has taken yet stays.
+//! Reads several TLS records from a socket at once and decrypts them in place. Unconsumed data is kept for the next
+//! read.
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
@@ -12,39 +13,39 @@ use tokio_rustls::rustls::Error;
 
 use super::lent_room::{ROOM_BYTES, borrow_room, return_room};
 
-/// What encryption adds to a record of the usual length, in parts of that.
+/// TLS overhead is estimated as the data length divided by this.
 const ADDED_PART: usize = 512;
 
-/// What has come and was not taken. A connection keeps no more than that, a record or two.
+/// Received but unconsumed bytes. Between reads a connection keeps only these, usually one or two records.
 #[derive(Default)]
 pub(super) struct ReadAhead {
-    /// Lent room while something is read and decrypted, else as long as what is in it.
+    /// The thread's scratch buffer during a read; otherwise an exact-size copy of the remaining bytes.
     buffer: Box<[u8]>,
-    /// Where decrypted data stands.
+    /// The range of decrypted data.
     plain: Range<usize>,
-    /// Where records stand that are not decrypted.
+    /// The range of records that are still encrypted.
     sealed: Range<usize>,
 }
 
 impl ReadAhead {
-    /// With records that came with the last of the handshake.
+    /// Starts with the records that arrived with the end of the handshake.
     pub(super) fn new(sealed: Vec<u8>) -> ReadAhead {
         ReadAhead { plain: 0..0, sealed: 0..sealed.len(), buffer: sealed.into() }
     }
 
-    /// Whether there is something without reading.
+    /// Whether decrypted data or a complete record is buffered.
     pub(super) fn has_data_or_record(&self) -> bool {
         let is_whole = |bytes: Option<usize>| bytes.is_some_and(|bytes| bytes <= self.sealed.len());
         !self.plain.is_empty() || record_bytes(&self.buffer[self.sealed.clone()]).map_or(true, is_whole)
     }
 
-    /// Decrypts until there is data; answers whether there is, without more being read.
+    /// Decrypts buffered records until plaintext is available. Returns whether there is any.
     pub(super) fn decrypt(&mut self, session: &mut TlsSession) -> io::Result<bool> {
         while self.plain.is_empty() && !session.has_ended() {
             let bytes = session.record_bytes(&self.buffer[self.sealed.clone()]).map_err(invalid)?;
             let Some(bytes) = bytes.filter(|bytes| *bytes <= self.sealed.len()) else { return Ok(false) };
             let begin = self.sealed.start;
-            // One that is refused stays, and is refused again.
+            // A rejected record is not consumed, so the error repeats.
             let data = session.open(&mut self.buffer[begin..begin + bytes]).map_err(invalid)?;
             self.plain = begin + data.start..begin + data.end;
             self.sealed.start += bytes;
@@ -52,15 +53,15 @@ impl ReadAhead {
         Ok(!self.plain.is_empty())
     }
 
-    /// Hands on what is decrypted, as much as there is room for.
+    /// Copies as much plaintext as fits into `wanted`.
     pub(super) fn take(&mut self, wanted: &mut ReadBuf<'_>) {
         let count = wanted.remaining().min(self.plain.len());
         wanted.put_slice(&self.buffer[self.plain.start..self.plain.start + count]);
         self.plain.start += count;
     }
 
-    /// Reads more of the socket behind a record that is cut off, when there is nothing else: enough for `wanted` bytes of
-    /// data, if they have come.
+    /// Reads from the socket, enough for `wanted` bytes of plaintext if available. Call only when at most a partial
+    /// record is buffered.
     pub(super) fn poll_read(
         &mut self,
         socket: &mut TcpStream,
@@ -81,14 +82,14 @@ impl ReadAhead {
             }
             nothing => {
                 return_room(room);
-                // Without a goodbye, somebody else may have cut the line.
+                // EOF without close_notify may be a truncation by a third party.
                 ready!(nothing)?;
                 Poll::Ready(Err(ErrorKind::UnexpectedEof.into()))
             }
         }
     }
 
-    /// Gives the room back, and keeps what was left in it.
+    /// Returns the scratch buffer and keeps a copy of the unconsumed bytes.
     pub(super) fn settle(&mut self) {
         let is_room = self.buffer.len() == ROOM_BYTES;
         let begin = if self.plain.is_empty() { self.sealed.start } else { self.plain.start };

@@ -1,4 +1,4 @@
-//! Bytes on their way into a socket: from memory, many pieces per system call, or straight from the page cache.
+//! Writes to a socket, with vectored writes from memory or `sendfile` from the page cache.
 
 use std::collections::VecDeque;
 use std::future::{Future, ready};
@@ -16,27 +16,27 @@ use tokio::net::tcp::OwnedWriteHalf;
 
 use crate::instruments::ListenerTraffic;
 
-/// How many chunks go into one system call; Linux takes 1024.
+/// Chunks per system call; Linux allows up to 1024.
 pub(super) const MAX_SLICES: usize = 64;
-/// Whether fewer bytes are a part of a file is not asked: the log hands over no such windows.
+/// Smaller chunks are not checked for file backing, because the log never returns mapped windows that small.
 pub(super) const FILE_MIN_BYTES: usize = 4096;
 
-/// Where answers go.
+/// The write half of a connection.
 pub(crate) trait Sink {
-    /// Writes a part of `chunks`, which are not empty, as soon as there is room; answers how many bytes. Cancel-safe.
+    /// Writes a prefix of the non-empty `chunks` once the socket is writable, and returns the byte count. Cancel-safe.
     ///
     /// # Errors
-    /// The socket's, and the disk's.
+    /// A socket or disk error.
     fn send(&mut self, chunks: &VecDeque<Bytes>) -> impl Future<Output = io::Result<usize>> + Send;
 
-    /// Nothing more will be sent.
+    /// Ends the stream; nothing more is sent.
     fn finish(&mut self) -> impl Future<Output = ()> + Send {
         ready(())
     }
 }
 
 impl Sink for OwnedWriteHalf {
-    /// What is a window into a file goes out without passing through this process.
+    /// Sends file-backed chunks without copying them through this process.
     async fn send(&mut self, chunks: &VecDeque<Bytes>) -> io::Result<usize> {
         let mut slices = [IoSlice::new(&[]); MAX_SLICES];
         let (mut count, mut behind) = (0, None);
@@ -57,7 +57,7 @@ impl Sink for OwnedWriteHalf {
                 let stream: &TcpStream = (*self).as_ref();
                 stream.async_io(Interest::WRITABLE, || send_part(stream, &part, length)).await
             }
-            // A file comes behind: what stands before it waits for that, so that it needs no packet of its own.
+            // A file chunk follows. MSG_MORE lets the preceding bytes share a packet with it.
             Some(_) => {
                 let stream: &TcpStream = (*self).as_ref();
                 let flags = SendFlags::MORE | SendFlags::NOSIGNAL;
@@ -68,7 +68,7 @@ impl Sink for OwnedWriteHalf {
     }
 }
 
-/// A socket whose bytes are counted, as they are before they are encrypted.
+/// A socket that counts outgoing bytes, before encryption.
 pub(crate) struct CountedSocket<S> {
     pub(crate) socket: S,
     pub(crate) traffic: Arc<ListenerTraffic>,
@@ -89,7 +89,7 @@ impl<S: Sink + Send> Sink for CountedSocket<S> {
 fn send_part(socket: impl AsFd, part: &FilePart, length: usize) -> io::Result<usize> {
     let mut position = part.position;
     match sendfile(socket, &*part.file, Some(&mut position), length) {
-        // The log knows that the file goes on.
+        // The file is shorter than the log expects.
         Ok(0) => Err(io::ErrorKind::UnexpectedEof.into()),
         Ok(sent) => Ok(sent),
         Err(error) => Err(error.into()).inspect_err(|error| part.not_sent(error)),
@@ -118,7 +118,7 @@ pub(super) mod tests {
 
     use super::*;
 
-    /// Batches of a log that keeps nothing in memory.
+    /// Returns file-backed batches from a log with no tail cache.
     pub(in crate::server) fn windows(path: &std::path::Path) -> Vec<Bytes> {
         let limits = SharedLimits { tail_cache_bytes: 0, ..SharedLimits::default() };
         let dir = LogDir::open(Arc::new(OsDisk), path, limits).unwrap();

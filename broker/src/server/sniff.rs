@@ -1,26 +1,26 @@
-//! Recognising what speaks to a Kafka port when it is not what the port expects.
+//! Detects clients that speak the wrong protocol to a Kafka port.
 //!
-//! Read as a frame length, a TLS hello is 369 MB and `GET ` is 1.2 GB, so without this the only trace of the most
-//! common set-up mistakes is "frame too large", and the client sees an EOF it cannot explain.
+//! Read as a frame length, a TLS ClientHello is 369 MB and `GET ` is 1.2 GB. Without detection, the most common setup
+//! mistakes would show only as "frame too large" in the log and an unexplained EOF in the client.
 
 use state::cluster::SecurityProtocol;
 
 use crate::config::{BrokerConfig, Listener};
 
-/// What a connection begins with, when that is not what belongs here.
+/// The unexpected protocol with which a connection started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stranger {
-    /// To a port without.
+    /// TLS on a listener without TLS.
     Tls,
     Http,
-    /// Kafka's protocol in the clear, to a port with TLS.
+    /// Unencrypted Kafka protocol on a TLS listener.
     Plaintext,
 }
 
 /// The first byte of a TLS handshake.
 const TLS_HANDSHAKE: u8 = 0x16;
 
-/// Recognises a TLS record header or the start of an HTTP request line, where a frame of Kafka's is expected.
+/// Detects a TLS record header or an HTTP request line where a Kafka frame is expected.
 pub(crate) fn sniff(first: [u8; 4]) -> Option<Stranger> {
     match &first {
         // All of TLS 1.0 to 1.3 write major version 3 here.
@@ -30,8 +30,8 @@ pub(crate) fn sniff(first: [u8; 4]) -> Option<Stranger> {
     }
 }
 
-/// The same where TLS is expected, of which one byte is enough: no frame of Kafka's that a client begins with is so large
-/// that its length has a letter there.
+/// Detects a mismatch on a TLS listener. One byte suffices, because no initial Kafka frame is large enough for its
+/// length to start with a letter.
 pub(crate) fn sniff_tls(first: u8) -> Option<Stranger> {
     match first {
         TLS_HANDSHAKE => None,
@@ -41,7 +41,7 @@ pub(crate) fn sniff_tls(first: u8) -> Option<Stranger> {
 }
 
 impl Stranger {
-    /// What to change, for the log line.
+    /// The remedy to log.
     pub(crate) fn cure(self, listener: &Listener, config: &BrokerConfig) -> String {
         let protocol = protocol_of(listener);
         let elsewhere = |has_tls: bool| {
@@ -71,7 +71,7 @@ impl Stranger {
         }
     }
 
-    /// What to answer before closing, for a person who looks at it with curl.
+    /// The bytes to send before closing, for a user who probes the port with curl.
     pub(crate) fn farewell(self) -> &'static [u8] {
         match self {
             Stranger::Tls | Stranger::Plaintext => b"",
@@ -83,7 +83,7 @@ impl Stranger {
     }
 }
 
-/// As clients' settings call it.
+/// The listener's `security.protocol` value.
 fn protocol_of(listener: &Listener) -> &'static str {
     match listener.security.protocol {
         SecurityProtocol::Plaintext => "PLAINTEXT",

@@ -15,7 +15,7 @@ use crate::memory::{Memory, blocking};
 /// How much is copied from the socket to the file at a time.
 const PIECE_BYTES: usize = 256 << 10;
 
-/// It holds no buffer while it waits for the peer.
+/// A partially received frame. Holds no buffer while it waits for the peer.
 pub(super) struct SpilledFrame {
     memory: Arc<Memory>,
     /// `None` once the frame is complete.

@@ -1,5 +1,5 @@
-//! A TLS connection in two halves, which one task drives: what comes is decrypted where it is read, and what leaves is
-//! encrypted a piece at a time, so that a long answer is never in memory twice.
+//! The read and write halves of a TLS connection, both driven by one task. Input is decrypted in place. Output is
+//! encrypted piece by piece, so a large response is never in memory twice.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -23,23 +23,23 @@ use super::send::{FILE_MIN_BYTES, MAX_SLICES, Sink};
 use super::tls_stream::{PIECE_BYTES, TlsStream};
 use crate::mutex::lock;
 
-/// How long a goodbye may take that nobody may wait for.
+/// The timeout for sending close_notify, which the peer may never read.
 const GOODBYE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Both halves have it. One task drives them, so nobody ever waits for the lock.
+/// Shared by both halves. One task drives them, so the lock is never contended.
 type Shared = Arc<Mutex<TlsStream>>;
 
-/// The half that requests come from.
+/// The read half.
 pub(super) struct TlsReader(Shared);
 
-/// The half that answers go to.
+/// The write half.
 pub(super) struct TlsWriter {
     stream: Shared,
-    /// What was encrypted and has not left as a whole.
+    /// The plaintext size of the piece that is encrypted but not yet fully sent.
     leaving_bytes: usize,
 }
 
-/// Splits a connection whose handshake is over.
+/// Splits a connection after its handshake.
 pub(super) fn split(stream: TlsStream) -> (TlsReader, TlsWriter) {
     let shared = Arc::new(Mutex::new(stream));
     (TlsReader(Arc::clone(&shared)), TlsWriter { stream: shared, leaving_bytes: 0 })
@@ -62,7 +62,7 @@ impl Source for TlsReader {
 }
 
 impl Sink for TlsWriter {
-    /// Encrypts one piece, and sends it. Who is interrupted meanwhile goes on with the same piece.
+    /// Encrypts and sends one piece. After cancellation, the next call resumes the same piece.
     async fn send(&mut self, chunks: &VecDeque<Bytes>) -> io::Result<usize> {
         if self.leaving_bytes == 0 {
             self.leaving_bytes = self.encrypt(chunks).await?;
@@ -104,8 +104,8 @@ impl TlsWriter {
     }
 }
 
-/// Reads the beginning of a part of a file into lent room. As a rule the page cache has it, as it had when the answer was made;
-/// else the disk is waited for by a thread that may.
+/// Reads the start of a file part into the scratch buffer. The data is normally still in the page cache; otherwise the
+/// read moves to a blocking thread.
 async fn read(part: FilePart, length: usize) -> io::Result<Box<[u8]>> {
     let mut room = borrow_room();
     let into = &mut [IoSliceMut::new(&mut room[..length])];

@@ -1,4 +1,5 @@
-//! The server's part of a TLS handshake, and what to change where it fails: clients seldom say why they went away.
+//! The server side of the TLS handshake. Failures are explained with a remedy, because clients rarely report why they
+//! disconnected.
 
 use std::io::{self, ErrorKind};
 
@@ -12,16 +13,16 @@ use super::sniff::{Stranger, sniff_tls};
 use super::tls_stream::TlsStream;
 use crate::login::calculate;
 
-/// Of a handshake at a time; most messages fit.
+/// The read size during a handshake. Most messages fit.
 const READ_BYTES: usize = 2 << 10;
 
-/// Why there is no connection.
+/// Why a handshake did not complete.
 pub(crate) enum Refused {
-    /// It does not speak TLS at all.
+    /// The client does not speak TLS.
     Stranger(Stranger, TcpStream),
-    /// It went away, or the network did.
+    /// The client disconnected or the network failed.
     Gone(io::Error),
-    /// The two do not come together. What happened, and what to change.
+    /// Negotiation failed. Carries the cause and the remedy.
     Failed(String),
 }
 
@@ -31,19 +32,19 @@ impl From<io::Error> for Refused {
     }
 }
 
-/// A connection on which hands were shaken, and who it is.
+/// An established TLS connection and the identities from its handshake.
 pub(crate) struct Shaken {
     pub(crate) stream: TlsStream,
-    /// The name by which the client came.
+    /// The SNI name.
     pub(crate) server_name: Option<String>,
-    /// The client's, if it has shown one.
+    /// The client certificate, if one was presented.
     pub(crate) certificate: Option<CertificateDer<'static>>,
 }
 
-/// Answers whoever comes to a port with TLS.
+/// Performs the server handshake.
 ///
-/// Nothing is signed before a client has said its part, and few signatures are made at a time: who is silent takes nobody's
-/// turn, and who comes in crowds takes no processor from those who are in.
+/// Signing starts only after the ClientHello, and few handshakes sign concurrently. A client that sends nothing thus
+/// holds no permit, and a connection flood cannot take the CPU from established clients.
 pub(crate) async fn shake_hands(tls: &ServerTls, mut socket: TcpStream) -> Result<Shaken, Refused> {
     let mut first = [0];
     if socket.peek(&mut first).await? == 0 {
@@ -54,12 +55,12 @@ pub(crate) async fn shake_hands(tls: &ServerTls, mut socket: TcpStream) -> Resul
     }
     let handshake = hear(&mut socket, tls).await.map_err(|error| refused(error, None, tls))?;
     let wanted = handshake.server_name.clone();
-    // To the end: a client can have the signature wait for its second message.
+    // Limit the whole rest of the handshake, because a client can defer the signature until its second message.
     let answered = calculate(answer(socket, handshake)).await.map_err(io::Error::other)?;
     answered.map_err(|error| refused(error, wanted.as_deref(), tls))
 }
 
-/// Waits for what a client says first.
+/// Reads the ClientHello.
 async fn hear(socket: &mut TcpStream, tls: &ServerTls) -> io::Result<TlsHandshake> {
     let mut hello = TlsHello::default();
     loop {
@@ -72,7 +73,7 @@ async fn hear(socket: &mut TcpStream, tls: &ServerTls) -> io::Result<TlsHandshak
     }
 }
 
-/// Goes on with a handshake until it is over.
+/// Drives the handshake to completion.
 async fn answer(mut socket: TcpStream, mut handshake: TlsHandshake) -> io::Result<Shaken> {
     loop {
         let is_over = match handshake.advance() {
@@ -98,7 +99,7 @@ async fn read_more(socket: &mut TcpStream, incoming: &mut Vec<u8>) -> io::Result
     }
 }
 
-/// Has the client know why there is no connection, if it still listens.
+/// Sends the TLS alert, if the client is still connected, and returns the error.
 async fn tell(socket: &mut TcpStream, HandshakeError { reason, alert }: HandshakeError) -> io::Error {
     let _ = socket.write_all(&alert).await;
     io::Error::new(ErrorKind::InvalidData, reason)
@@ -111,7 +112,7 @@ fn refused(error: io::Error, wanted: Option<&str>, tls: &ServerTls) -> Refused {
     }
 }
 
-/// What to change. `wanted` is the name by which the client came.
+/// Describes a failure and its remedy. `wanted` is the SNI name.
 fn explain(reason: &Error, wanted: Option<&str>, tls: &ServerTls) -> String {
     use AlertDescription as Alert;
     match reason {
@@ -122,7 +123,7 @@ fn explain(reason: &Error, wanted: Option<&str>, tls: &ServerTls) -> String {
     }
 }
 
-/// Of a client that does not believe this listener.
+/// Explains why a client rejected this listener's certificate.
 fn distrusted(wanted: Option<&str>, tls: &ServerTls) -> String {
     let certificates = tls.certificates();
     if let Some(wanted) = wanted

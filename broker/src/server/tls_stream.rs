@@ -1,4 +1,4 @@
-//! A socket that speaks TLS, when hands are shaken.
+//! A TLS stream after the handshake.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -10,12 +10,12 @@ use tokio::net::TcpStream;
 
 use super::read_ahead::ReadAhead;
 
-/// What is encrypted at a time. No more is taken before that has left.
+/// The plaintext encrypted at a time. No more is accepted until it has been sent.
 pub(super) const PIECE_BYTES: usize = 64 << 10;
-/// Records that leave with one system call: a piece, and what is said besides.
+/// TLS records per system call: enough for one piece plus control messages.
 const RECORDS: usize = 8;
 
-/// Plain data in and out.
+/// Reads and writes plaintext over a TLS session.
 pub(crate) struct TlsStream {
     socket: TcpStream,
     session: TlsSession,
@@ -27,7 +27,7 @@ impl TlsStream {
         TlsStream { socket, session, ahead: ReadAhead::new(incoming) }
     }
 
-    /// Waits until reading may bring something, or the end.
+    /// Waits until a read may return data or the end of the stream.
     pub(super) fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.session.has_ended() || self.session.has_failed() || self.ahead.has_data_or_record() {
             return Poll::Ready(Ok(()));
@@ -35,7 +35,7 @@ impl TlsStream {
         self.socket.poll_read_ready(context)
     }
 
-    /// Waits for data, and leaves it where it is; answers whether there is any before the end.
+    /// Waits for data without consuming it. Returns false at the end of the stream.
     pub(super) fn poll_has_more(&mut self, context: &mut Context<'_>) -> Poll<io::Result<bool>> {
         let polled = loop {
             match self.ahead.decrypt(&mut self.session) {
@@ -51,12 +51,12 @@ impl TlsStream {
         polled
     }
 
-    /// Encrypts the data. It leaves when the stream is flushed.
+    /// Encrypts data, which is sent on the next flush.
     pub(super) fn encrypt(&mut self, data: &[&[u8]]) -> io::Result<()> {
         self.session.write(data).map_err(io::Error::other)
     }
 
-    /// Sends what is encrypted.
+    /// Sends the pending TLS records.
     fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while self.session.wants_to_send() {
             let mut slices = [IoSlice::new(&[]); RECORDS];
@@ -70,10 +70,10 @@ impl TlsStream {
         Poll::Ready(Ok(()))
     }
 
-    /// After something was read: keeps no more than has to be, and has the other side hear what it was answered.
+    /// After a read, releases the scratch buffer and sends any TLS messages that the read produced.
     fn settle(&mut self, context: &mut Context<'_>) {
         self.ahead.settle();
-        // What does not leave now does so with the next data; and who does not take it will be noticed then.
+        // Unsent messages go out with the next write, which also reports any error.
         let _ = self.poll_send(context);
     }
 }
@@ -88,7 +88,7 @@ impl AsyncRead for TlsStream {
             }
             match this.ahead.decrypt(&mut this.session) {
                 Ok(true) => this.ahead.take(wanted),
-                // Whatever is wrong behind it is found again.
+                // Return the data read so far; any error recurs on the next read.
                 _ if wanted.remaining() < room => break Poll::Ready(Ok(())),
                 Ok(false) if !this.session.has_ended() => {
                     match this.ahead.poll_read(&mut this.socket, context, wanted.remaining()) {
@@ -110,7 +110,7 @@ impl AsyncWrite for TlsStream {
         ready!(this.poll_send(context))?;
         let count = data.len().min(PIECE_BYTES);
         this.encrypt(&[&data[..count]])?;
-        // What does not leave now does so before the next data.
+        // Anything unsent now is sent before the next write.
         let _ = this.poll_send(context)?;
         Poll::Ready(Ok(count))
     }
@@ -119,7 +119,7 @@ impl AsyncWrite for TlsStream {
         self.get_mut().poll_send(context)
     }
 
-    /// Tells the peer that nothing more comes: without that, its library takes the end for an attack or a broken line.
+    /// Sends close_notify. Without it, the peer's TLS library reports a truncation attack or a broken connection.
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         this.session.close();
@@ -173,7 +173,7 @@ mod tests {
         (connecting.await.unwrap(), shaken.ok().unwrap().stream)
     }
 
-    /// Small numbers as often as large ones.
+    /// A random number with a roughly uniform bit length.
     fn some(random: &mut fastrand::Rng, bits_max: u8) -> usize {
         let bits = random.u8(1..=bits_max);
         random.usize(1..1 << bits)
@@ -220,7 +220,7 @@ mod tests {
         drop(client.into_inner());
         let mut heard = Vec::new();
         let error = timeout(PATIENCE, stream.read_to_end(&mut heard)).await.unwrap().unwrap_err();
-        // What the client had not read yet makes its machine cut the line.
+        // Unread data at the client makes its kernel reset the connection.
         assert!([io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset].contains(&error.kind()), "{error}");
         assert_eq!(heard, b"half");
     }

@@ -1,18 +1,18 @@
-//! Who came, counted.
+//! Connection counters.
 
 use crate::instruments::Counter;
 
-/// Connections, counted as they come.
+/// Counts incoming connections by outcome.
 pub(crate) struct ConnectionTraffic {
     pub(crate) accepted: Counter,
     pub(crate) refused: Counter,
-    /// Those whose address opened too many.
+    /// Connections that exceeded their IP address's creation rate quota.
     pub(crate) throttled: Counter,
-    /// Those that spoke TLS to a plaintext port.
+    /// TLS connections to a plaintext listener.
     pub(crate) tls: Counter,
-    /// Those that spoke HTTP.
+    /// HTTP connections to a Kafka listener.
     pub(crate) http: Counter,
-    /// Those that spoke Kafka's protocol in the clear to a port with TLS.
+    /// Plaintext connections to a TLS listener.
     pub(crate) plaintext: Counter,
 }
 

@@ -1,4 +1,4 @@
-//! The ports of a broker, which are taken before anything else is begun.
+//! Binds the broker's ports, which happens before the rest of startup.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use crate::config::{BrokerConfig, Listener, Membership};
 use crate::login::Certificates;
 use crate::server::{self, BoundListener};
 
-/// Takes the ports on which clients are served.
+/// Binds the client listeners.
 ///
 /// # Errors
-/// The operating system's, with the listener.
+/// The bind error and the listener that caused it.
 pub(super) fn bind_all(config: &BrokerConfig) -> Result<Vec<BoundListener>, BrokerError> {
     let bind = |listener: &Arc<Listener>| {
         server::bind(Arc::clone(listener))
@@ -24,10 +24,10 @@ pub(super) fn bind_all(config: &BrokerConfig) -> Result<Vec<BoundListener>, Brok
     config.listeners.iter().map(bind).collect()
 }
 
-/// Takes the ports on which other nodes reach this one's controller. `certificates` are those of all listeners.
+/// Binds the controller listeners. `certificates` covers all listeners.
 ///
 /// # Errors
-/// The operating system's, and when clients have the same port.
+/// Fails if binding fails or a client listener uses the same port.
 pub(super) fn bind_controllers(
     config: &BrokerConfig,
     membership: &Membership,
@@ -44,7 +44,7 @@ pub(super) fn bind_controllers(
         }
         let mut bound = server::bind_tcp(&listener);
         if membership.own.is_none() && !membership.has_listeners() && bound.is_err() {
-            // Nobody expects it at that port: the others hear where it is.
+            // No node expects this port, so use any free one and advertise it.
             listener.port = 0;
             bound = server::bind_tcp(&listener);
         }
@@ -64,7 +64,7 @@ pub(super) fn bind_controllers(
     Ok(Members { sockets, advertised, nodes, secret, peer_check: config.peer_check(), tls })
 }
 
-/// How controllers speak to each other, if their listener has TLS.
+/// The TLS configuration between controllers, if their listener uses TLS.
 fn member_tls(membership: &Membership, certificates: &[Arc<Certificates>]) -> Result<Option<MemberTls>, String> {
     let listeners = membership.listeners();
     let is_theirs = |known: &&Arc<Certificates>| listeners.iter().any(|listener| listener.name == known.listener());
@@ -83,7 +83,7 @@ fn member_tls(membership: &Membership, certificates: &[Arc<Certificates>]) -> Re
     }))
 }
 
-/// Hangs up on clients, for as long as it is polled: they go on to another node, where here they would wait.
+/// Accepts and closes client connections while it is polled, so that clients try another node instead of waiting.
 pub(super) async fn turn_away(listeners: &[BoundListener]) {
     poll_fn(|context| {
         for socket in listeners.iter().flat_map(|bound| &bound.sockets) {

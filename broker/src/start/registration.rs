@@ -1,4 +1,4 @@
-//! What a broker says of itself at its start, and how the cluster gets to know it.
+//! Registers the broker with the cluster at startup and reports any data loss since its last run.
 
 use std::io;
 
@@ -17,17 +17,18 @@ use crate::config::BrokerConfig;
 use crate::replication::REPORTS_PER_COMMAND;
 use crate::server::BoundListener;
 
-/// Registrations that another one of the same number may come before, until it looks as if there were two such brokers.
+/// Attempts before repeated registration conflicts are taken to mean a duplicate `node.id`.
 const TRIES: usize = 5;
 
-/// Runs that are remembered. Those that ended before they had registered are as many as there were such starts.
+/// The maximum number of stored incarnation ids. Every start that ends before registering adds one.
 const RUNS_MAX: usize = 64;
 
-/// Tells the cluster where this broker is. Answers the epoch of the registration. One of several brokers is fenced at
-/// first: others lead what it may have led until its logs are open.
+/// Registers this broker's endpoints and returns its broker epoch. A cluster member starts fenced, so other brokers
+/// lead its partitions until its logs are open.
 ///
 /// # Errors
-/// When the metadata log does not take it, or another broker has its number or its data directory; the disk's.
+/// Fails if the metadata log rejects the registration, another broker has the same id or data directory, or the disk
+/// fails.
 pub(super) async fn register(
     quorum: &Quorum,
     config: &BrokerConfig,
@@ -35,12 +36,12 @@ pub(super) async fn register(
     log_dir: &LogDir,
 ) -> Result<i64, BrokerError> {
     let incarnation_id = new_id().map_err(|_| io::Error::other("failed to generate random bytes"))?;
-    // Nobody else counts on the records of a node that is alone.
+    // No other replica depends on a single node's records.
     let is_counted_on = config.membership.is_some();
     let runs = if is_counted_on { log_dir.runs()? } else { Vec::new() };
     if is_counted_on {
-        // First: what becomes of the registration, this process may not live to hear.
-        // The first is the last that is known to have registered.
+        // Store the incarnation id before registering, because the process may die before it learns the outcome. The
+        // first stored id is the last one known to have registered.
         let (registered, others) = runs.split_at(runs.len().min(1));
         let others = &others[others.len().saturating_sub(RUNS_MAX - 2)..];
         log_dir.remember_runs(&[registered, others, &[incarnation_id]].concat())?;
@@ -111,10 +112,10 @@ async fn report_power_loss(quorum: &Quorum, config: &BrokerConfig, replica: Brok
     Ok(())
 }
 
-/// Whether the cluster has seen more of the last run than the directory has.
+/// Whether the data directory is older than the broker's last registered incarnation.
 fn is_older_copy(last: &BrokerRegistration, runs: &[Uuid], log_dir: &LogDir) -> bool {
     let is_unknown = !runs.is_empty() && !runs.contains(&last.incarnation_id);
-    // A copy that was made while the broker ran does not know that it stopped.
+    // A copy taken while the broker was running lacks the clean shutdown marker.
     is_unknown || last.in_controlled_shutdown && !log_dir.was_clean()
 }
 
@@ -128,8 +129,8 @@ pub(super) fn bootstrap_address(config: &BrokerConfig, bound: &BoundListener) ->
     }
 }
 
-/// Where others find a listener: as it is advertised, or where it listens, or by the name that the cluster has for this
-/// machine.
+/// A listener's endpoint for registration: the advertised address if set, and otherwise the bound address. In a
+/// cluster, a wildcard address is replaced by this node's host name.
 fn advertised(config: &BrokerConfig, bound: &BoundListener) -> Listener {
     let (listener, ip) = (&bound.listener, bound.address.ip());
     let (host, port) = match (&listener.advertised, &config.membership) {
