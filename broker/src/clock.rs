@@ -32,7 +32,7 @@ impl Clock {
         self.origin.elapsed().as_millis() as u64
     }
 
-    /// The instant of a monotonic millisecond, rounded up so that a timer never fires early.
+    /// Converts a monotonic millisecond to an `Instant`.
     pub(crate) fn instant_at(&self, monotonic_ms: u64) -> Instant {
         self.origin + Duration::from_millis(monotonic_ms)
     }
