@@ -1,15 +1,17 @@
-//! A load generator for anything that speaks Kafka's protocol: what is to be done as a value, what came of it as a value.
+//! A load generator for any Kafka-compatible cluster. It takes a workload description and returns a summary of the
+//! results.
 //!
-//! It is open-loop where a rate is asked for: record *i* is due at a moment that does not depend on how the broker does,
-//! and its latency counts from that moment. A broker that stalls for a second therefore shows a second, in every
-//! percentile that the second's records reach, and not one slow request (coordinated omission).
+//! With a target rate, the load is open-loop: each record has a scheduled (due) time that does not depend on the
+//! broker, and its latency is measured from that time. A one-second broker stall therefore shows in the latency of
+//! every record that was due during it, not as one slow request. This avoids coordinated omission.
 //!
-//! It is a crate of its own because two want it, `ottla perf` and the comparisons in `benches/`, and because `client`,
-//! which brokers use among themselves, has no need of histograms. It shares the client's view of a cluster and opens
-//! connections of its own: one task for each, which writes a request as soon as it is due and there is room in flight.
+//! This is a separate crate because both `ottla perf` and the comparisons in `benches/` use it, and because `client`,
+//! which brokers also use, does not need histograms. It uses the client's cluster metadata but opens its own
+//! connections. Each connection has a task that sends a request as soon as it is due and the in-flight limit allows.
 //!
-//! Start at `workload.rs` (what can be asked for) and `run.rs` (how it is carried out). `schedule.rs` decides when a record
-//! is due, without a clock of its own; `sender.rs` and `reader.rs` are the two kinds of connections; `tally.rs` counts.
+//! Start at `workload.rs` (the workload description) and `run.rs` (its execution). `schedule.rs` computes due times
+//! without reading a clock. `sender.rs` and `reader.rs` implement the producer and consumer connections, and
+//! `tally.rs` collects the statistics.
 
 mod clock;
 mod crew;
@@ -41,5 +43,5 @@ pub use summary::{Latency, Pace, Side, Summary};
 pub use transactions::{Transact, Transacted, TransactionSize, transact};
 pub use workload::{Consume, Fetching, Length, LoadError, NewTopic, Produce, Start, Topics, Values, Workload};
 
-/// How it introduces itself to a broker.
+/// The client ID sent to brokers.
 const CLIENT_ID: &str = "ottla-perf";

@@ -1,4 +1,4 @@
-//! A connection that hands over frames as they are. Answers come in the order of the requests, which is all it relies on.
+//! A connection that sends and receives raw frames. It relies only on responses arriving in request order.
 
 use std::future::poll_fn;
 use std::io;
@@ -16,12 +16,12 @@ use tokio::time::timeout;
 
 use crate::CLIENT_ID;
 
-/// The largest answer taken, bytes, as in Kafka's clients.
+/// The maximum response size, as in Kafka's clients.
 const ANSWER_MAX_BYTES: usize = 100 << 20;
-/// Room for what comes next, bytes.
+/// The minimum buffer space reserved for each read.
 const READ_BYTES: usize = 16 << 10;
 
-/// Why a connection is of no use any more, in a word or two for the count of errors.
+/// A short reason why a connection became unusable, used as a key in the error counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lost(pub(crate) &'static str);
 
@@ -34,7 +34,8 @@ pub(crate) struct Link {
     socket: Socket,
     decoder: FrameDecoder,
     security: Arc<ClientSecurity>,
-    /// When to open another instead, because the login ends; a broker takes nothing after that.
+    /// When to replace the connection because its SASL session is about to expire. The broker rejects requests after
+    /// the expiry.
     stale_at: Option<Instant>,
 }
 
@@ -45,17 +46,17 @@ impl Link {
         Ok(Link { socket, decoder: FrameDecoder::new(ANSWER_MAX_BYTES), security: Arc::clone(security), stale_at })
     }
 
-    /// One like this, to wherever.
+    /// Opens a connection to `address` with the same security settings.
     pub(crate) async fn another(&self, address: &str) -> Result<Link, ClientError> {
         Link::connect(address, &self.security).await
     }
 
-    /// Whether its login will soon be over.
+    /// Returns whether the SASL session is about to expire.
     pub(crate) fn is_stale(&self) -> bool {
         self.stale_at.is_some_and(|at| Instant::now() >= at)
     }
 
-    /// Whether there may be something to read or, if asked for, room to write.
+    /// Polls for readability, and also for writability if `to_write` is set.
     pub(crate) fn poll_ready(&mut self, context: &mut Context<'_>, to_write: bool) -> Poll<Result<(), Lost>> {
         let read = self.socket.poll_readable(context);
         let write = if to_write { self.socket.poll_writable(context) } else { Poll::Pending };
@@ -66,7 +67,7 @@ impl Link {
         }
     }
 
-    /// Writes what can be written at once; answers how many bytes that was.
+    /// Writes without blocking and returns the number of bytes written.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> Result<usize, Lost> {
         match self.socket.try_write(bytes) {
             Ok(count) => Ok(count),
@@ -75,10 +76,10 @@ impl Link {
         }
     }
 
-    /// Takes in what has arrived; answers whether there was anything.
+    /// Reads without blocking and returns whether any data arrived.
     pub(crate) fn read(&mut self) -> Result<bool, Lost> {
         let buffer = self.decoder.buffer();
-        // An answer of megabytes is read in as few pieces as it arrives in.
+        // Reserve space for the whole frame, so that a large response needs as few reads as possible.
         let announced = buffer.first_chunk::<4>().map_or(0, |size| i32::from_be_bytes(*size).max(0) as usize);
         let missing = announced.min(ANSWER_MAX_BYTES).saturating_sub(buffer.len());
         buffer.reserve(READ_BYTES.max(missing + 4));
@@ -90,12 +91,12 @@ impl Link {
         }
     }
 
-    /// The next whole answer among what was read, without its length.
+    /// Returns the next complete buffered response, without its length prefix.
     pub(crate) fn frame(&mut self) -> Result<Option<Bytes>, Lost> {
         self.decoder.next_frame().map_err(|_| GARBLED)
     }
 
-    /// Sends one request and waits for its answer.
+    /// Sends one request and waits for its response, with the timeout `patience`.
     pub(crate) async fn exchange(&mut self, request: &[Bytes], patience: Duration) -> Result<Bytes, Lost> {
         let work = async {
             for chunk in request {
@@ -117,7 +118,7 @@ impl Link {
     }
 }
 
-/// The correlation id of an answer, and what it says.
+/// Decodes a response frame into its correlation ID and message.
 pub(crate) fn decode<M: Message>(api_key: i16, version: i16, frame: Bytes) -> Result<(i32, M), Lost> {
     let id = frame.first_chunk::<4>().map(|id| i32::from_be_bytes(*id)).ok_or(GARBLED)?;
     let mut decoder = Decoder::new(frame);

@@ -1,4 +1,5 @@
-//! A member of a consumer group, as applications have them: it joins, beats, commits and unpacks every record.
+//! A consumer group member that behaves like a real application: it joins the group, sends heartbeats, commits offsets
+//! and decodes every record.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,15 +12,15 @@ use crate::payload::due_of;
 use crate::tally::{Fetched, Meter};
 use crate::workload::LoadError;
 
-/// How long to wait for a record before a look at whether partitions have come or gone.
+/// The poll timeout, after which the member checks whether its assignment has changed.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
-/// Records are counted together up to so many.
+/// The maximum number of records per statistics update.
 const BLOCK: usize = 512;
 
-/// A member before it runs.
+/// A group member that has not started yet.
 pub(crate) struct Member {
     pub(crate) consumer: GroupConsumer,
-    /// How many partitions it has, once it knows where they begin.
+    /// Publishes the number of assigned partitions once their start offsets are known.
     pub(crate) assigned: watch::Sender<usize>,
     pub(crate) mark: Option<[u8; 8]>,
     pub(crate) clock: Arc<Clock>,
@@ -27,10 +28,10 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    /// Reads for as long as it is left alone, or until `over` says that it is over; then it leaves its group.
+    /// Consumes until `over` is set, then leaves the group.
     ///
     /// # Errors
-    /// When the group cannot be joined or read, after retries.
+    /// Fails if joining or fetching fails after retries.
     pub(crate) async fn run(mut self, mut over: watch::Receiver<bool>) -> Result<(), LoadError> {
         let mut block = Vec::with_capacity(BLOCK);
         while !*over.borrow() {

@@ -1,4 +1,4 @@
-//! A partition changes its leader while it is written and read: nothing is lost, and nothing is an error.
+//! Tests that a leader change during a run loses no records and causes no errors.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -26,15 +26,15 @@ use crate::workload::{Consume, Fetching, Length, Produce, Start, Topics, Values,
 use crate::{Progress, run};
 
 const PARTITIONS: i32 = 3;
-/// The partition that moves, and after how many requests at its first leader.
+/// The partition whose leader changes, and the number of requests that the first broker serves before the change.
 const MOVING: i32 = 1;
 const REQUESTS_BEFORE: usize = 40;
 const RECORDS: u64 = 600;
-/// Of each partition, when it is read.
+/// The number of records per partition in the consume test.
 const BACKLOG: i64 = 200;
 
-/// Two brokers of one topic. The first leads everything until it has served so many requests; then the second leads one
-/// partition.
+/// Two mock brokers with one topic. The first leads all partitions until it has served `REQUESTS_BEFORE` requests. The
+/// second then takes over one partition.
 struct Pair {
     addresses: [SocketAddr; 2],
     served: Mutex<[usize; 2]>,
@@ -57,7 +57,7 @@ impl Pair {
         pair
     }
 
-    /// Who leads a partition, by the requests for records that were served.
+    /// Returns a partition's leader, which depends on the number of Produce and Fetch requests served.
     fn leader(&self, partition: i32) -> usize {
         let has_moved = self.served.lock().unwrap()[0] >= REQUESTS_BEFORE;
         usize::from(partition == MOVING && has_moved)
@@ -67,7 +67,7 @@ impl Pair {
         if self.leader(partition) == broker { ErrorCode::NONE } else { ErrorCode::NOT_LEADER_OR_FOLLOWER }
     }
 
-    /// One request; `None` when there is none any more.
+    /// Serves one request. Returns `None` when the connection is closed.
     fn serve(&self, broker: usize, mut stream: &TcpStream) -> Option<()> {
         let mut size = [0; 4];
         stream.read_exact(&mut size).ok()?;
@@ -115,7 +115,7 @@ impl Pair {
         ProduceResponse { responses: vec![topic], ..Default::default() }
     }
 
-    /// One record of each partition that is asked for and led here; without sessions.
+    /// Returns one record for each requested partition that this broker leads. Fetch sessions are not supported.
     fn fetch(&self, broker: usize, request: &FetchRequest) -> FetchResponse {
         let mut partitions = Vec::new();
         for wanted in request.topics.iter().flat_map(|topic| &topic.partitions) {
@@ -167,7 +167,7 @@ fn decode<R: Request>(header: &RequestHeader, body: Bytes) -> R {
 }
 
 fn encode<R: Request>(header: &RequestHeader, response: &R::Response) -> Vec<u8> {
-    // A client asks for versions before it knows any, and is answered in the oldest.
+    // A client sends ApiVersions before it knows the supported versions, so the response uses version 0.
     let version = if R::KEY == ApiVersionsRequest::KEY { 0 } else { header.api_version };
     encode_response(R::KEY, version, header.correlation_id, response).concat()
 }
@@ -202,7 +202,7 @@ async fn what_the_old_leader_refuses_is_written_to_the_new_one() {
     assert_eq!((side.records, side.error_count()), (RECORDS, 0), "{:?}", side.errors);
     let served = *pair.served.lock().unwrap();
     assert!(side.moved > 0 && served[1] > 100, "{} moved, {served:?} served", side.moved);
-    // What was refused was due before it was refused, and waited for the new leader.
+    // The latency of the rejected records includes the wait for the new leader.
     assert!(side.latency.max > 50.0, "{:?}", side.latency);
 }
 

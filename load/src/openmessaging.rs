@@ -1,7 +1,7 @@
-//! Workload files of the OpenMessaging Benchmark: a flat map in YAML.
+//! Parses OpenMessaging Benchmark workload files, which are flat YAML maps.
 //!
-//! Such a file says how many topics, clients and records; how clients behave (acks, batches, linger) is said elsewhere
-//! there, and by the caller here.
+//! A workload file sets the number of topics, clients and records. Client settings (acks, batching, linger) are in a
+//! separate file in that benchmark, and come from the caller here.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,14 +12,14 @@ use crate::workload::{
     Consume, Fetching, Length, LoadError, NewTopic, Produce, RATE_MAX, Start, Topics, Values, Workload,
 };
 
-/// Different keys, as that benchmark has them.
+/// The number of distinct keys, as in the OpenMessaging Benchmark.
 const KEYS: u32 = 10_000;
 const MINUTE: f64 = 60.0;
-/// What that benchmark means by a GB.
+/// The OpenMessaging Benchmark's "GB" is a GiB.
 const GIB: f64 = (1_u64 << 30) as f64;
-/// Where the search for the highest rate begins, records a second, as there.
+/// The initial rate of the search in records per second, as in the OpenMessaging Benchmark.
 const FIRST_RATE: f64 = 10_000.0;
-/// Topics that a file may ask for.
+/// The maximum number of topics in a workload file.
 const TOPICS_MAX: usize = 10_000;
 
 /// A workload file.
@@ -31,11 +31,11 @@ pub struct OpenMessaging {
     pub topics: usize,
     /// `partitionsPerTopic`.
     pub partitions_per_topic: i32,
-    /// `messageSize`, bytes.
+    /// `messageSize`, in bytes.
     pub message_size: usize,
-    /// `payloadFile`, relative to the workload's file or to where we are.
+    /// `payloadFile`, relative to the workload file or to the working directory.
     pub payload_file: Option<PathBuf>,
-    /// `useRandomizedPayloads`; without a payload's file values are random in any case.
+    /// `useRandomizedPayloads`. Values are always random if there is no payload file.
     pub use_randomized_payloads: bool,
     /// `randomBytesRatio`, from 0 to 1.
     pub random_bytes_ratio: f64,
@@ -49,13 +49,13 @@ pub struct OpenMessaging {
     pub consumer_per_subscription: usize,
     /// `producersPerTopic`.
     pub producers_per_topic: usize,
-    /// `producerRate`, records a second over all producers; 0 looks for the highest that everybody keeps up with.
+    /// `producerRate`, in records per second across all producers. 0 searches for the highest sustainable rate.
     pub producer_rate: f64,
-    /// `consumerBacklogSizeGB`, of 1024³ bytes.
+    /// `consumerBacklogSizeGB`, in GiB.
     pub consumer_backlog_size_gb: f64,
     /// `testDurationMinutes`.
     pub test_duration: Duration,
-    /// `warmupDurationMinutes`; 1 when the file does not say.
+    /// `warmupDurationMinutes`; one minute by default.
     pub warmup_duration: Duration,
 }
 
@@ -83,10 +83,10 @@ impl Default for OpenMessaging {
 }
 
 impl OpenMessaging {
-    /// Reads a file's text.
+    /// Parses a workload file.
     ///
     /// # Errors
-    /// [`LoadError::Workload`] with the line, also for a key that does not exist or that nothing here can follow.
+    /// [`LoadError::Workload`] with the line number if the file is invalid or has an unknown or unsupported key.
     pub fn parse(text: &str) -> Result<OpenMessaging, LoadError> {
         let mut file = OpenMessaging::default();
         let entries = flat_map(text)?;
@@ -101,16 +101,16 @@ impl OpenMessaging {
         Ok(file)
     }
 
-    /// What the file asks for, by clients that behave like `like`, on topics called after the file with `suffix` behind.
-    ///
-    /// `directory` is where the file lies.
+    /// Builds the workload, taking the client settings from `like`. Topic names consist of the workload's name,
+    /// `suffix` and a number. `directory` is the workload file's directory.
     ///
     /// # Errors
-    /// When the payload's file cannot be read, or is not as large as the file says.
+    /// Fails if the payload file is unreadable or its size differs from `messageSize`.
     pub fn workload(&self, like: &Produce, directory: &Path, suffix: &str) -> Result<Workload, LoadError> {
         let name: String =
             self.name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).take(100).collect();
-        // Nobody keeps up while a backlog is built: then it is built as fast as possible.
+        // Consumers cannot keep up while a backlog is being built, so a backlog run produces at full speed instead of
+        // searching.
         let searches_rate = self.producer_rate == 0.0 && self.consumer_backlog_size_gb == 0.0;
         let rate = if searches_rate { Some(FIRST_RATE) } else { Some(self.producer_rate).filter(|rate| *rate > 0.0) };
         let produce = Produce {
@@ -214,7 +214,7 @@ fn refusal(line: usize, reason: &str) -> LoadError {
 }
 
 fn number(key: &str, value: &str, range: std::ops::RangeInclusive<f64>) -> Result<f64, String> {
-    // Numbers are written with underscores where they are long.
+    // Long numbers may contain underscores.
     let parsed: Option<f64> = value.replace('_', "").parse().ok();
     let bad = || format!("{key} must be a number from {} to {}, not {value}", range.start(), range.end());
     parsed.filter(|number| range.contains(number)).ok_or_else(bad)
@@ -228,7 +228,7 @@ fn flag(key: &str, value: &str) -> Result<bool, String> {
     value.to_ascii_lowercase().parse().map_err(|_| format!("{key} must be true or false, not {value}"))
 }
 
-/// The entries of a map of scalars, each with its line; those that are empty left out.
+/// Parses a YAML map of scalars into line numbers, keys and values, omitting null values.
 fn flat_map(text: &str) -> Result<Vec<(usize, String, String)>, LoadError> {
     let mut entries: Vec<(usize, String, String)> = Vec::new();
     let (mut key, mut depth) = (None, 0);

@@ -1,22 +1,22 @@
-//! What records carry.
+//! Generates record values and keys.
 
 use client::partition_for_key;
 
 use crate::workload::{LoadError, Produce, STAMP_BYTES, Values};
 
-/// What a value is made of where it is not random.
+/// The byte that fills the non-random part of a value.
 const FILLING: u8 = b'.';
 
-/// Values to choose from, one after the other.
+/// A pool of values that are used round-robin.
 pub(crate) struct Payloads {
     pool: Vec<Vec<u8>>,
     next: usize,
-    /// The mark of this run, if records tell when they were due.
+    /// The run's identifying prefix, if values carry their due time.
     mark: Option<[u8; 8]>,
 }
 
 impl Payloads {
-    /// `seed` makes the random bytes. With a `mark`, each value begins with it and with when its record was due.
+    /// `seed` determines the random bytes. With a `mark`, each value starts with the mark and its record's due time.
     pub(crate) fn new(values: &Values, seed: u64, mark: Option<[u8; 8]>) -> Payloads {
         let mut random = Random::new(seed);
         let pool = match values {
@@ -38,7 +38,7 @@ impl Payloads {
         self.mark
     }
 
-    /// The next value, for a record that is due at this time.
+    /// Returns the next value, for a record that is due at `due_ns`.
     pub(crate) fn next(&mut self, due_ns: u64) -> &[u8] {
         self.next = (self.next + 1) % self.pool.len();
         let value = &mut self.pool[self.next];
@@ -50,25 +50,26 @@ impl Payloads {
     }
 }
 
-/// When a record of the run with this mark was due; nothing for others.
+/// Returns the due time in a value, or `None` if the value does not start with `mark`.
 pub(crate) fn due_of(value: &[u8], mark: [u8; 8]) -> Option<u64> {
     let stamp = value.first_chunk::<STAMP_BYTES>()?;
     let (head, tail) = stamp.split_first_chunk::<8>()?;
     (*head == mark).then(|| u64::from_be_bytes(*tail.first_chunk().unwrap_or(&[0; 8])))
 }
 
-/// The keys of each partition of one connection.
+/// The keys for each partition of one connection.
 pub(crate) struct Keys {
-    /// In the order of the partitions that it writes to.
+    /// In the same order as the connection's partitions.
     of: Vec<Vec<Vec<u8>>>,
     next: usize,
 }
 
 impl Keys {
-    /// `partitions` are those of one connection, out of `count`. Those that no key belongs to are taken out of the list.
+    /// Distributes the keys over one connection's `partitions`, out of `count` in the topic. Removes the partitions
+    /// that no key maps to.
     ///
     /// # Errors
-    /// When none is left.
+    /// Fails if no partition remains.
     pub(crate) fn deal(produce: &Produce, partitions: &mut Vec<i32>, count: i32) -> Result<Option<Keys>, LoadError> {
         if produce.keys == 0 {
             return Ok(None);
@@ -91,13 +92,13 @@ impl Keys {
         Ok(Some(Keys { of, next: 0 }))
     }
 
-    /// The same with the list of partitions turned so that this place comes first.
+    /// Rotates the partition order so that index `place` comes first.
     pub(crate) fn beginning_with(mut self, place: usize) -> Keys {
         self.of.rotate_left(place);
         self
     }
 
-    /// The next key that belongs to the partition at this place.
+    /// Returns the next key for the partition at index `place`.
     pub(crate) fn next(&mut self, place: usize) -> Option<&[u8]> {
         let keys = self.of.get(place)?;
         self.next = self.next.wrapping_add(1);
@@ -105,7 +106,7 @@ impl Keys {
     }
 }
 
-/// Xorshift: nothing compresses it, and it costs nothing.
+/// An xorshift generator, which is cheap and produces incompressible bytes.
 struct Random(u64);
 
 impl Random {

@@ -1,8 +1,8 @@
-//! A connection that reads partitions which were dealt out beforehand. When some of them come to be led elsewhere, another
-//! one reads those.
+//! A consumer connection that fetches manually assigned partitions. When a partition's leader changes, a new
+//! connection takes it over.
 //!
-//! It counts records by the headers of their batches and unpacks them only to learn when they were due, so that a client
-//! on the same machine leaves the machine to the broker.
+//! Records are counted from batch headers and decoded only to read their due times, so that a client on the broker's
+//! machine uses little CPU.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -30,73 +30,73 @@ use crate::session::{Session, Told};
 use crate::tally::{Fetched, Meter};
 use crate::workload::{Fetching, LoadError};
 
-/// How long to wait for an answer, beyond what the broker may wait.
+/// The response timeout, in addition to the fetch's maximum wait.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(30);
-/// Before the next attempt after an error; so many errors in a row end it.
+/// The retry backoff, and the number of consecutive errors after which the reader fails.
 const PAUSE: Duration = Duration::from_millis(100);
 const ERRORS_MAX: u32 = 300;
-/// In the count of errors.
+/// The error count key for undecodable records.
 const UNREADABLE: &str = "records cannot be read";
-/// One batch may unpack to this many bytes.
+/// The maximum decompressed size of a batch.
 const BATCH_MAX_BYTES: usize = 256 << 20;
 
-/// A partition that is read.
+/// The read position in a partition.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Place {
     pub(crate) partition: i32,
-    /// What comes next.
+    /// The next offset to fetch.
     pub(crate) offset: i64,
-    /// Where reading ends, if it does.
+    /// The offset at which to stop, if any.
     pub(crate) until: Option<i64>,
 }
 
-/// What a connection is and does, before it runs.
+/// The settings and state of a consumer connection.
 pub(crate) struct Reader {
-    /// Whom to ask who leads a partition now.
+    /// Used to look up the current partition leaders.
     pub(crate) cluster: Option<Cluster>,
     pub(crate) address: String,
     pub(crate) link: Link,
     pub(crate) topic: Arc<TopicMetadata>,
     pub(crate) version: i16,
     pub(crate) places: Vec<Place>,
-    /// Where those that were read to their end begin again, if they do.
+    /// The positions at which finished partitions restart; empty unless the workload repeats.
     pub(crate) begins: Vec<Place>,
     pub(crate) session: Session,
     pub(crate) fetching: Fetching,
-    /// The mark of this run, if its records tell when they were due.
+    /// The run's identifying prefix, if values carry their due time.
     pub(crate) mark: Option<[u8; 8]>,
     pub(crate) clock: Arc<Clock>,
     pub(crate) meter: Meter,
 }
 
-/// What one answer brought.
+/// The totals of one fetch response.
 #[derive(Default)]
 struct Brought {
     records: u64,
     bytes: u64,
-    /// When its records were due.
+    /// The due times of the fetched records.
     times: Vec<u64>,
     has_failed: bool,
     has_moved: bool,
 }
 
-/// How a fetch went.
+/// The outcome of a fetch.
 enum Answered {
     Well,
-    /// Some partition had an error, or the broker.
+    /// The response had a top-level or partition error.
     Refused,
-    /// Some partition is led by another broker now, and nothing else was wrong.
+    /// A partition's leader has changed, and there was no other error.
     Moved,
 }
 
 impl Reader {
-    /// Reads until every partition is at its end; where there is none, for as long as it is left alone.
+    /// Fetches until every partition reaches its end offset. Without end offsets, runs until the task is aborted.
     ///
     /// # Errors
-    /// When nothing but errors has come for a while.
+    /// Fails after too many consecutive errors.
     pub(crate) async fn run(mut self) -> Result<(), LoadError> {
         let (mut errors, mut correlation_id) = (0, 0);
-        // Whoever reads what has moved away.
+        // The readers of partitions whose leader has changed.
         let mut others = JoinSet::new();
         self.drop_finished();
         while !self.places.is_empty() {
@@ -139,8 +139,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Leaves what is led elsewhere now to connections of its own. What nobody leads, or cannot be reached, stays, and is
-    /// refused again.
+    /// Spawns readers for the partitions whose leader has changed. A partition without a reachable leader stays with
+    /// this reader and is retried.
     async fn follow(&mut self, others: &mut JoinSet<Result<(), LoadError>>) {
         let Some(cluster) = self.cluster.clone() else { return };
         let Ok(topic) = cluster.topic(&self.topic.name).await else { return };
@@ -163,7 +163,7 @@ impl Reader {
         self.places = stay;
     }
 
-    /// One like this, for these partitions.
+    /// Creates a reader with the same settings for the given partitions.
     fn branch(&self, address: String, link: Link, places: Vec<Place>) -> Reader {
         Reader {
             cluster: self.cluster.clone(),
@@ -183,7 +183,7 @@ impl Reader {
         Box::pin(self.run())
     }
 
-    /// One request and its answer.
+    /// Sends one Fetch request and processes the response.
     async fn fetch(&mut self, correlation_id: i32, sent: u64) -> Result<Answered, Lost> {
         if self.link.is_stale() {
             self.link = self.link.another(&self.address).await.map_err(|_| CLOSED)?;
@@ -194,7 +194,7 @@ impl Reader {
         let now = self.clock.now();
         let mut brought = Brought::default();
         if is_about_sessions(answer.error_code) && self.session.lose() {
-            // It has given it to somebody else; the next request asks for another.
+            // The broker has evicted the session. The next request creates a new one.
             return Ok(Answered::Well);
         } else if answer.error_code.is_error() {
             self.fail(&mut brought, &answer.error_code.to_string());
@@ -210,7 +210,8 @@ impl Reader {
             self.meter.fetched(&Fetched { sent: Some(sent), records: *records, bytes: *bytes, times }, now);
         }
         self.drop_finished();
-        // The broker fills its answer from the front, and without a session it is for us that everybody is there once.
+        // The broker fills a response in request order. Without a session, the client must rotate the partitions for
+        // fairness.
         if self.places.len() > 1 {
             self.places.rotate_left(1);
         }
@@ -255,18 +256,19 @@ impl Reader {
         let found = self.places.iter_mut().find(|place| place.partition == data.partition_index);
         let Some(place) = found else { return };
         if data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE {
-            // What retention has taken meanwhile is not there to be read any more.
+            // Skip the records that retention has deleted.
             place.offset = place.offset.max(data.log_start_offset);
         }
         let (from, mut is_unreadable) = (place.offset, false);
         let records: Bytes = data.records.map(|records| records.into_bytes()).unwrap_or_default();
         for batch in batches(&records) {
             let Ok(batch) = batch else {
-                // A broker may cut the last batch short; it comes again. At the front it would come for ever.
+                // A truncated last batch is normal and is fetched again. An unreadable first batch would be fetched
+                // forever, so it is an error.
                 is_unreadable = place.offset == from;
                 break;
             };
-            // A batch comes whole, also when the wanted offset is in its middle.
+            // The broker returns whole batches, even if the fetch offset is in the middle of one.
             let before = (place.offset - batch.base_offset()).max(0) as u64;
             let count = u64::from(batch.record_count().max(0) as u32);
             if !batch.is_control() {
@@ -357,7 +359,7 @@ mod tests {
         let (mut once, _) = reader(read(), Vec::new()).await;
         once.drop_finished();
         assert_eq!(once.places, [place(1, 4)]);
-        // The last has nothing to read.
+        // The last partition is empty.
         let (mut again, _) = reader(read(), vec![place(0, 3), place(1, 0), place(2, 10)]).await;
         again.drop_finished();
         assert_eq!(again.places, [place(0, 3), place(1, 4)]);

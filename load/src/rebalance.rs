@@ -1,4 +1,4 @@
-//! How long a consumer group takes to settle: many members at once, one more, one less.
+//! Measures consumer group rebalance time when all members join, when one member joins, and when one member leaves.
 
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -14,46 +14,47 @@ use crate::crew::random_u64;
 use crate::topics::{cleaned, prepare};
 use crate::workload::{CONNECTIONS_MAX, LoadError, Topics};
 
-/// How often a member looks whether its group has changed, and the observer whether it has settled.
+/// The interval at which members publish their state and the observer checks it.
 const LOOK_INTERVAL: Duration = Duration::from_millis(2);
-/// How long a group may take.
+/// The timeout for a rebalance.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// What is to be done.
+/// The parameters of a rebalance benchmark.
 #[derive(Clone, Debug)]
 pub struct Rebalance {
-    /// One topic, whose partitions are dealt out.
+    /// The single topic that the group subscribes to.
     pub topics: Topics,
-    /// Of the group, at first.
+    /// The initial number of members.
     pub members: usize,
-    /// How often all of it happens, each time with a new group.
+    /// The number of rounds. Each round uses a new group.
     pub rounds: usize,
-    /// How often a member asks whether it has to join again: what is not much longer than this is the client's doing.
+    /// The heartbeat interval. Members detect a rebalance on their next heartbeat, so times close to this interval are
+    /// caused by the client.
     pub heartbeat: Duration,
 }
 
-/// What came of it, ms; each is from the moment that something happens until every partition has an owner in a generation
-/// that all members share.
+/// The results of a rebalance benchmark. Each time is in milliseconds, from the membership change until all members
+/// are in the same generation and every partition is assigned.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Rebalanced {
-    /// Of the group, at first.
+    /// The initial number of members.
     pub members: usize,
-    /// That were dealt out.
+    /// The number of partitions in the topic.
     pub partitions: usize,
-    /// All members come at once.
+    /// The time in each round after all members join at once.
     pub all_join: Vec<f64>,
-    /// One more comes.
+    /// The time in each round after one more member joins.
     pub one_joins: Vec<f64>,
-    /// One says that it goes.
+    /// The time in each round after one member leaves gracefully.
     pub one_leaves: Vec<f64>,
-    /// Whether it was stopped before its end.
+    /// Whether the benchmark was stopped early.
     pub interrupted: bool,
 }
 
-/// Measures how long groups of classic members take to settle at the cluster at `target`. `report` hears of each round.
+/// Measures the rebalance time of classic protocol groups on the cluster at `target`. Calls `report` after each round.
 ///
 /// # Errors
-/// [`LoadError`]; a group that does not settle within two minutes is one.
+/// [`LoadError`], including when a group is not stable within two minutes.
 pub async fn rebalance(
     target: impl Into<Target>,
     wanted: &Rebalance,
@@ -105,7 +106,7 @@ fn group_id(topic: &str) -> Result<String, LoadError> {
     Ok(format!("{CLIENT_ID}-{topic}-{:016x}", random_u64()?))
 }
 
-/// One group from its first member to its last.
+/// One round of the benchmark, with its own group.
 struct Round<'a> {
     target: &'a Target,
     topic: &'a str,
@@ -115,7 +116,7 @@ struct Round<'a> {
     members: Vec<Member>,
 }
 
-/// A member at work, and what it last said.
+/// A running member and its last published state.
 struct Member {
     task: JoinHandle<Result<(), LoadError>>,
     leave: watch::Sender<bool>,
@@ -149,7 +150,7 @@ impl Round<'_> {
         rebalanced.one_joins.push(ms(begun));
 
         let begun = Instant::now();
-        // The first to come is likely to lead the group, which is the harder case for those who stay.
+        // The first member is probably the group leader, whose departure is the harder case for the others.
         let leaver = self.members.remove(0);
         let _ = leaver.leave.send(true);
         self.settled_after(generation).await?;
@@ -158,14 +159,14 @@ impl Round<'_> {
             let _ = member.leave.send(true);
         }
         for member in &mut self.members {
-            // Who cannot leave now is taken for dead when the session is over.
+            // A member that cannot leave is removed when its session times out.
             let _ = timeout(self.wanted.heartbeat + Duration::from_secs(5), &mut member.task).await;
         }
         Ok(())
     }
 
     async fn join(&mut self) -> Result<(), LoadError> {
-        // An application has connections of its own.
+        // Each member has its own connections, as a real application does.
         let cluster = self.target.connect(CLIENT_ID).await?;
         let config = GroupConfig {
             heartbeat_interval: self.wanted.heartbeat,
@@ -178,8 +179,8 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Waits until all members are in one generation, later than this one, and every partition is somebody's; answers
-    /// which generation that is.
+    /// Waits until all members are in the same generation, later than `before`, and every partition is assigned.
+    /// Returns that generation.
     async fn settled_after(&self, before: i32) -> Result<i32, LoadError> {
         let mut look = interval(LOOK_INTERVAL);
         let settled = async {

@@ -1,4 +1,5 @@
-//! Where a producer's partitions are led: a connection to each of their leaders, which is one until a leader moves.
+//! Routes a producer's partitions to their leaders, with one connection per leader. There is a single connection until
+//! a leader changes.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -10,18 +11,18 @@ use protocol::ErrorCode;
 use crate::link::{Link, Lost};
 use crate::schedule::Due;
 
-/// A request that was made and is not answered.
+/// An in-flight request.
 pub(crate) struct Sent {
     pub(crate) due: Due,
     pub(crate) correlation_id: i32,
     pub(crate) made_at: u64,
-    /// Which of the producer's partitions it is for, by its place among them.
+    /// The index into the producer's partition list.
     pub(crate) place: usize,
-    /// When these records were first sent.
+    /// When these records were first sent, before any retries.
     pub(crate) first_made_at: u64,
 }
 
-/// A connection to a broker, and what is under way on it, in order.
+/// A broker connection and its in-flight requests, oldest first.
 pub(crate) struct Route {
     address: String,
     pub(crate) link: Link,
@@ -35,38 +36,38 @@ impl Route {
     }
 }
 
-/// The connections of one producer. None is ever taken away, so that their numbers stay; there are as many brokers at most.
+/// The connections of one producer, at most one per broker. Entries are never removed, so their indexes are stable.
 pub(crate) struct Routes {
     pub(crate) all: Vec<Route>,
-    /// Which of them leads to a partition's leader, by its place.
+    /// The index of each partition's connection, by index into the partition list.
     of_place: Vec<usize>,
 }
 
 impl Routes {
-    /// All partitions are led by one broker.
+    /// Routes all partitions to one broker.
     pub(crate) fn one(address: String, link: Link, places: usize) -> Routes {
         Routes { all: vec![Route::new(address, link)], of_place: vec![0; places] }
     }
 
-    /// The number of the connection for the partition at this place.
+    /// Returns the connection index for the partition at index `place`.
     pub(crate) fn of(&self, place: usize) -> usize {
         self.of_place[place]
     }
 
-    /// Requests without an answer.
+    /// Returns the number of in-flight requests across all connections.
     pub(crate) fn in_flight(&self) -> usize {
         self.all.iter().map(|route| route.in_flight.len()).sum()
     }
 
-    /// The connection with the oldest of them, and when that was made.
+    /// Returns the connection index and creation time of the oldest in-flight request.
     pub(crate) fn oldest(&self) -> Option<(usize, u64)> {
         let oldest =
             self.all.iter().enumerate().filter_map(|(number, route)| Some((number, route.in_flight.front()?.made_at)));
         oldest.min_by_key(|(_, made_at)| *made_at)
     }
 
-    /// Returns when there may be something to read on any, or room to write on the one of this number. May be cancelled.
-    /// An error is that of the connection with the number.
+    /// Waits until any connection is readable or connection `to_write` is writable. An error carries the index of the
+    /// failed connection. Cancel safe.
     pub(crate) async fn ready(&mut self, to_write: Option<usize>) -> Result<(), (usize, Lost)> {
         poll_fn(|context| {
             let mut found = Poll::Pending;
@@ -82,7 +83,7 @@ impl Routes {
         .await
     }
 
-    /// Asks who leads the partitions now, and connects to whom there is no connection.
+    /// Refreshes the partition leaders and opens any missing connections.
     pub(crate) async fn renew(
         &mut self,
         cluster: &Cluster,
@@ -101,17 +102,17 @@ impl Routes {
         Ok(())
     }
 
-    /// Whether the login of a connection will soon be over, so that another has to be opened.
+    /// Returns whether a connection's SASL session is about to expire, so that it must be replaced.
     pub(crate) fn is_stale(&self) -> bool {
         self.all.iter().any(|route| route.is_open && route.link.is_stale())
     }
 
-    /// Gives those connections up. Nothing is in flight.
+    /// Marks the stale connections as closed. No requests may be in flight.
     pub(crate) fn close_stale(&mut self) {
         self.all.iter_mut().filter(|route| route.link.is_stale()).for_each(|route| route.is_open = false);
     }
 
-    /// Connects again to whom the connection is lost.
+    /// Reopens the closed connections.
     pub(crate) async fn reopen(&mut self) -> Result<(), ClientError> {
         for route in self.all.iter_mut().filter(|route| !route.is_open) {
             route.link = route.link.another(&route.address).await?;
@@ -120,7 +121,7 @@ impl Routes {
         Ok(())
     }
 
-    /// The number of an open connection to this address.
+    /// Returns the index of an open connection to `address`, connecting if necessary.
     async fn to(&mut self, cluster: &Cluster, address: String) -> Result<usize, ClientError> {
         let Some(number) = self.all.iter().position(|route| route.address == address) else {
             let link = Link::connect(&address, cluster.security()).await?;
@@ -144,7 +145,7 @@ fn no_leader(topic: &str, partition: i32) -> ClientError {
     }
 }
 
-/// Whether the answer only says that somebody else leads the partition now, which is no failure of it.
+/// Returns whether the error code only indicates a leader change, which does not count as a failure.
 pub(crate) fn has_moved(code: ErrorCode) -> bool {
     matches!(
         code,

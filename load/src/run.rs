@@ -1,4 +1,4 @@
-//! Carrying out a workload: connections first, then the load, then the rest of what is under way.
+//! Runs a workload: opens the connections, applies the load, then drains the outstanding records.
 
 use std::future::Future;
 use std::pin::pin;
@@ -21,50 +21,51 @@ use crate::tally::{Counts, Tally};
 use crate::topics::{cleaned, delete, prepare};
 use crate::workload::{Consume, Length, LoadError, Workload};
 
-/// Between the moment that everything is ready and the first record.
+/// The delay between the end of setup and the first record.
 const LEAD: Duration = Duration::from_millis(20);
-/// How often to look whether it is over, and how often to say how it goes.
+/// The intervals for checking completion and for reporting progress.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// Consumers to whom nothing has come for so long do not get what is missing.
+/// If consumers receive nothing for this long, the remaining records are considered missing.
 const QUIET_MAX: Duration = Duration::from_secs(10);
-/// Consumers that are to read so many records give up when so long nothing has come: there are no more, or nobody is there.
+/// A run that must consume a fixed number of records fails if none arrives for this long.
 const NOTHING_MAX: Duration = Duration::from_secs(30);
-/// How long members may take to get their partitions, and to leave.
+/// The timeouts for members to get their assignments and to leave their groups.
 const JOIN_PATIENCE: Duration = Duration::from_secs(120);
 const LEAVE_PATIENCE: Duration = Duration::from_secs(10);
 
-/// How far a run has got.
+/// The phase of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// Nothing counts yet.
+    /// Records are not measured yet.
     WarmingUp,
-    /// It does.
+    /// Records are being measured.
     Measuring,
-    /// All is sent; consumers catch up.
+    /// All records have been sent, and the consumers are catching up.
     Draining,
 }
 
-/// How it goes: once a second.
+/// A progress report, issued once per second.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
-    /// How far it has got.
+    /// The current phase.
     pub phase: Phase,
-    /// Since the first record was due.
+    /// The time since the first record was due.
     pub elapsed: Duration,
-    /// In the last second.
+    /// The producers' throughput in the last second.
     pub produced: Option<Pace>,
-    /// In the last second.
+    /// The consumers' throughput in the last second.
     pub consumed: Option<Pace>,
 }
 
-/// Puts a load on the cluster at `target`. `report` hears how it goes; when `stop` completes, it ends early and answers
-/// what came of it so far. Topics that were made are deleted, also after an error.
+/// Runs a workload against the cluster at `target`, calling `report` with the progress. If `stop` completes, the run
+/// ends early and returns partial results. Unless the workload keeps them, topics that the run created are deleted,
+/// even after an error.
 ///
-/// It belongs on a runtime with several threads: at one, connections wait for each other, and that shows as latency.
+/// Use a multi-threaded runtime. On a single thread, connections delay each other, which inflates the latencies.
 ///
 /// # Errors
-/// [`LoadError`]. What a broker refuses is no error of the run: it is counted by its code.
+/// [`LoadError`]. Error responses from a broker do not fail the run. They are counted by error code.
 pub async fn run(
     target: impl Into<Target>,
     workload: &Workload,
@@ -95,10 +96,10 @@ pub async fn run(
     if workload.topics.keep { result } else { cleaned(&cluster, &prepared.made, result).await }
 }
 
-/// Deletes topics that a run has made and left there.
+/// Deletes topics that an earlier run created and kept.
 ///
 /// # Errors
-/// When the cluster does not answer or refuses.
+/// Fails if the cluster is unreachable or rejects the request.
 pub async fn delete_topics(target: impl Into<Target>, names: &[String]) -> Result<(), LoadError> {
     let target: Target = target.into();
     delete(&target.connect(CLIENT_ID).await?, names).await
@@ -140,24 +141,24 @@ async fn carry_out(
     Ok(summary)
 }
 
-/// A run that has begun.
+/// The state of a run in progress.
 struct Under<'a> {
     site: &'a Site<'a>,
     workload: &'a Workload,
     senders: JoinSet<Result<u64, LoadError>>,
     readers: JoinSet<Result<(), LoadError>>,
-    /// They begin with the run, or when there is a backlog.
+    /// Readers that wait for the start of the run or for the backlog to build up.
     held_back: Vec<Reader>,
     start: u64,
     measure_from: u64,
     unsent: u64,
-    /// Where the highest rate is looked for: how far that has got, whom producers follow, and when to look next.
+    /// For a rate search: its state, the rate that the producers follow, and the time of the next adjustment.
     search: Option<(Search, Arc<Tempo>, u64)>,
-    /// How many records are there to be read, where that is known beforehand.
+    /// The number of records to consume, if known in advance.
     there: Option<u64>,
-    /// How many were read when the warm-up was over.
+    /// The number of records consumed by the end of the warm-up.
     read_before: Option<u64>,
-    /// How many were read when that last changed, and when it did.
+    /// The consumed record count and the time when it last changed.
     last_read: (u64, u64),
     produced: [Counts; 2],
     consumed: [Counts; 2],
@@ -179,7 +180,7 @@ impl<'a> Under<'a> {
                 there = if ends { Some(site.records_there().await? * consume.groups as u64) } else { None };
                 let members = site.members(consume, has_producer).await?;
                 if !has_producer {
-                    // Who joins begins to read at once.
+                    // Group members start consuming as soon as they have joined.
                     start = Some(site.clock.now());
                     site.clock.set_measure_from(site.clock.now() + nanos(workload.warmup));
                 }
@@ -236,7 +237,7 @@ impl<'a> Under<'a> {
         }
     }
 
-    /// Tries another rate, when the last one was tried long enough.
+    /// Adjusts the rate once the current one has run for a full period.
     fn search(&mut self, now: u64, read: u64) {
         let Some((search, tempo, due)) = &mut self.search else { return };
         if now < *due || self.senders.is_empty() {
@@ -270,7 +271,7 @@ impl<'a> Under<'a> {
         let Some(consume) = &self.workload.consume else { return Ok(true) };
         if !self.held_back.is_empty() {
             if self.workload.produce.is_some() {
-                // Everything was sent, and it was less than the backlog that was asked for.
+                // The producers have finished without reaching the requested backlog.
                 self.held_back.drain(..).for_each(|reader| drop(self.readers.spawn(reader.run())));
             }
             return Ok(false);
@@ -291,12 +292,12 @@ impl<'a> Under<'a> {
         }
     }
 
-    /// How many records consumers are to get of what is acknowledged so far.
+    /// Returns the number of records that the consumers should receive, given those acknowledged so far.
     fn expected(&self, consume: &Consume) -> u64 {
         self.site.produced.records().saturating_mul(consume.groups as u64)
     }
 
-    /// Takes stock of what happened since the last time.
+    /// Collects the statistics since the last call.
     fn progress(&mut self, since: Duration) -> Progress {
         let now = self.site.clock.now();
         let phase = match now < self.measure_from {
@@ -334,23 +335,23 @@ impl<'a> Under<'a> {
         }
     }
 
-    /// Lets members leave their groups; everybody else just stops.
+    /// Lets group members leave their groups, and aborts all other tasks.
     async fn dismiss(mut self) {
         self.senders.abort_all();
         if self.workload.consume.is_some_and(|consume| consume.joined) {
             let leave = async { while self.readers.join_next().await.is_some() {} };
-            // Who does not manage to leave is taken for dead when the session is over.
+            // A member that cannot leave is removed when its session times out.
             let _ = timeout(LEAVE_PATIENCE, leave).await;
         }
         self.readers.abort_all();
     }
 }
 
-/// Whether `count` records were read after the warm-up, when there were `before` at its end and nothing has come for
-/// `quiet`.
+/// Returns whether `count` records have been consumed since the warm-up. `before` is the total at the end of the
+/// warm-up, and `quiet` is the time since the last record.
 ///
 /// # Errors
-/// They are not to be expected any more.
+/// Fails if no record has arrived for too long.
 fn has_read(count: u64, before: Option<u64>, read: u64, quiet: Duration) -> Result<bool, LoadError> {
     let since = before.map_or(0, |before| read - before);
     if before.is_some() && since >= count {
@@ -369,7 +370,7 @@ fn has_read(count: u64, before: Option<u64>, read: u64, quiet: Duration) -> Resu
 type Members = (Vec<Member>, Vec<watch::Receiver<usize>>);
 type Tasks<'t> = (&'t mut JoinSet<Result<(), LoadError>>, &'t watch::Receiver<bool>);
 
-/// Starts members and waits until every partition is somebody's, once for each group.
+/// Starts the members and waits until every group has assigned all partitions.
 async fn gather(
     site: &Site<'_>,
     consume: &Consume,
@@ -412,7 +413,7 @@ pub(crate) fn joined<T>(ended: Result<Result<T, LoadError>, JoinError>) -> Resul
     ended.unwrap_or_else(|error| Err(LoadError::Workload(format!("a connection task failed: {error}"))))
 }
 
-/// What this process has used so far.
+/// Returns the CPU time that this process has used.
 fn cpu_seconds() -> f64 {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
@@ -442,7 +443,7 @@ mod tests {
 
     #[tokio::test]
     async fn who_is_stopped_before_the_first_answer_stops() {
-        // It takes connections and never says anything.
+        // The listener accepts connections but never responds.
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let produce = Produce {

@@ -1,76 +1,76 @@
-//! When which records are due: the plan of one connection, without a clock.
+//! The send schedule of one connection. The caller supplies the current time.
 //!
-//! With a rate, record *i* is due at `start + i × interval`, however the broker does. What could not be sent in time is not
-//! queued anywhere, since a due time follows from a number: it goes with the next batch, and its latency still counts from
-//! when it was due.
+//! With a rate, record *i* is due at `start + i × interval`, regardless of the broker's speed. Overdue records need no
+//! queue, because the due time follows from the record number. They go into the next batch, and their latency is still
+//! measured from their due time.
 
 use std::sync::Arc;
 
 use crate::clock::NANOS;
 use crate::search::Tempo;
 
-/// How long after the end of a timed run records may still be sent that were due before, ns. A broker that keeps up needs
-/// none of it; of one that does not, the rest counts as unsent.
+/// How long after the end of a timed run overdue records may still be sent. A broker that keeps up needs no grace
+/// period. Records that remain after it are counted as unsent.
 const GRACE_NS: u64 = 1_000_000_000;
 
-/// What a connection is to send. Times are nanoseconds of the run's clock.
+/// The parameters of a schedule. Times are in nanoseconds on the run's clock.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Plan {
-    /// Between two records; without it, as many as possible.
+    /// The interval between records; `None` for an unlimited rate.
     pub(crate) interval_ns: Option<f64>,
     /// When the first record is due.
     pub(crate) start: u64,
-    /// From when on records count.
+    /// The end of the warm-up.
     pub(crate) measure_from: u64,
-    /// Before when records are due.
+    /// No record is due at or after this time.
     pub(crate) end: Option<u64>,
-    /// How many records to send that count.
+    /// The number of records to send after the warm-up.
     pub(crate) quota: Option<u64>,
-    /// How long the first record of a batch waits for others.
+    /// How long the first record of a batch may wait for more records.
     pub(crate) linger_ns: u64,
-    /// Records of a full batch.
+    /// The number of records in a full batch.
     pub(crate) batch: u32,
 }
 
-/// Records that go together.
+/// The records of one batch.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Due {
-    /// When the first was due, and the distance to the next.
+    /// The due time of the first record, and the interval between records.
     pub(crate) first_ns: u64,
     pub(crate) step_ns: f64,
     pub(crate) count: u32,
-    /// Whether they are past the warm-up; all are or none is.
+    /// Whether the records are past the warm-up. A batch never spans the end of the warm-up.
     pub(crate) counts: bool,
 }
 
 impl Due {
-    /// When each was due.
+    /// Returns the due time of each record.
     pub(crate) fn times(&self) -> impl Iterator<Item = u64> + use<> {
         let Due { first_ns, step_ns, count, .. } = *self;
         (0..count).map(move |place| first_ns + (f64::from(place) * step_ns) as u64)
     }
 }
 
-/// What to do now.
+/// The next action of a connection.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Next {
-    /// Send these.
+    /// Send this batch.
     Send(Due),
-    /// Nothing before this time.
+    /// Wait until this time.
     At(u64),
-    /// Nothing any more.
+    /// The schedule is complete.
     Done,
 }
 
-/// A plan and how far it has got.
+/// A plan and its progress.
 #[derive(Debug)]
 pub(crate) struct Schedule {
     plan: Plan,
-    /// The number of the next record, with a rate.
+    /// The number of the next record, used with a rate.
     next: u64,
-    /// How many that count were sent.
+    /// The number of records sent after the warm-up.
     counted: u64,
-    /// Whose rate it follows, and which share of it is its own.
+    /// The variable rate to follow, and this connection's share of it.
     tempo: Option<(Arc<Tempo>, f64)>,
 }
 
@@ -79,12 +79,12 @@ impl Schedule {
         Schedule { plan: Plan { batch: plan.batch.max(1), ..plan }, next: 0, counted: 0, tempo: None }
     }
 
-    /// The same, which from now on keeps to its share of a rate that changes.
+    /// Makes the schedule follow its share of a variable rate.
     pub(crate) fn following(self, tempo: Arc<Tempo>, share: f64) -> Schedule {
         Schedule { tempo: Some((tempo, share)), ..self }
     }
 
-    /// What is to be sent at `now`. Records that are answered are taken to be sent.
+    /// Returns the action at `now`. The returned records are considered sent.
     pub(crate) fn next(&mut self, now: u64) -> Next {
         if now < self.plan.start {
             return Next::At(self.plan.start);
@@ -101,7 +101,7 @@ impl Schedule {
         next
     }
 
-    /// Takes over a new rate. What was due by the old one and could not be sent is not due any more.
+    /// Applies a rate change. Records that were overdue at the old rate are dropped from the schedule.
     fn keep_up(&mut self, now: u64) {
         let Some((tempo, share)) = &self.tempo else { return };
         let interval_ns = Some(NANOS as f64 / (tempo.rate() * share));
@@ -111,7 +111,7 @@ impl Schedule {
         }
     }
 
-    /// Records that were due by `now` and that count, but were not sent.
+    /// Returns the number of records to be measured that were due by `now` but not sent.
     pub(crate) fn unsent(&self, now: u64) -> u64 {
         let Some(interval_ns) = self.plan.interval_ns else { return 0 };
         let until = self.plan.end.unwrap_or(u64::MAX).min(now);
@@ -132,7 +132,7 @@ impl Schedule {
         let first_ns = self.due_at(self.next, interval_ns);
         let counts = first_ns >= self.plan.measure_from;
         let mut room = u64::from(self.room(counts));
-        // A batch does not reach over the end of the warm-up, nor over the end.
+        // A batch must not span the end of the warm-up or the end of the run.
         let borders = [(!counts).then_some(self.plan.measure_from), self.plan.end];
         for border in borders.into_iter().flatten() {
             room = room.min(self.number_at(border, interval_ns).saturating_sub(self.next));
@@ -149,7 +149,7 @@ impl Schedule {
         Next::At(lingered.min(self.due_at(self.next + room - 1, interval_ns)))
     }
 
-    /// How many records the next batch may have.
+    /// Returns the maximum number of records in the next batch.
     fn room(&self, counts: bool) -> u32 {
         match self.plan.quota {
             Some(quota) if counts => quota.saturating_sub(self.counted).min(u64::from(self.plan.batch)) as u32,
@@ -161,7 +161,7 @@ impl Schedule {
         self.plan.start.saturating_add((number as f64 * interval_ns) as u64)
     }
 
-    /// The number of the first record that is due at this time or later.
+    /// Returns the number of the first record that is due at or after `time`.
     fn number_at(&self, time: u64, interval_ns: f64) -> u64 {
         let mut number = (time.saturating_sub(self.plan.start) as f64 / interval_ns) as u64;
         while number > 0 && self.due_at(number - 1, interval_ns) >= time {
@@ -206,7 +206,7 @@ mod tests {
     fn after_a_stall_all_that_was_due_goes_and_knows_since_when() {
         let mut schedule = Schedule::new(PLAN);
         assert_eq!(schedule.next(1000), due(1000, 1, true));
-        // Nobody asked for 2 µs: twenty records, in batches of ten.
+        // After a 2 µs gap, twenty records are due, in batches of ten.
         assert_eq!(schedule.next(3000), due(1100, 10, true));
         assert_eq!(schedule.unsent(3000), 9);
         assert_eq!(schedule.next(3000), due(2100, 10, true));
@@ -221,7 +221,7 @@ mod tests {
         assert_eq!(schedule.next(1000), Next::At(1250));
         assert_eq!(schedule.next(1250), due(1000, 3, true));
         assert_eq!(schedule.next(1300), Next::At(1550));
-        // Full before its time is over.
+        // The batch fills before the linger time expires.
         let mut schedule = Schedule::new(Plan { linger_ns: 10_000, batch: 4, ..PLAN });
         assert_eq!(schedule.next(1000), Next::At(1300));
         assert_eq!(schedule.next(1300), due(1000, 4, true));

@@ -1,7 +1,8 @@
-//! Looking for the highest rate that a broker and its consumers keep up with, while the load goes on.
+//! Searches for the highest rate that a broker and its consumers can sustain, while the load is running.
 //!
-//! The rate is doubled until somebody falls behind, and then the gap between the highest rate that was held and the lowest
-//! that was not is halved. What has piled up is worked off before the next rate is tried, or it would be held against it.
+//! The rate doubles until the producers or consumers fall behind. The search then bisects between the highest
+//! sustained rate and the lowest failed rate. Any backlog is drained before the next rate is tried, so that it does
+//! not count against that rate.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -9,24 +10,25 @@ use crate::clock::NANOS;
 
 /// How long each rate is tried.
 pub(crate) const PERIOD_NS: u64 = NANOS;
-/// A rate is held when at least this share of it was written.
+/// A rate is sustained if at least this fraction of it was produced.
 const HELD: f64 = 0.95;
-/// Consumers keep up when they read that share too, and are behind by no more than what comes in so many seconds; or by so
-/// many records.
+/// Consumers keep up if they also read that fraction and lag by at most this many seconds of traffic, or if they lag
+/// by at most this many records.
 const BEHIND_SECONDS: f64 = 0.25;
 const BEHIND_RECORDS: f64 = 100.0;
-/// The gap is closed when it is no wider than this share of the rate.
+/// The search has converged when the gap is at most this fraction of the rate.
 const GAP: f64 = 0.05;
-/// After so many periods at the rate that was found, whether more is possible by now is tried: a disk may have stalled.
+/// After this many periods at the converged rate, higher rates are tried again, because the limit may have been a
+/// temporary disk stall.
 const STEADY_PERIODS: u32 = 5;
-/// By how much more.
+/// The factor that gives the new upper bound when the search resumes.
 const REOPEN: f64 = 1.2;
-/// While what has piled up is worked off, this share of the rate that was held is written.
+/// The fraction of the sustained rate to produce while a backlog drains.
 const WORKING_OFF: f64 = 0.5;
-/// The least rate that is tried.
+/// The lowest rate to try.
 const RATE_MIN: f64 = 10.0;
 
-/// The rate that all producers follow, records a second.
+/// The target rate shared by all producers, in records per second.
 #[derive(Debug)]
 pub(crate) struct Tempo(AtomicU64);
 
@@ -44,21 +46,21 @@ impl Tempo {
     }
 }
 
-/// How far producers have got, and the consumers of each group; records.
+/// The total records produced, and consumed per group.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Totals {
     pub(crate) written: f64,
     pub(crate) read: f64,
 }
 
-/// What is known so far.
+/// The state of the search.
 #[derive(Debug)]
 pub(crate) struct Search {
     /// The rate that is being tried.
     rate: f64,
-    /// The highest that was held.
+    /// The highest sustained rate.
     held: Option<f64>,
-    /// The lowest that was not.
+    /// The lowest rate that was not sustained.
     lost: Option<f64>,
     is_working_off: bool,
     steady_periods: u32,
@@ -71,12 +73,12 @@ impl Search {
         Search { rate, held: None, lost: None, is_working_off: false, steady_periods: 0, last }
     }
 
-    /// The highest rate that was held, if any was.
+    /// Returns the highest sustained rate, if any.
     pub(crate) fn found(&self) -> Option<f64> {
         self.held
     }
 
-    /// Looks at what has happened in `seconds` since the last time; answers the rate to go on with.
+    /// Evaluates the last period, which took `seconds`, and returns the next rate.
     pub(crate) fn next(&mut self, now: Totals, seconds: f64) -> f64 {
         let written = (now.written - self.last.written) / seconds;
         let (behind, behind_before) = (now.written - now.read, self.last.written - self.last.read);
@@ -109,7 +111,7 @@ impl Search {
     fn lose(&mut self, written: f64) {
         self.steady_periods = 0;
         self.lost = Some(self.lost.map_or(self.rate, |lost| lost.min(self.rate)));
-        // What was held before is not held any more.
+        // A rate that was sustained earlier has now failed.
         if self.held.is_some_and(|held| held >= self.rate) {
             self.held = Some(written.min(self.rate) * (1.0 - GAP));
         }
@@ -137,13 +139,13 @@ impl Search {
 mod tests {
     use super::*;
 
-    /// A broker that writes so many records a second, and consumers that read so many.
+    /// The simulated produce and consume capacity, in records per second.
     struct Capacity {
         write: f64,
         read: f64,
     }
 
-    /// Seconds until the rate stays within a tenth of the best, and the rate.
+    /// Returns the seconds until the rate stays within 10% of the capacity, and the rate.
     fn search(search: &mut Search, totals: &mut Totals, capacity: &Capacity) -> (u32, f64) {
         let best = capacity.write.min(capacity.read);
         let mut settled = 0;

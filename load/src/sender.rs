@@ -1,4 +1,4 @@
-//! A producer, which writes records when they are due: one connection, and more when leaders move.
+//! A producer that sends records on schedule. It starts with one connection and opens more when leaders change.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,73 +18,74 @@ use crate::schedule::{Due, Next, Schedule};
 use crate::tally::Meter;
 use crate::workload::LoadError;
 
-/// How long to wait for an answer, as Kafka's producer does.
+/// The request timeout, as in Kafka's producer.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(30);
-/// How long to try to connect again, and how often.
+/// The timeout and backoff for reconnecting.
 const RECONNECT_PATIENCE: Duration = Duration::from_secs(30);
 const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Before the leaders are asked for again, as in Kafka's producer.
+/// The backoff before refreshing the metadata, as in Kafka's producer.
 const MOVE_PAUSE: Duration = Duration::from_millis(100);
-/// For the answer to that.
+/// The timeout for a metadata refresh.
 const ASK_PATIENCE: Duration = Duration::from_secs(5);
-/// How long records are sent again whose leader moves.
+/// How long records are retried after a leader change.
 const MOVE_PATIENCE: Duration = Duration::from_secs(30);
 
-/// What a producer is and does, before it runs.
+/// The settings and connections of a producer.
 pub(crate) struct Sender {
     pub(crate) routes: Routes,
     pub(crate) frames: Frames,
     pub(crate) in_flight_max: usize,
-    /// Whom to ask who leads a partition now, and for a producer id.
+    /// Used to look up the current partition leaders and to get a producer ID.
     pub(crate) cluster: Option<Cluster>,
     pub(crate) is_idempotent: bool,
-    /// Of one record, key included.
+    /// The size of one record, including its key.
     pub(crate) record_bytes: u64,
     pub(crate) clock: Arc<Clock>,
     pub(crate) meter: Meter,
 }
 
-/// A producer at work.
+/// The state of a running producer.
 struct Work {
     sender: Sender,
     schedule: Schedule,
     timer: Timer,
-    /// Refused by brokers that do not lead their partitions any more; they go before anything else.
+    /// Batches that were rejected because of a leader change. They are resent before any new batch.
     moved: VecDeque<Sent>,
-    /// When to ask who leads them now; never, if that is known.
+    /// When to refresh the leaders; `u64::MAX` if no refresh is pending.
     ask_at: u64,
-    /// How much of the frame is written, and to which connection. Another is made when all of it is.
+    /// The bytes of the current frame written so far, and its connection index. The next frame is encoded only after
+    /// this one is fully written.
     written: usize,
     writing_to: usize,
     next_place: usize,
     next_id: i32,
-    /// After an error the numbers of an idempotent producer have a gap: it needs a new identity.
+    /// Whether an error left a gap in an idempotent producer's sequence numbers, which requires a new producer ID.
     is_gapped: bool,
 }
 
-/// What there is to do for a connection that could write.
+/// The next step on the write side.
 enum Turn {
-    /// A frame is there to be written.
+    /// A frame is ready to be written.
     Write,
-    /// Not before this time.
+    /// Wait until this time.
     At(u64),
-    /// Not before an answer has come.
+    /// Wait for a response.
     Full,
-    /// Nothing any more.
+    /// The schedule is complete.
     Over,
 }
 
-/// What keeps a producer from going on.
+/// The reason why a producer must pause and recover.
 enum Broken {
-    /// The connection of this number.
+    /// The connection with this index failed.
     Route(usize, Lost),
-    /// It needs a new identity, or a new login.
+    /// The producer needs a new producer ID or a new SASL session.
     Gap,
 }
 
 impl Sender {
-    /// Gets a producer id, if it is to have one.
+    /// Gets a new producer ID if the producer is idempotent.
     pub(crate) async fn identify(&mut self) -> Result<(), ClientError> {
         if let (true, Some(cluster)) = (self.is_idempotent, &self.cluster) {
             let identity = new_identity(cluster).await?;
@@ -93,10 +94,10 @@ impl Sender {
         Ok(())
     }
 
-    /// Carries out a schedule to its end; answers how many records were due and could not be sent.
+    /// Runs a schedule to completion and returns the number of due records that were not sent.
     ///
     /// # Errors
-    /// When a connection broke and could not be opened again.
+    /// Fails if a broken connection cannot be reopened.
     pub(crate) async fn run(self, schedule: Schedule) -> Result<u64, LoadError> {
         let timer = Timer::new()?;
         let frame_bytes = self.frames.bytes().len();
@@ -123,7 +124,7 @@ impl Sender {
 }
 
 impl Work {
-    /// Writes and reads until all is sent and answered.
+    /// Sends requests and reads responses until the schedule is complete and nothing is in flight.
     async fn drive(&mut self) -> Result<(), Broken> {
         loop {
             let turn = self.turn();
@@ -133,7 +134,7 @@ impl Work {
                 Turn::At(time) => time,
                 Turn::Write | Turn::Full | Turn::Over => u64::MAX,
             };
-            // With a move under way the leaders are asked for first, after a pause.
+            // During a leader change, the pending metadata refresh comes first.
             if self.has_to_mend() && in_flight == 0 && self.ask_at == u64::MAX {
                 self.sender.routes.close_stale();
                 return Err(Broken::Gap);
@@ -141,7 +142,7 @@ impl Work {
             let (oldest, made_at) = self.sender.routes.oldest().unwrap_or((0, u64::MAX));
             let expires_at = made_at.saturating_add(nanos(ANSWER_PATIENCE));
             let to_write = matches!(turn, Turn::Write).then_some(self.writing_to);
-            // What is half written goes out first.
+            // Finish writing the current frame before refreshing the metadata.
             let ask_at = if to_write.is_none() { self.ask_at } else { u64::MAX };
             tokio::select! {
                 biased;
@@ -167,12 +168,12 @@ impl Work {
         }
     }
 
-    /// Whether nothing may be sent before a new identity, or a new connection, is there.
+    /// Returns whether sending must wait for a new producer ID or a new connection.
     fn has_to_mend(&self) -> bool {
         self.is_gapped || self.sender.routes.is_stale()
     }
 
-    /// Makes the next request, if one is due and there is room.
+    /// Encodes the next request if one is due and the in-flight limit allows.
     fn turn(&mut self) -> Turn {
         if self.written < self.sender.frames.bytes().len() {
             return Turn::Write;
@@ -215,7 +216,7 @@ impl Work {
         let route = &mut self.sender.routes.all[self.writing_to];
         self.written += route.link.write(&bytes[self.written..])?;
         if self.written == bytes.len() && !self.sender.frames.is_answered() {
-            // Without acks a record counts when the operating system has taken it, and nobody hears of more.
+            // With `acks=0` there is no response, so a record counts as written once the socket has accepted it.
             let now = self.sender.clock.now();
             for sent in std::mem::take(&mut route.in_flight) {
                 self.count(&sent.due, ErrorCode::NONE, now);
@@ -240,7 +241,8 @@ impl Work {
         let partition = answer.responses.first().and_then(|topic| topic.partition_responses.first());
         let code = partition.ok_or(GARBLED)?.error_code;
         let in_flight = &mut self.sender.routes.all[number].in_flight;
-        // What an answer is not about stays in flight, and is counted with the rest when the connection is given up.
+        // On a correlation ID mismatch, the request stays in flight and is counted as failed when the connection is
+        // closed.
         if in_flight.front().is_none_or(|sent| sent.correlation_id != id) {
             return Err(GARBLED);
         }
@@ -266,7 +268,7 @@ impl Work {
         }
     }
 
-    /// Nobody knows what became of what was in flight, so it is no success.
+    /// Closes a connection. Its in-flight requests are counted as errors, because their outcome is unknown.
     fn give_up(&mut self, number: usize, lost: Lost) {
         let now = self.sender.clock.now();
         let route = &mut self.sender.routes.all[number];
@@ -279,7 +281,7 @@ impl Work {
         }
     }
 
-    /// Asks who leads the partitions now. Who does not hear, asks again.
+    /// Refreshes the partition leaders, and schedules a retry on failure.
     async fn ask(&mut self) {
         let asked = tokio::time::timeout(ASK_PATIENCE, self.follow()).await;
         self.ask_at = match asked {
@@ -288,7 +290,7 @@ impl Work {
         };
     }
 
-    /// Connects to whoever leads the partitions now.
+    /// Connects to the current partition leaders.
     async fn follow(&mut self) -> Result<(), ClientError> {
         let Sender { routes, frames, cluster, .. } = &mut self.sender;
         match cluster {
@@ -297,7 +299,7 @@ impl Work {
         }
     }
 
-    /// Connects again, and gets a new identity if one is needed.
+    /// Reconnects, and gets a new producer ID if the producer is idempotent.
     async fn mend(&mut self) -> Result<(), LoadError> {
         let give_up_at = self.sender.clock.now() + nanos(RECONNECT_PATIENCE);
         loop {
@@ -318,7 +320,7 @@ impl Work {
     }
 }
 
-/// Gets a producer id; a cluster that has just started takes a moment until it can give one.
+/// Gets a producer ID, with retries because a newly started cluster cannot allocate one immediately.
 async fn new_identity(cluster: &Cluster) -> Result<Identity, ClientError> {
     let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
     let begun = Instant::now();
@@ -357,7 +359,8 @@ mod tests {
     const RECORDS: u64 = 1000;
     const STALL: Duration = Duration::from_millis(400);
 
-    /// Answers every Produce on one connection; with the code that `answer` says to its number.
+    /// Starts a mock broker that responds to each Produce request with the error code that `answer` returns for its
+    /// number.
     fn responder(answer: impl Fn(usize) -> Option<ErrorCode> + Send + 'static) -> String {
         responder_of(move |number| {
             let partition = PartitionProduceResponse { error_code: answer(number)?, ..Default::default() };
@@ -365,7 +368,8 @@ mod tests {
         })
     }
 
-    /// Answers every Produce on one connection; what `answer` says to its number.
+    /// Starts a mock broker that responds to each Produce request with the topics that `answer` returns for its
+    /// number.
     fn responder_of(answer: impl Fn(usize) -> Option<Vec<TopicProduceResponse>> + Send + 'static) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -386,7 +390,7 @@ mod tests {
         address
     }
 
-    /// The correlation id of the next request; nothing when there is none any more.
+    /// Reads a request and returns its correlation ID, or `None` if the connection is closed.
     fn next_request(mut stream: &TcpStream) -> Option<i32> {
         let mut size = [0; 4];
         stream.read_exact(&mut size).ok()?;
@@ -395,7 +399,7 @@ mod tests {
         Some(RequestHeader::decode(Bytes::from(frame)).unwrap().0.correlation_id)
     }
 
-    /// A thousand records, one a millisecond, each a request.
+    /// Sends 1,000 records, one per millisecond and one per request.
     async fn measure(address: String) -> Counts {
         let clock = Arc::new(Clock::new());
         clock.set_measure_from(0);
@@ -440,9 +444,9 @@ mod tests {
         });
         let counts = measure(address).await;
         assert_eq!((counts.records, counts.bytes, counts.error_count()), (RECORDS, RECORDS * 100, 0));
-        // Five requests waited the whole time, and 400 records were due while they did: four of ten waited, the
-        // average of them half as long as the stall. Were latency to count from when a request left, the five would be
-        // half a percent, and the 99th percentile would know nothing of them.
+        // Five requests waited for the whole stall, and 400 records became due during it. So 40% of the records were
+        // delayed, on average by half the stall. If latency were measured from the send time, only those five (0.5%)
+        // would be slow, and p99 would not show the stall.
         let latency = Latency::of(&counts.latency);
         assert!(latency.p90 > 200.0 && latency.p99 > 300.0, "{latency:?}");
         assert!(latency.max >= STALL.as_secs_f64() * 1000.0, "{latency:?}");
@@ -450,7 +454,7 @@ mod tests {
 
     #[tokio::test]
     async fn refusals_and_lost_connections_are_counted_and_never_a_success() {
-        // Number 500 is not answered: the connection is closed with what is in flight on it.
+        // Request 500 gets no response. The connection is closed with requests in flight.
         let address = responder(|number| match number {
             100..200 => Some(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             500 => None,

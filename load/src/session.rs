@@ -1,34 +1,34 @@
-//! What a broker was told of what is read: an incremental fetch session (KIP-227), as consumers have them. The first
-//! request names every partition, and those after it only what has changed since.
+//! The client side of an incremental fetch session (KIP-227). The first request lists every partition, and later
+//! requests list only the changes.
 
 use std::collections::BTreeMap;
 
 use crate::reader::Place;
 
-/// Of a request that names everything and asks for a session.
+/// The epoch of a full fetch request that creates a session.
 const INITIAL_EPOCH: i32 = 0;
 
-/// A session with one broker. A broker that gives none is told everything each time.
+/// A fetch session with one broker. If the broker does not grant a session, every request is a full fetch.
 #[derive(Debug, Default)]
 pub(crate) struct Session {
     id: i32,
     epoch: i32,
-    /// The offset that the broker knows of each partition.
+    /// The fetch offset that the broker has cached for each partition.
     known: BTreeMap<i32, i64>,
 }
 
-/// What the next request says.
+/// The session fields and partitions of the next request.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Told {
     pub(crate) session_id: i32,
     pub(crate) session_epoch: i32,
     pub(crate) places: Vec<Place>,
-    /// Partitions that are not read any more.
+    /// The partitions to remove from the session.
     pub(crate) forgotten: Vec<i32>,
 }
 
 impl Session {
-    /// What to say about these places, which are all that are read.
+    /// Computes the next request from `places`, which must list all the partitions being read.
     pub(crate) fn tell(&mut self, places: &[Place]) -> Told {
         if self.epoch == INITIAL_EPOCH {
             self.known.clear();
@@ -41,18 +41,19 @@ impl Session {
         Told { session_id: self.id, session_epoch: self.epoch, places: changed, forgotten }
     }
 
-    /// The broker has answered, in this session; 0 is none.
+    /// Records a response with this session ID. 0 means that there is no session.
     pub(crate) fn answered(&mut self, session_id: i32) {
         if session_id == 0 {
             *self = Session::default();
             return;
         }
         self.id = session_id;
-        // From the largest number it goes on with 1: 0 asks for a new session.
+        // The epoch wraps to 1, because 0 requests a new session.
         self.epoch = self.epoch.checked_add(1).unwrap_or(1);
     }
 
-    /// The broker knows nothing of it, or the connection is another. Answers whether there was a session.
+    /// Resets the session after the broker has lost it or the connection has changed. Returns whether there was a
+    /// session.
     pub(crate) fn lose(&mut self) -> bool {
         std::mem::take(self).epoch != INITIAL_EPOCH
     }
@@ -79,7 +80,7 @@ mod tests {
         let moved = [place(0, 3), place(1, 5), place(2, 9)];
         assert_eq!(session.tell(&moved), told(77, 1, &moved[..1], &[]));
         session.answered(77);
-        // The second was read to its end.
+        // The second partition has been read to its end.
         assert_eq!(session.tell(&[moved[0], moved[2]]), told(77, 2, &[], &[1]));
         session.answered(77);
         assert!(session.lose());

@@ -1,4 +1,4 @@
-//! What came of it.
+//! The results of a run.
 
 use std::collections::BTreeMap;
 
@@ -9,86 +9,85 @@ use crate::tally::Counts;
 
 const MICROS_PER_MS: f64 = 1000.0;
 
-/// What came of a load. What happened during the warm-up is in none of it, but where it says so.
+/// The results of a run. The warm-up is excluded unless stated otherwise.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Summary {
-    /// The producers' side. Its latency runs from when a record was due to its acknowledgement.
+    /// The producers' results. Latency is from a record's due time to its acknowledgement.
     pub produced: Option<Side>,
-    /// The consumers' side. Its latency is that of a fetch, the waiting for something to fetch included.
+    /// The consumers' results. Latency is per fetch, including the time that the broker waits for data.
     pub consumed: Option<Side>,
-    /// From when a record was due until a consumer had it.
+    /// The latency from a record's due time until a consumer received it.
     pub end_to_end: Option<Latency>,
-    /// Records that were due and could not be sent before the end: more than none says that the rate was not held, and
-    /// that the latencies of those which were sent look better than those of all.
+    /// The records that were due but not sent before the end. If this is not 0, the target rate was missed and the
+    /// latencies are optimistic.
     pub unsent: u64,
-    /// The highest rate that producers held and consumers kept up with, records a second, where it was looked for.
+    /// The highest rate that the producers and consumers sustained, in records per second, if the run searched for it.
     pub sustainable_rate: Option<f64>,
-    /// Records that were acknowledged, once for each group, and that did not come to the consumers; those of the warm-up
-    /// included.
+    /// The acknowledged records that were never consumed, counted once per group and including the warm-up.
     pub missing: u64,
-    /// Whether it was stopped before its end.
+    /// Whether the run was stopped early.
     pub interrupted: bool,
-    /// What this process used while it ran, warm-up included, seconds. On one machine the broker has had the rest.
+    /// The CPU time of this process, including the warm-up. A broker on the same machine had only the remainder.
     pub client_cpu_seconds: f64,
 }
 
-/// What came of one side.
+/// The results of the producers or of the consumers.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Side {
-    /// From the end of the warm-up to the last answer.
+    /// The time from the end of the warm-up to the last response.
     pub seconds: f64,
-    /// Records that were acknowledged, or read.
+    /// The number of records acknowledged or consumed.
     pub records: u64,
-    /// Those of the warm-up included.
+    /// Like `records`, but including the warm-up.
     pub records_with_warmup: u64,
-    /// Of keys and values when they are written; of whole batches when they are read, unless by members of a group.
+    /// Key and value bytes for producers and group members; whole batch bytes for manually assigned consumers.
     pub bytes: u64,
-    /// Those that were answered with an error included.
+    /// The number of requests, including those that failed.
     pub requests: u64,
-    /// Of `records`, per second.
+    /// The record throughput.
     pub records_per_second: f64,
-    /// Of `bytes`, in millions per second.
+    /// The byte throughput, in units of 1,000,000 bytes.
     pub megabytes_per_second: f64,
-    /// Of `requests`, per second.
+    /// The request rate.
     pub requests_per_second: f64,
-    /// Records that were not written, or fetches that failed, warm-up included, by Kafka's name of the reason.
+    /// The number of failed records or fetches by error name, including the warm-up.
     pub errors: BTreeMap<String, u64>,
-    /// Records that were sent again because another broker had come to lead their partition, warm-up included. That is no
-    /// error; their latency has it.
+    /// The records resent after a leader change, including the warm-up. They are not errors, but their latency
+    /// includes the retry.
     pub moved: u64,
-    /// How long it took.
+    /// The produce or fetch latency.
     pub latency: Latency,
 }
 
-/// How long something took, ms.
+/// A latency distribution, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Latency {
-    /// How often it was measured.
+    /// The number of samples.
     pub count: u64,
-    /// Of all.
+    /// The arithmetic mean.
     pub mean: f64,
-    /// Half took longer.
+    /// The median.
     pub p50: f64,
-    /// One of 10 took longer.
+    /// The 90th percentile.
     pub p90: f64,
-    /// One of 100.
+    /// The 99th percentile.
     pub p99: f64,
-    /// One of 1,000.
+    /// The 99.9th percentile.
     pub p99_9: f64,
-    /// Nothing took longer.
+    /// The maximum.
     pub max: f64,
 }
 
-/// How fast one side is, of late.
+/// The producers' or consumers' performance in the last reporting interval.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Pace {
-    /// A second.
+    /// Records per second.
     pub records: f64,
-    /// A second, in millions.
+    /// Megabytes (1,000,000 bytes) per second.
     pub megabytes: f64,
-    /// Of what was measured of late, ms: of an acknowledgement, of a record end to end, or of a fetch.
+    /// The 99th percentile of the produce, end-to-end or fetch latency, in milliseconds.
     pub p99: f64,
-    /// Since the beginning.
+    /// The number of errors since the start of the run.
     pub errors: u64,
 }
 
@@ -115,7 +114,7 @@ impl Side {
         }
     }
 
-    /// How many errors there were, of whatever kind.
+    /// Returns the total number of errors.
     pub fn error_count(&self) -> u64 {
         self.errors.values().sum()
     }

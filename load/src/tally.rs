@@ -1,4 +1,4 @@
-//! What has happened so far, counted by many connections at once.
+//! Collects statistics from many connections concurrently.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,18 +9,18 @@ use hdrhistogram::Histogram;
 use crate::clock::Clock;
 use crate::schedule::Due;
 
-/// Connections share so many places to count in: enough that they do not wait for each other, few enough that ten thousand
-/// of them do not take a histogram each.
+/// The number of counter shards: enough to avoid lock contention, without a histogram for each of up to 10,000
+/// connections.
 const SHARDS: usize = 16;
-/// Latencies are counted in microseconds, to three digits.
+/// Latencies are recorded in microseconds, with three significant digits.
 const DIGITS: u8 = 3;
 const NANOS_PER_MICRO: u64 = 1000;
 
-/// Counts of one side, producers or consumers.
+/// The statistics of the producers or of the consumers.
 pub(crate) struct Tally {
     clock: Arc<Clock>,
     shards: Vec<Mutex<Shard>>,
-    /// All records and their bytes, those of the warm-up included; for looking at while it runs.
+    /// The running totals of records and bytes, including the warm-up.
     records: AtomicU64,
     bytes: AtomicU64,
 }
@@ -31,20 +31,21 @@ struct Shard {
     measured: Counts,
 }
 
-/// What was counted in some stretch of time.
+/// The statistics of one time span.
 pub(crate) struct Counts {
     pub(crate) records: u64,
     pub(crate) bytes: u64,
     pub(crate) requests: u64,
-    /// Records that were not written, or requests that were not answered, by the reason.
+    /// The number of failed records or fetches, by reason.
     pub(crate) errors: BTreeMap<String, u64>,
-    /// Records that were sent again, to the new leader of their partition; they are counted besides where they end.
+    /// The records resent to a new leader. Their final outcome is counted as well.
     pub(crate) moved: u64,
-    /// Of a record from when it was due to its acknowledgement; of a fetch from its request to its answer.
+    /// For producers, the time from a record's due time to its acknowledgement. For consumers, the fetch round-trip
+    /// time.
     pub(crate) latency: Histogram<u64>,
-    /// Of a record from when it was due until it was read.
+    /// The time from a record's due time until it was consumed.
     pub(crate) end_to_end: Histogram<u64>,
-    /// When the last of it happened.
+    /// The time of the last counted event.
     pub(crate) last_ns: u64,
 }
 
@@ -78,7 +79,7 @@ impl Counts {
         for (reason, count) in &other.errors {
             *self.errors.entry(reason.clone()).or_default() += count;
         }
-        // Histograms that resize themselves take any value.
+        // An auto-resizing histogram accepts any value.
         let _ = self.latency.add(&other.latency);
         let _ = self.end_to_end.add(&other.end_to_end);
     }
@@ -90,22 +91,22 @@ impl Tally {
         Arc::new(Tally { clock: Arc::clone(clock), shards, records: AtomicU64::new(0), bytes: AtomicU64::new(0) })
     }
 
-    /// Where one connection counts.
+    /// Returns the meter for the connection with this number.
     pub(crate) fn meter(self: &Arc<Tally>, number: usize) -> Meter {
         Meter { tally: Arc::clone(self), shard: number % SHARDS }
     }
 
-    /// All records so far.
+    /// Returns the total number of records so far.
     pub(crate) fn records(&self) -> u64 {
         self.records.load(Ordering::Relaxed)
     }
 
-    /// Their bytes.
+    /// Returns the total number of bytes so far.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Takes what was counted since the last time: of the warm-up, and of what counts.
+    /// Takes the warm-up and measured counts accumulated since the last call.
     pub(crate) fn drain(&self) -> (Counts, Counts) {
         let (mut warmup, mut measured) = (Counts::default(), Counts::default());
         for shard in &self.shards {
@@ -121,18 +122,18 @@ fn lock(shard: &Mutex<Shard>) -> MutexGuard<'_, Shard> {
     shard.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What a fetch brought.
+/// The result of a fetch.
 #[derive(Clone, Copy)]
 pub(crate) struct Fetched<'a> {
-    /// When it was asked for, if that is known.
+    /// When the request was sent, if known.
     pub(crate) sent: Option<u64>,
     pub(crate) records: u64,
     pub(crate) bytes: u64,
-    /// When its records were due, if they tell.
+    /// The due times of the records that carry one.
     pub(crate) times: &'a [u64],
 }
 
-/// One connection's way to count.
+/// A connection's handle for recording statistics.
 #[derive(Clone)]
 pub(crate) struct Meter {
     tally: Arc<Tally>,
@@ -140,7 +141,7 @@ pub(crate) struct Meter {
 }
 
 impl Meter {
-    /// These records were written.
+    /// Counts a batch that was produced successfully.
     pub(crate) fn written(&self, due: &Due, bytes: u64, now: u64) {
         self.add_total(u64::from(due.count), bytes);
         self.with(due.counts, |counts| {
@@ -158,7 +159,7 @@ impl Meter {
         });
     }
 
-    /// These records were not.
+    /// Counts a batch that failed.
     pub(crate) fn refused(&self, due: &Due, reason: &str, now: u64) {
         self.with(due.counts, |counts| {
             counts.requests += 1;
@@ -167,13 +168,13 @@ impl Meter {
         });
     }
 
-    /// These records went to a broker that does not lead their partition any more, and go to another.
+    /// Counts a batch that is resent because of a leader change.
     pub(crate) fn moved(&self, due: &Due) {
         self.with(due.counts, |counts| counts.moved += u64::from(due.count));
     }
 
-    /// A fetch brought records. Those that tell when they were due count if that was after the warm-up, others if they
-    /// come after it.
+    /// Counts a fetch. A record with a due time is measured if it was due after the warm-up. Other records are
+    /// measured if they arrive after the warm-up.
     pub(crate) fn fetched(&self, fetch: &Fetched<'_>, now: u64) {
         let Fetched { sent, records, bytes, times } = *fetch;
         self.add_total(records, bytes);
@@ -205,7 +206,7 @@ impl Meter {
         }
     }
 
-    /// A fetch, or the part of it about one partition, failed.
+    /// Counts a failed fetch or a partition error in a fetch.
     pub(crate) fn fetch_failed(&self, reason: &str, now: u64) {
         self.with(self.tally.clock.counts(now), |counts| *counts.errors.entry(reason.to_owned()).or_default() += 1);
     }
@@ -241,7 +242,7 @@ mod tests {
         let (warmup, measured) = tally.drain();
         assert_eq!((warmup.records, measured.records, measured.requests), (3, 3, 2));
         assert_eq!((measured.error_count(), measured.errors["MESSAGE_TOO_LARGE"]), (3, 3));
-        // Due at 0, 1 and 2 ms, written at 5.
+        // The records were due at 0, 1 and 2 ms, and written at 5 ms.
         assert_eq!((measured.latency.min(), measured.latency.max(), measured.latency.len()), (3000, 5003, 3));
         assert_eq!((tally.records(), tally.bytes(), tally.drain().1.records), (6, 60, 0));
     }

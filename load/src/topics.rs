@@ -1,4 +1,4 @@
-//! The topics of a run: found or made, and gone again afterwards.
+//! Finds or creates the topics of a run, and deletes the created ones afterwards.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,21 +15,21 @@ use crate::routes::has_moved;
 use crate::workload::{LoadError, NewTopic, Topics};
 
 const TIMEOUT_MS: i32 = 30_000;
-/// How long a new topic may take until every partition has a leader.
+/// The timeout for all partitions of a new topic to get a leader.
 const LEADERS_PATIENCE: Duration = Duration::from_secs(60);
-/// How long a broker may still show one that was deleted.
+/// The timeout for a deleted topic to disappear from the metadata.
 const GONE_PATIENCE: Duration = Duration::from_secs(30);
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The topics as they are, and which of them this run has made.
+/// The metadata of a run's topics, and the names of those that the run created.
 #[derive(Default)]
 pub(crate) struct Prepared {
     pub(crate) topics: Vec<Arc<TopicMetadata>>,
     pub(crate) made: Vec<String>,
 }
 
-/// Finds the topics of a run, and makes those that are not there if it is to; `None` when it was stopped meanwhile. What
-/// was made is gone again then, and after an error.
+/// Looks up the topics of a run, creating missing ones if allowed. Returns `None` if `stop` completes first. In that
+/// case, and after an error, the created topics are deleted.
 pub(crate) async fn prepare(
     cluster: &Cluster,
     wanted: &Topics,
@@ -47,7 +47,8 @@ pub(crate) async fn prepare(
     }
 }
 
-/// Deletes the topics that a run has made. Of two failures the run's is told: the other often only follows from it.
+/// Deletes the topics that a run created. Prefers the run's error to the deletion's, which is often just a consequence
+/// of it.
 pub(crate) async fn cleaned<T>(
     cluster: &Cluster,
     made: &[String],
@@ -74,7 +75,7 @@ async fn find_all(cluster: &Cluster, wanted: &Topics, prepared: &mut Prepared) -
                     security::escape::ShellOption("--topic", name)
                 ))
             })?;
-            // Who is stopped now does not hear whether it was made.
+            // Record the topic first, because a cancelled request may still create it.
             prepared.made.push(name.clone());
             if let Err(failure) = create(cluster, name, new).await {
                 prepared.made.pop();
@@ -88,7 +89,7 @@ async fn find_all(cluster: &Cluster, wanted: &Topics, prepared: &mut Prepared) -
     Ok(())
 }
 
-/// Deletes topics; one that is not there is as good as deleted.
+/// Deletes topics, ignoring those that do not exist.
 pub(crate) async fn delete(cluster: &Cluster, names: &[String]) -> Result<(), LoadError> {
     if names.is_empty() {
         return Ok(());
@@ -108,7 +109,8 @@ pub(crate) async fn delete(cluster: &Cluster, names: &[String]) -> Result<(), Lo
         }
         ClientError::check(format!("deleting topic {name}"), topic.error_code, topic.error_message)?;
     }
-    // Brokers learn of a deletion after it was answered. Who wants others of these names next would find these.
+    // Brokers learn of a deletion after the response. Wait, so that a later run with the same names does not find the
+    // old topics.
     let begun = Instant::now();
     for name in names {
         while cluster.topic(name).await.is_ok() && begun.elapsed() < GONE_PATIENCE {
@@ -136,7 +138,7 @@ async fn create(cluster: &Cluster, name: &str, new: &NewTopic) -> Result<(), Cli
     Ok(())
 }
 
-/// A new topic is not led everywhere at once.
+/// Waits until the metadata has a leader for every partition, which takes time for a new topic.
 async fn with_leaders(cluster: &Cluster, name: &str) -> Result<Arc<TopicMetadata>, LoadError> {
     let begun = Instant::now();
     loop {
@@ -152,8 +154,8 @@ async fn with_leaders(cluster: &Cluster, name: &str) -> Result<Arc<TopicMetadata
     }
 }
 
-/// The metadata may name leaders before they know, which with thousands of partitions takes longer than a client's own
-/// retries; who answers this knows.
+/// Waits until every leader responds to ListOffsets. The metadata can name a leader before that broker knows its role,
+/// and with thousands of partitions this outlasts the client's own retries.
 async fn until_led(cluster: &Cluster, topic: &TopicMetadata) -> Result<(), LoadError> {
     let places: Vec<_> = topic.all_partitions().collect();
     let begun = Instant::now();
@@ -168,7 +170,7 @@ async fn until_led(cluster: &Cluster, topic: &TopicMetadata) -> Result<(), LoadE
     }
 }
 
-/// The partitions of a topic by the broker that leads them.
+/// Groups a topic's partitions by leader.
 pub(crate) fn by_leader(topic: &TopicMetadata) -> BTreeMap<i32, Vec<i32>> {
     let mut leaders: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
     for partition in &topic.partitions {

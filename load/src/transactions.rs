@@ -1,4 +1,4 @@
-//! How many transactions a broker takes, and how long one takes from its first record to its commit.
+//! Measures transaction throughput, and latency from the first record to the commit.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -20,75 +20,75 @@ use crate::summary::Latency;
 use crate::topics::{cleaned, prepare};
 use crate::workload::{CONNECTIONS_MAX, LoadError, RATE_MAX, Topics, Values};
 
-/// Bytes of the values that one request may have.
+/// The maximum total size of the values in one request.
 const BATCH_BYTES_MAX: usize = 100 << 20;
-/// What a transaction may take before the broker aborts it, beside the time that it is meant to take.
+/// The margin added to a transaction's expected duration to get its timeout.
 const SPARE: Duration = Duration::from_secs(60);
-/// How long after the end requests may still be sent that were due before.
+/// How long after the end overdue requests may still be sent.
 const GRACE: Duration = Duration::from_secs(1);
-/// Digits of a time that are kept.
+/// The number of significant digits in the latency histograms.
 const DIGITS: u8 = 3;
 const NANOS_PER_SECOND: f64 = 1e9;
 const NANOS_PER_MICRO: u64 = 1000;
 
-/// What is to be done.
+/// The parameters of a transaction benchmark.
 #[derive(Clone, Debug)]
 pub struct Transact {
-    /// One topic; each producer takes its partitions in turn, a batch in each.
+    /// The single topic. Each producer sends one batch to each partition in turn.
     pub topics: Topics,
-    /// Each has a transactional id of its own, and a connection.
+    /// The number of producers, each with its own transactional ID and connection.
     pub producers: usize,
-    /// What the ids begin with; a number follows.
+    /// The prefix of the transactional IDs, which end with the producer's number.
     pub transactional_id: String,
-    /// When a transaction is committed.
+    /// When to commit a transaction.
     pub size: TransactionSize,
-    /// Records of a request, of which a producer has one at a time. At least 1.
+    /// The number of records per request, at least 1. Each producer has one request in flight.
     pub batch_records: usize,
-    /// Records a second, over all producers; as many as possible without it. A request is due with its last record,
-    /// however the broker does.
+    /// The target records per second across all producers; `None` for unlimited. A request is due when its last record
+    /// is, regardless of the broker's speed.
     pub rate: Option<f64>,
-    /// What the records carry.
+    /// The record values.
     pub values: Values,
-    /// How batches are compressed.
+    /// The compression codec.
     pub codec: Codec,
-    /// At the beginning, and not counted.
+    /// The initial period that the results exclude.
     pub warmup: Duration,
-    /// After that. Transactions that have begun then are committed and not counted.
+    /// The measurement period. Transactions still open at its end are committed but not counted.
     pub duration: Duration,
 }
 
-/// When a transaction is committed.
+/// When to commit a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactionSize {
-    /// When it has so many records, at least 1.
+    /// After this many records, at least 1.
     Records(usize),
-    /// After the request with which it is so old.
+    /// After the request during which the transaction reaches this age.
     Age(Duration),
 }
 
-/// What came of it, without the warm-up.
+/// The results of a transaction benchmark, excluding the warm-up.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Transacted {
-    /// That wrote at the same time.
+    /// The number of concurrent producers.
     pub producers: usize,
-    /// For so long.
+    /// The duration of the measurement.
     pub seconds: f64,
-    /// That were committed.
+    /// The number of committed transactions.
     pub transactions: u64,
-    /// In them.
+    /// The number of records in those transactions.
     pub records: u64,
-    /// Of `transactions`.
+    /// The transaction throughput.
     pub transactions_per_second: f64,
-    /// Of `records`.
+    /// The record throughput.
     pub records_per_second: f64,
-    /// From when the first request of a transaction is sent, or with a rate from when it is due, until its commit is
-    /// acknowledged.
+    /// The time from a transaction's first request until its commit is acknowledged. With a rate, it is measured from
+    /// the request's due time.
     pub begin_to_commit: Latency,
-    /// The commit alone.
+    /// The latency of the commit alone.
     pub commit: Latency,
-    /// Records that were due and could not be sent: more than none says that the rate was not held.
+    /// The records that were due but not sent. If this is not 0, the target rate was missed.
     pub unsent: u64,
-    /// Whether it was stopped before its end.
+    /// Whether the benchmark was stopped early.
     pub interrupted: bool,
 }
 
@@ -114,18 +114,18 @@ impl Transact {
         Err(LoadError::Workload(refusal))
     }
 
-    /// How long a transaction may stay open.
+    /// Returns the transaction timeout.
     fn timeout(&self) -> Duration {
         let (age, records) = match self.size {
             TransactionSize::Records(records) => (Duration::ZERO, records),
             TransactionSize::Age(age) => (age, self.batch_records),
         };
-        // Until they are due.
+        // The time spent waiting for the records to become due.
         let wait = self.interval_ns().map_or(0, |interval_ns| (interval_ns * records as f64) as u64);
         SPARE.saturating_add(age).saturating_add(Duration::from_nanos(wait))
     }
 
-    /// From one transaction of a producer to its next, if there are a rate and a number of records.
+    /// Returns the interval between a producer's transactions, if both the rate and the record count are fixed.
     fn seconds_each(&self) -> Option<f64> {
         match self.size {
             TransactionSize::Records(records) => Some(self.interval_ns()? * records as f64 / NANOS_PER_SECOND),
@@ -133,16 +133,16 @@ impl Transact {
         }
     }
 
-    /// Between two records of one producer, if there is a rate.
+    /// Returns the interval between one producer's records, if there is a rate.
     fn interval_ns(&self) -> Option<f64> {
         self.rate.map(|rate| NANOS_PER_SECOND * self.producers as f64 / rate)
     }
 }
 
-/// Commits one transaction after the other at the cluster at `target`.
+/// Runs a transaction benchmark against the cluster at `target`.
 ///
 /// # Errors
-/// [`LoadError`]: the first transaction that fails ends the run.
+/// [`LoadError`]. The first failed transaction ends the run.
 pub async fn transact(
     target: impl Into<Target>,
     wanted: &Transact,
@@ -191,7 +191,7 @@ async fn measure(
     let until = from + nanos(wanted.duration);
     let mut tasks = JoinSet::new();
     for (number, writer) in producers.into_iter().enumerate() {
-        // Their requests are not all due at the same moment.
+        // Stagger the producers so that their requests are not due at the same time.
         let share = number as f64 / wanted.producers as f64 * wanted.batch_records as f64;
         let pace =
             wanted.interval_ns().map(|interval_ns| Pace { start: start + (interval_ns * share) as u64, interval_ns });
@@ -219,14 +219,14 @@ async fn measure(
     Ok(counts.told(wanted.producers, seconds, interrupted))
 }
 
-/// Where records go.
+/// The target topic and its partition count.
 #[derive(Clone)]
 struct Place {
     topic: Arc<str>,
     partitions: i32,
 }
 
-/// When the records of a producer are due.
+/// The send schedule of one producer.
 #[derive(Clone, Copy)]
 struct Pace {
     start: u64,
@@ -234,32 +234,33 @@ struct Pace {
 }
 
 impl Pace {
-    /// When so many are, in all.
+    /// Returns the time by which a total of `records` records are due.
     fn due_at(&self, records: u64) -> u64 {
         self.start.saturating_add((records.saturating_sub(1) as f64 * self.interval_ns) as u64)
     }
 
-    /// How many are before this time.
+    /// Returns the number of records that are due before `time`.
     fn due_before(&self, time: u64) -> u64 {
         (time.saturating_sub(self.start) as f64 / self.interval_ns).ceil() as u64
     }
 }
 
-/// When a producer writes. Times are nanoseconds of the clock.
+/// The timing of one producer. Times are in nanoseconds on the run's clock.
 struct Run {
     clock: Arc<Clock>,
     timer: Timer,
     pace: Option<Pace>,
-    /// From when on transactions count, and when they are over.
+    /// The start and end of the measurement.
     from: u64,
     until: u64,
-    /// Whether it is to end before that.
+    /// Set to stop the run early.
     end: watch::Receiver<bool>,
 }
 
 impl Run {
-    /// Waits until so many records are due, in all, and answers since when they are; nothing, when that is after the end
-    /// or they can no longer be sent. A transaction that `is_begun` goes on where nothing says when records are due.
+    /// Waits until a total of `records` records are due, and returns their due time. Returns `None` if that is after
+    /// the end of the run, or if it is too late to send them. Without a rate, a transaction that `is_begun` always
+    /// continues.
     async fn due(&mut self, records: u64, is_begun: bool) -> Option<u64> {
         let now = self.clock.now();
         let Some(pace) = self.pace else {
@@ -277,12 +278,12 @@ impl Run {
         }
     }
 
-    /// Whether a transaction counts that has just been committed.
+    /// Returns whether a transaction that has just been committed is measured.
     fn counts(&self, begun: u64) -> bool {
         begun >= self.from && (self.pace.is_some() || self.clock.now() <= self.until)
     }
 
-    /// Records that were due by now, of which so many were sent.
+    /// Returns the number of due records that were not sent, given that `sent` were.
     fn unsent(&self, sent: u64) -> u64 {
         let is_late = self.clock.now() >= self.until.saturating_add(nanos(GRACE));
         self.pace.filter(|_| is_late).map_or(0, |pace| pace.due_before(self.until).saturating_sub(sent))
@@ -292,9 +293,9 @@ impl Run {
 struct Counts {
     records: u64,
     unsent: u64,
-    /// Microseconds.
+    /// In microseconds.
     begin_to_commit: Histogram<u64>,
-    /// Microseconds.
+    /// In microseconds.
     commit: Histogram<u64>,
 }
 
@@ -304,10 +305,10 @@ impl Counts {
         Counts { records: 0, unsent: 0, begin_to_commit: empty(), commit: empty() }
     }
 
-    /// A transaction that took so long, of which the commit did; ns.
+    /// Counts a committed transaction. The durations are in nanoseconds.
     fn count(&mut self, records: u64, begin_to_commit: u64, commit: u64) {
         self.records += records;
-        // Histograms that resize themselves take any value.
+        // An auto-resizing histogram accepts any value.
         let _ = self.begin_to_commit.record(begin_to_commit / NANOS_PER_MICRO);
         let _ = self.commit.record(commit / NANOS_PER_MICRO);
     }
@@ -337,7 +338,7 @@ impl Counts {
     }
 }
 
-/// A producer and what it writes.
+/// A transactional producer and its workload.
 struct Writer {
     producer: TransactionalProducer,
     place: Place,
@@ -349,7 +350,7 @@ struct Writer {
 
 impl Writer {
     async fn new(target: &Target, wanted: &Transact, place: &Place, number: usize) -> Result<Writer, LoadError> {
-        // An application has connections of its own.
+        // Each producer has its own connections, as a real application does.
         let cluster = target.connect(CLIENT_ID).await?;
         let id = format!("{}-{number}", wanted.transactional_id);
         let producer = TransactionalProducer::new(&cluster, wanted.codec, &id, wanted.timeout()).await?;
@@ -359,12 +360,12 @@ impl Writer {
             size: wanted.size,
             batch_records: wanted.batch_records,
             payloads: Payloads::new(&wanted.values, random_u64()?, None),
-            // Not all at the same partition at once.
+            // Stagger the producers so that they start with different partitions.
             partition: (number % place.partitions.max(1) as usize) as i32,
         })
     }
 
-    /// One transaction after the other. Counts those that lie between the two moments of the run.
+    /// Runs transactions back to back, and counts those within the measurement period.
     async fn run(mut self, mut run: Run) -> Result<Counts, LoadError> {
         let mut counts = Counts::new();
         let mut sent = 0;
@@ -393,8 +394,8 @@ impl Writer {
         Ok(counts)
     }
 
-    /// How many records the next request has in a transaction of so many, of this age in ns; none when it is as it should
-    /// be.
+    /// Returns the record count of the next request for a transaction with `records` records and an `age` in
+    /// nanoseconds. Returns `None` if the transaction is ready to commit.
     fn wanted(&self, records: usize, age: Option<u64>) -> Option<usize> {
         let left = match self.size {
             TransactionSize::Records(all) => all.saturating_sub(records),

@@ -1,4 +1,4 @@
-//! What is to be done.
+//! The description of a workload, and its validation.
 
 use std::time::Duration;
 
@@ -6,163 +6,165 @@ use bytes::Bytes;
 use client::{Acks, ClientError};
 use protocol::records::Codec;
 
-/// Connections that a run may have, of producers and of consumers.
+/// The maximum number of producer and consumer connections in a run.
 pub(crate) const CONNECTIONS_MAX: usize = 10_000;
-/// Bytes that a run may hold: batches being written, answers being read.
+/// The maximum memory for a run's request and response buffers, in bytes.
 pub(crate) const MEMORY_MAX: u64 = 4 << 30;
-/// The most records a second: beyond it, so many are due in a nanosecond that their numbers are no longer exact.
+/// The maximum records per second. Beyond it, so many records are due per nanosecond that their numbers are no longer
+/// exact.
 pub(crate) const RATE_MAX: f64 = 1e12;
-/// What a connection holds for each of its keys, bytes.
+/// The bytes of memory that a connection uses per key.
 const KEY_MEMORY: u64 = 64;
-/// A record that tells when it was due begins with so many bytes of it.
+/// The size of the value prefix that holds the run's mark and the record's due time.
 pub(crate) const STAMP_BYTES: usize = 16;
-/// The largest value, batch and answer, bytes.
+/// The maximum size of a value, batch or response.
 const BYTES_MAX: usize = 100 << 20;
 
-/// Where nobody says how many different values there are: so many bytes of them, and no more than so many.
+/// The limits of the default value pool: its total size and its number of values.
 const POOL_BYTES: usize = 256 << 10;
 const POOL_MAX: usize = 64;
 
-/// What is to be done. [`Workload::check`] says whether it can be.
+/// A workload. [`Workload::check`] validates it.
 #[derive(Clone, Debug)]
 pub struct Workload {
-    /// Where the records go and come from.
+    /// The topics to produce to and consume from.
     pub topics: Topics,
-    /// Who writes.
+    /// The producers, if any.
     pub produce: Option<Produce>,
-    /// Who reads. With a producer too, only what this run writes is waited for, and latency is measured end to end.
+    /// The consumers, if any. With producers, they wait only for this run's records, and end-to-end latency is
+    /// measured.
     pub consume: Option<Consume>,
-    /// At the beginning, and not counted.
+    /// The initial period that the results exclude.
     pub warmup: Duration,
-    /// When it is over.
+    /// When the run ends.
     pub length: Length,
 }
 
-/// How long it goes on after the warm-up.
+/// The length of a run after the warm-up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Length {
-    /// So long.
+    /// A fixed duration.
     Time(Duration),
-    /// Until so many records have been dealt with, over all topics and connections.
+    /// A fixed number of records, across all topics and connections.
     Records(u64),
-    /// Until everything is read that was there at the beginning; only without a producer.
+    /// Until all the records that existed at the start are consumed. Valid only without a producer.
     Everything,
 }
 
 /// The topics of a run.
 #[derive(Clone, Debug)]
 pub struct Topics {
-    /// Their names.
+    /// The topic names.
     pub names: Vec<String>,
-    /// How a topic is made that does not exist; without this it is an error. It is deleted at the end.
+    /// The settings for creating a missing topic, which is deleted at the end. If `None`, a missing topic is an error.
     pub create: Option<NewTopic>,
-    /// Leaves the topics there that were made.
+    /// Whether to keep the created topics.
     pub keep: bool,
 }
 
-/// How to make a topic.
+/// The settings of a topic to create.
 #[derive(Clone, Debug)]
 pub struct NewTopic {
-    /// At least 1.
+    /// The number of partitions, at least 1.
     pub partitions: i32,
-    /// −1 leaves it to the broker.
+    /// -1 selects the broker's default.
     pub replication_factor: i16,
-    /// Kafka's keys and values, such as `retention.ms`.
+    /// Topic configs, such as `retention.ms`.
     pub settings: Vec<(String, String)>,
 }
 
-/// How records are written.
+/// The producer settings.
 #[derive(Clone, Debug)]
 pub struct Produce {
-    /// To each topic; at a cluster, so many to each broker that leads one of its partitions.
+    /// The number of connections per topic, to each broker that leads one of its partitions.
     pub connections: usize,
-    /// What the records carry.
+    /// The record values.
     pub values: Values,
-    /// So many different keys, and each record goes where its key belongs; 0 for none.
+    /// The number of distinct keys, or 0 for none. Records are partitioned by key.
     pub keys: u32,
-    /// A batch is sent at the latest when it has so many bytes, before compression. It has at least one record.
+    /// The maximum batch size before compression. A batch always has at least one record.
     pub batch_bytes: usize,
-    /// How long the first record of a batch may wait for others. Flat out, batches are always full.
+    /// How long the first record of a batch may wait for more records. Without a rate, batches are always full.
     pub linger: Duration,
-    /// Whom to wait for.
+    /// The required acknowledgements.
     pub acks: Acks,
-    /// How batches are compressed.
+    /// The compression codec.
     pub codec: Codec,
-    /// Numbers the batches, so that the broker drops repetitions (KIP-98).
+    /// Adds sequence numbers to the batches, so that the broker discards duplicates (KIP-98).
     pub idempotent: bool,
-    /// Records a second, over all connections; flat out without it.
+    /// The target records per second across all connections; `None` for unlimited.
     pub rate: Option<f64>,
-    /// Begins with that rate and looks for the highest that producers hold and consumers keep up with, as long as the run
-    /// lasts.
+    /// Whether to search for the highest sustainable rate throughout the run, starting from `rate`.
     pub searches_rate: bool,
-    /// Requests without an answer that a connection may have. Meaningless without acks.
+    /// The maximum number of in-flight requests per connection. Has no effect with `acks=0`.
     pub in_flight: usize,
-    /// Encodes a batch once and sends it over and over, with only those bytes patched that must differ. It costs the
-    /// client nearly nothing, so that the broker is what is measured.
+    /// Encodes one batch and resends it, patching only the fields that must change. This minimizes client CPU usage,
+    /// so that the results reflect the broker.
     pub pre_encoded: bool,
 }
 
-/// What records carry.
+/// The source of record values.
 #[derive(Clone, Debug)]
 pub enum Values {
-    /// Bytes of which this share, from 0 to 1, is random, and the rest is not.
+    /// Generated values that are partly random and partly compressible.
     Random {
-        /// Of one value.
+        /// The size of one value.
         bytes: usize,
-        /// How much of it does not compress.
+        /// The incompressible fraction of a value, from 0 to 1.
         random_share: f64,
-        /// How many different values a connection has; then they come again. At least 1.
+        /// The number of distinct values that each connection cycles through, at least 1.
         pool: usize,
     },
-    /// The same bytes in each.
+    /// The same value for every record.
     Fixed(Bytes),
 }
 
-/// How records are read.
+/// The consumer settings.
 #[derive(Clone, Copy, Debug)]
 pub struct Consume {
-    /// Each reads everything.
+    /// The number of groups. Each group reads all records.
     pub groups: usize,
-    /// Of each group, for each topic; they share its partitions.
+    /// The number of consumers per group and topic. They share the topic's partitions.
     pub consumers: usize,
-    /// Where to begin, without a producer. With one, what was there before is never read.
+    /// The start position if there is no producer. With a producer, earlier records are never read.
     pub start: Start,
-    /// Whether consumers are members of a group that the broker coordinates, with heartbeats and commits, and unpack every
-    /// record, as applications do. Otherwise partitions are dealt out beforehand and batches counted by their headers.
+    /// Whether consumers join a group, send heartbeats, commit offsets and decode every record, as applications do.
+    /// Otherwise, partitions are assigned manually and records are counted from batch headers.
     pub joined: bool,
-    /// How they ask.
+    /// The Fetch request settings.
     pub fetching: Fetching,
-    /// With a producer, they begin only when so many bytes have been written for them, once for each group: a backlog.
+    /// The backlog to build before the consumers start, in bytes produced times the number of groups. Requires a
+    /// producer.
     pub after_bytes: u64,
-    /// Whoever has read a partition to the end that it had at the beginning begins it again, until the time is over. Only
-    /// without a producer and without members.
+    /// Whether to restart a partition on reaching its initial end offset, until the run ends. Valid only without a
+    /// producer and without `joined`.
     pub repeats: bool,
 }
 
-/// Where consumers begin.
+/// The consumers' start position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// At the first record there is (catching up).
+    /// The log start offset (catch-up reads).
     Earliest,
-    /// At the next record that is written (tail).
+    /// The log end offset (tail reads).
     Latest,
 }
 
-/// What a Fetch request says.
+/// The settings of a Fetch request.
 #[derive(Clone, Copy, Debug)]
 pub struct Fetching {
-    /// Of one answer.
+    /// The maximum size of a response.
     pub max_bytes: i32,
-    /// Of one partition in it.
+    /// The maximum bytes per partition in a response.
     pub partition_max_bytes: i32,
-    /// The broker answers when it has so many,
+    /// The amount of data that the broker waits for before responding.
     pub min_bytes: i32,
-    /// or after so long.
+    /// The maximum time that the broker waits for `min_bytes`.
     pub max_wait: Duration,
 }
 
 impl Default for Fetching {
-    /// As Kafka's consumer, except that an answer has at most 8 MiB instead of 50.
+    /// The defaults of Kafka's consumer, except that a response is limited to 8 MiB instead of 50 MiB.
     fn default() -> Fetching {
         Fetching {
             max_bytes: 8 << 20,
@@ -173,30 +175,30 @@ impl Default for Fetching {
     }
 }
 
-/// Why a load could not be put on a broker. What a broker refuses while it runs is counted instead.
+/// The reason why a run failed. Error responses during a run are counted instead.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// What was asked for makes no sense; the text says why and what would.
+    /// The workload is invalid or cannot be completed. The text gives the reason and the remedy.
     #[error("{0}")]
     Workload(String),
-    /// The cluster did not do its part.
+    /// A request to the cluster failed.
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// The machine did not do its part.
+    /// An operating system call failed.
     #[error("{what}: {source}")]
     Machine {
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
-        /// The operating system's reason.
+        /// The underlying error.
         source: std::io::Error,
     },
 }
 
 impl Workload {
-    /// Whether this can be done at all.
+    /// Validates the workload.
     ///
     /// # Errors
-    /// [`LoadError::Workload`].
+    /// [`LoadError::Workload`] if the settings are inconsistent or exceed the limits.
     pub fn check(&self) -> Result<(), LoadError> {
         let refuse = |text: String| Err(LoadError::Workload(text));
         if self.topics.names.is_empty() || (self.produce.is_none() && self.consume.is_none()) {
@@ -234,7 +236,7 @@ impl Workload {
         Ok(())
     }
 
-    /// What the buffers of all connections may hold at once.
+    /// Estimates the peak buffer memory of all connections.
     fn memory_bytes(&self) -> u64 {
         let topics = self.topics.names.len() as u64;
         let writing = self.produce.as_ref().map_or(0, |produce| {
@@ -284,13 +286,13 @@ impl Produce {
 }
 
 impl Values {
-    /// Random bytes, with as many different values as take little memory.
+    /// Returns random values with a pool size that keeps memory usage low.
     pub fn random(bytes: usize, random_share: f64) -> Values {
         let pool = (POOL_BYTES / bytes.max(1)).clamp(1, POOL_MAX);
         Values::Random { bytes, random_share, pool }
     }
 
-    /// The size of one.
+    /// Returns the size of one value.
     pub fn bytes(&self) -> usize {
         match self {
             Values::Random { bytes, .. } => *bytes,
