@@ -1,4 +1,4 @@
-//! What a request costs before and after the broker does anything about it: `cargo bench -p protocol`.
+//! Benchmarks of request decoding, response encoding and record validation: `cargo bench -p protocol`.
 
 use std::hint::black_box;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use rustix::time::{ClockId, clock_gettime};
 const PRODUCE_VERSION: i16 = 13;
 const FETCH_VERSION: i16 = 17;
 const TOPIC_ID: Uuid = Uuid([7; 16]);
-/// Records in batches, and bytes of each.
+/// Name, records per batch, and bytes per record.
 const BATCHES: [(&str, usize, usize); 2] = [("1 record of 1 KB", 1, 1024), ("64 records of 1 KB", 64, 1000)];
 
 criterion_group! {
@@ -77,8 +77,8 @@ fn records(criterion: &mut Criterion) {
     group.bench_function("walk 64 records of 1 KB", |bencher| bencher.iter(|| walk_records(&parse(), 1 << 20, |_| {})));
 }
 
-/// What a look at the records costs in each codec, in processor time. The throughput is that of the data before compression,
-/// so that 1 GiB/s is 0.93 seconds a GB.
+/// Measures the CPU time to walk the records in each codec. Throughput is in uncompressed bytes, so 1 GiB/s is 0.93
+/// CPU seconds per GB.
 fn compressed_records(criterion: &mut Criterion) {
     let mut random = fastrand::Rng::with_seed(7);
     let half_random: Vec<Vec<u8>> =
@@ -113,7 +113,7 @@ fn compressed_records(criterion: &mut Criterion) {
     }
 }
 
-/// What this thread has taken, whatever else runs.
+/// Returns this thread's CPU time, which is independent of other load.
 fn processor_time() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)

@@ -1,7 +1,7 @@
-//! Declaring messages: the declaration is the code.
+//! Macros and traits for declaring protocol messages.
 //!
-//! `api!` takes an API's request and response with one line per field and makes structs that read and write every
-//! version. What it was told is kept as data, so that a test can compare it with Kafka's own schemas.
+//! `api!` takes an API's request and response, one line per field, and generates structs that encode and decode every
+//! version. The declaration is also kept as data, so that a test can compare it with Kafka's schemas.
 
 use std::ops::RangeInclusive;
 
@@ -9,46 +9,43 @@ use crate::ErrorCode;
 use crate::field::{FieldInfo, StructInfo};
 use crate::wire::{DecodeError, Decoder, Encoder};
 
-/// Something with versions that stands alone: a request, a response, the key or value of an internal record.
+/// A top-level versioned message: a request, a response, or the key or value of an internal record.
 pub trait Message: Sized {
-    /// What was declared.
+    /// The declared name and fields.
     const INFO: &'static StructInfo;
     /// The first flexible version (KIP-482), if there is one.
     const FLEXIBLE_FROM: Option<i16>;
 
-    /// Reads one message. What follows it is left alone, as Kafka does.
-    ///
-    /// # Errors
-    /// [`DecodeError`] when the bytes are no such message.
+    /// Decodes one message. As in Kafka, trailing bytes are ignored.
     fn decode(decoder: &mut Decoder, version: i16) -> Result<Self, DecodeError>;
 
-    /// Writes one message. Fields that the version does not have are left out.
+    /// Encodes one message, omitting the fields that `version` does not have.
     fn encode(&self, encoder: &mut Encoder, version: i16);
 
-    /// Shows every error code in it, 0 too, wherever it stands but in tagged fields.
+    /// Calls `visit` with every error code in the message, including 0, except those in tagged fields.
     fn visit_errors(&self, visit: &mut dyn FnMut(ErrorCode));
 
-    /// The milliseconds for which a client is told to be silent (KIP-219), of a response that can say so.
+    /// Returns the throttle time field (KIP-219), if the response has one.
     fn throttle_time_ms(&mut self) -> Option<&mut i32>;
 }
 
-/// A request, and what answers it.
+/// A request type and its response type.
 pub trait Request: Message {
-    /// Its API key.
+    /// The API key.
     const KEY: i16;
-    /// Its API's name.
+    /// The API name.
     const NAME: &'static str;
     /// Every version that was ever released.
     const VERSIONS: RangeInclusive<i16>;
-    /// The answer.
+    /// The response type.
     type Response: Message;
 }
 
-/// An API as data, for tests and tables.
+/// A description of an API, for tests and tables.
 pub struct ApiInfo {
-    /// Its key.
+    /// The API key.
     pub key: i16,
-    /// Its name.
+    /// The API name.
     pub name: &'static str,
     /// Every version that was ever released.
     pub versions: RangeInclusive<i16>,
@@ -58,13 +55,13 @@ pub struct ApiInfo {
     pub request: &'static StructInfo,
     /// The response's fields.
     pub response: &'static StructInfo,
-    /// Reads a request, writes it again; for tests of totality and of round trips.
+    /// Decodes and re-encodes a request, for fuzz and round-trip tests.
     pub recode_request: fn(&mut Decoder, i16) -> Result<Encoder, DecodeError>,
-    /// The same with a response.
+    /// Decodes and re-encodes a response.
     pub recode_response: fn(&mut Decoder, i16) -> Result<Encoder, DecodeError>,
 }
 
-/// What a header needs to know of an API.
+/// The properties of an API that determine its header format.
 pub(crate) struct HeaderInfo {
     pub(crate) key: i16,
     pub(crate) versions: RangeInclusive<i16>,
@@ -77,7 +74,7 @@ impl HeaderInfo {
     }
 }
 
-/// Reads a message and writes it again.
+/// Decodes and re-encodes a message.
 pub(crate) fn recode<M: Message>(decoder: &mut Decoder, version: i16) -> Result<Encoder, DecodeError> {
     let message = M::decode(decoder, version)?;
     let mut encoder = Encoder::new();
@@ -86,7 +83,7 @@ pub(crate) fn recode<M: Message>(decoder: &mut Decoder, version: i16) -> Result<
 }
 
 impl ApiInfo {
-    /// The info of a request's API.
+    /// Describes the API of request type `R`.
     pub const fn of<R: Request>() -> ApiInfo {
         ApiInfo {
             key: R::KEY,
@@ -106,14 +103,19 @@ pub fn fields(info: &StructInfo) -> Vec<FieldInfo> {
     (info.fields)()
 }
 
-/// Declares an API: `Name = key, versions a..=b, flexible c..;` and its request, response and structs.
+/// Declares an API: `Name = key, versions a..=b, flexible c..;` followed by its request, response and nested structs.
 ///
-/// A field is `name: Type [since v, until v, nullable v, tag n, tagged v] = default`, all but name and type optional:
-/// the versions that have it, the first in which null is allowed (the type is then an `Option`), its tag, the first
-/// version in which it is tagged if older ones have it in its place, and a default other than Rust's.
+/// A field is `name: Type [since v, until v, nullable v, tag n, tagged v] = default`. Only the name and type are
+/// required.
 ///
-/// Defaults are Kafka's, with one exception: a text that may be null is null until somebody sets it. Kafka's generated
-/// classes start with an empty text unless told otherwise, which as an error message or a transactional id is a trap.
+/// - `since`, `until`: the versions that have the field.
+/// - `nullable`: the first version that allows null. The type must be an `Option`.
+/// - `tag`: the tag of a tagged field.
+/// - `tagged`: the first version in which the field is tagged, if it is a regular field in older versions.
+/// - `default`: a default value other than Rust's.
+///
+/// Defaults match Kafka's, except that a nullable string defaults to null. Kafka's generated classes default to an
+/// empty string, which is error-prone for error messages and transactional IDs.
 macro_rules! api {
     (
         $(#[$api_meta:meta])*
@@ -138,7 +140,7 @@ macro_rules! api {
     };
 }
 
-/// Declares a message that is no request.
+/// Declares a top-level message, without API metadata.
 macro_rules! message {
     ( $(#[$meta:meta])* $name:ident $(, flexible $flexible:literal ..)?; $body:tt ) => {
         wire_struct! { $(#[$meta])* $name $body }
@@ -196,21 +198,21 @@ macro_rules! field_meta {
     ($($key:ident $value:literal),*) => { $crate::field::FieldMeta::new()$(.$key($value))* };
 }
 
-/// The code of a field that has a tag. Few have one, and what the others need not is not compiled a thousand times.
+/// Expands `$code` only for a tagged field. Few fields have a tag, so this saves much compile time.
 macro_rules! when_tagged {
     ([] $code:block) => {};
     ([tag $tag:literal $($rest:tt)*] $code:block) => { $code };
     ([$key:ident $value:literal $(, $($rest:tt)*)?] $code:block) => { when_tagged!([$($($rest)*)?] $code) };
 }
 
-/// The code of a field that has no tag.
+/// Expands `$code` only for an untagged field.
 macro_rules! when_untagged {
     ([] $code:block) => { $code };
     ([tag $tag:literal $($rest:tt)*] $code:block) => {};
     ([$key:ident $value:literal $(, $($rest:tt)*)?] $code:block) => { when_untagged!([$($($rest)*)?] $code) };
 }
 
-/// The code of the one field with this name.
+/// Expands `$code` only for the field named `throttle_time_ms`.
 macro_rules! when_throttle_time_ms {
     (throttle_time_ms $code:block) => {
         $code
@@ -218,7 +220,7 @@ macro_rules! when_throttle_time_ms {
     ($other:ident $code:block) => {};
 }
 
-/// Declares a struct that is a field of something.
+/// Declares a struct that implements `Field`.
 macro_rules! wire_struct {
     ( $(#[$meta:meta])* $name:ident { $(
         $(#[$field_meta:meta])*
@@ -235,7 +237,7 @@ macro_rules! wire_struct {
             }
         }
 
-        // How each field stands on the wire, by its name.
+        // Each field's wire metadata, as a constant with the field's name.
         #[allow(non_upper_case_globals)]
         impl $name {
             $( const $field: $crate::field::FieldMeta = field_meta!($($($key $value),*)?); )*
@@ -276,7 +278,7 @@ macro_rules! wire_struct {
                                 continue;
                             }
                         });)*
-                        // A newer peer's, or one that is not there in this version.
+                        // Skip a tag that is unknown or not valid in this version.
                         decoder.take(size)?;
                     }
                 }
@@ -312,7 +314,7 @@ macro_rules! wire_struct {
 
             fn visit_errors(&self, visit: &mut dyn FnMut($crate::ErrorCode)) {
                 let _ = &visit;
-                // What is tagged adds to something that has its own code.
+                // Tagged fields only supplement a struct that has its own error code.
                 $(when_untagged!([$($($key $value),*)?] {
                     $crate::field::Field::visit_errors(&self.$field, visit);
                 });)*

@@ -1,14 +1,14 @@
-//! Record batches on their way through: bytes in pieces that follow each other.
+//! Record batches as a sequence of byte chunks, so that they pass through without copying.
 
 use std::fmt;
 
 use bytes::Bytes;
 
-/// The record batches of one partition in a request or an answer, as slices of where they already lie.
+/// The record batches of one partition in a request or response, as slices of existing buffers.
 #[derive(Clone)]
 pub struct Records(Chunks);
 
-/// Nearly always there is one piece, and then nothing needs to be allocated to hold it.
+/// The common single-chunk case needs no allocation.
 #[derive(Clone)]
 enum Chunks {
     One(Bytes),
@@ -16,10 +16,10 @@ enum Chunks {
 }
 
 impl Records {
-    /// None.
+    /// No records.
     pub const EMPTY: Records = Records(Chunks::One(Bytes::new()));
 
-    /// Batches in several pieces, none of which is copied.
+    /// Wraps the chunks without copying them.
     pub fn from_chunks(chunks: Vec<Bytes>) -> Records {
         match <[Bytes; 1]>::try_from(chunks) {
             Ok([one]) => Records(Chunks::One(one)),
@@ -27,7 +27,7 @@ impl Records {
         }
     }
 
-    /// One more piece behind the others.
+    /// Appends a chunk.
     pub fn push(&mut self, chunk: Bytes) {
         match &mut self.0 {
             Chunks::One(one) if one.is_empty() => *one = chunk,
@@ -36,17 +36,17 @@ impl Records {
         }
     }
 
-    /// Bytes in all.
+    /// Returns the total length in bytes.
     pub fn len(&self) -> usize {
         self.chunks().iter().map(Bytes::len).sum()
     }
 
-    /// Whether there are none.
+    /// Whether there are no bytes.
     pub fn is_empty(&self) -> bool {
         self.chunks().iter().all(Bytes::is_empty)
     }
 
-    /// The pieces.
+    /// Returns the chunks in order.
     pub fn chunks(&self) -> &[Bytes] {
         match &self.0 {
             Chunks::One(chunk) => std::slice::from_ref(chunk),
@@ -54,7 +54,7 @@ impl Records {
         }
     }
 
-    /// One piece; copied only if there are several.
+    /// Returns contiguous bytes, copying only if there are several chunks.
     pub fn into_bytes(self) -> Bytes {
         match self.0 {
             Chunks::One(chunk) => chunk,
@@ -75,14 +75,14 @@ impl From<Bytes> for Records {
     }
 }
 
-/// Equal bytes, however they are cut.
+/// Compares the bytes, regardless of chunk boundaries.
 impl PartialEq for Records {
     fn eq(&self, other: &Records) -> bool {
         self.len() == other.len() && self.chunks().iter().flatten().eq(other.chunks().iter().flatten())
     }
 }
 
-/// Megabytes in a log line help nobody.
+/// Prints only the length, to keep megabytes of data out of log lines.
 impl fmt::Debug for Records {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Records({} bytes)", self.len())

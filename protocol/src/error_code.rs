@@ -1,14 +1,14 @@
-//! Every error a Kafka broker can answer: number, name, the exception of Java clients, and Kafka's sentence for it.
+//! Kafka's error codes, each with its number, name, Java exception and default message.
 //!
-//! The sentences are here for everybody: a broker says them where it knows nothing better, and a client where the broker
-//! said nothing.
+//! Brokers send the default message when they have no more specific text, and clients display it when the broker sent
+//! none.
 //!
-//! A newtype instead of an enum, because a client or a newer broker may send a number we do not know, and a
-//! decoder must not lose it.
+//! [`ErrorCode`] is a newtype instead of an enum, because a peer may send an unknown number that the decoder must
+//! preserve.
 
 use std::fmt;
 
-/// An error code as it stands on the wire: an `int16` where 0 means success.
+/// An error code as encoded on the wire: an `int16` where 0 means success.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ErrorCode(pub i16);
 
@@ -21,7 +21,7 @@ macro_rules! error_codes {
             /// Every known code, ascending.
             pub const ALL: &'static [ErrorCode] = &[$(ErrorCode($code)),*];
 
-            /// Kafka's name for it, or `None` for a number that no release up to 4.3 uses.
+            /// Returns Kafka's name for the code, or `None` for a number that no release up to 4.3 uses.
             pub fn name(self) -> Option<&'static str> {
                 match self.0 {
                     $($code => Some(stringify!($name)),)*
@@ -29,7 +29,7 @@ macro_rules! error_codes {
                 }
             }
 
-            /// Whether Kafka's clients send the request again on their own.
+            /// Whether Kafka's clients retry the request automatically.
             pub fn is_retriable(self) -> bool {
                 match self.0 {
                     $($code => error_codes!(@ $retriable),)*
@@ -37,8 +37,8 @@ macro_rules! error_codes {
                 }
             }
 
-            /// The exception that Java clients and tools tell it by, without its package. A number that no release knows
-            /// is to them what an error without a name is.
+            /// Returns the name of the Java exception, without its package. As in Java clients, an unknown code maps
+            /// to `UNKNOWN_SERVER_ERROR`.
             pub fn exception(self) -> &'static str {
                 match self.0 {
                     $($code => stringify!($exception),)*
@@ -46,7 +46,7 @@ macro_rules! error_codes {
                 }
             }
 
-            /// What it means, in Kafka's words: said where the answer has none of its own. Empty for success.
+            /// Returns Kafka's default message, for responses without their own. Empty for success.
             pub fn sentence(self) -> &'static str {
                 match self.0 {
                     $($code => $sentence,)*

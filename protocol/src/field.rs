@@ -1,4 +1,4 @@
-//! How each Rust type stands on the wire.
+//! The wire encoding of each field type.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::wire::{DecodeError, Decoder, Encoder, Records};
 use crate::{ErrorCode, Uuid};
 
-/// What decides about a field's layout.
+/// The parameters that determine a field's encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Layout {
     /// The version of the message.
@@ -28,102 +28,102 @@ impl Layout {
 /// The kind of a field, for comparison with Kafka's schemas.
 #[derive(Clone, Copy, Debug)]
 pub enum Kind {
-    /// A type without parts, by Kafka's name for it.
+    /// A primitive type, by its name in Kafka's schemas.
     Primitive(&'static str),
-    /// Any number of one kind.
+    /// An array.
     Array(&'static Kind),
-    /// A struct of the message.
+    /// A nested struct.
     Struct(&'static StructInfo),
 }
 
-/// A struct as it was declared.
+/// The declaration of a struct.
 #[derive(Debug)]
 pub struct StructInfo {
-    /// Its name.
+    /// The struct's name.
     pub name: &'static str,
-    /// Its fields, in wire order.
+    /// The fields, in wire order.
     pub fields: fn() -> Vec<FieldInfo>,
 }
 
-/// A field as it was declared.
+/// The declaration of a field.
 #[derive(Clone, Debug)]
 pub struct FieldInfo {
-    /// Its name in snake case.
+    /// The field's name in snake case.
     pub name: &'static str,
-    /// Its kind.
+    /// The field's type.
     pub kind: Kind,
-    /// Whether Rust can say null.
+    /// Whether the Rust type can represent null.
     pub optional: bool,
-    /// Its versions and the rest.
+    /// The field's versions, nullability and tag.
     pub meta: FieldMeta,
-    /// Its default as Rust prints it.
+    /// The default value in `Debug` format.
     pub default: String,
 }
 
 impl FieldInfo {
-    /// A field of the type that its default has.
+    /// Describes a field, taking its type from `default`.
     pub(crate) fn of<T: Field + Debug>(name: &'static str, meta: FieldMeta, default: &T) -> FieldInfo {
         FieldInfo { name, kind: T::KIND, optional: T::OPTIONAL, meta, default: format!("{default:?}") }
     }
 }
 
-/// In which versions a field is there, and how.
+/// A field's versions, nullability and tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FieldMeta {
-    /// The first version that has it.
+    /// The first version that has the field.
     pub since: i16,
-    /// The last.
+    /// The last version that has the field.
     pub until: i16,
-    /// The first version in which it may be null.
+    /// The first version in which the field may be null.
     pub nullable_since: i16,
-    /// Its tag, if it is a tagged field.
+    /// The tag, for a tagged field.
     pub tag: Option<u32>,
-    /// The first version in which it is tagged, when it was a plain field before.
+    /// The first version in which a formerly regular field is tagged.
     pub tagged_since: i16,
 }
 
 impl FieldMeta {
-    /// In every version, never null, not tagged.
+    /// A field that is in every version, never null and not tagged.
     pub const fn new() -> FieldMeta {
         FieldMeta { since: 0, until: i16::MAX, nullable_since: i16::MAX, tag: None, tagged_since: 0 }
     }
 
-    /// The first version that has it.
+    /// Sets the first version that has the field.
     pub const fn since(self, version: i16) -> FieldMeta {
         FieldMeta { since: version, ..self }
     }
 
-    /// The last version that has it.
+    /// Sets the last version that has the field.
     pub const fn until(self, version: i16) -> FieldMeta {
         FieldMeta { until: version, ..self }
     }
 
-    /// The first version in which it may be null.
+    /// Sets the first version in which the field may be null.
     pub const fn nullable(self, version: i16) -> FieldMeta {
         FieldMeta { nullable_since: version, ..self }
     }
 
-    /// A tagged field.
+    /// Makes the field a tagged field.
     pub const fn tag(self, tag: u32) -> FieldMeta {
         FieldMeta { tag: Some(tag), ..self }
     }
 
-    /// A plain field below this version, and a tagged one from it on.
+    /// Makes the field regular below `version`, and tagged from `version` on.
     pub const fn tagged(self, version: i16) -> FieldMeta {
         FieldMeta { tagged_since: version, ..self }
     }
 
-    /// Whether it stands in its place in this version.
+    /// Whether the field is a regular, untagged field in this version.
     pub const fn is_plain_in(&self, version: i16) -> bool {
         self.since <= version && version <= self.until && (self.tag.is_none() || version < self.tagged_since)
     }
 
-    /// Whether it is a tagged field in this version.
+    /// Whether the field is a tagged field in this version.
     pub const fn is_tagged_in(&self, version: i16) -> bool {
         self.since <= version && version <= self.until && self.tag.is_some() && version >= self.tagged_since
     }
 
-    /// Its layout.
+    /// Returns the field's encoding parameters in this version.
     pub const fn layout(&self, version: i16, flexible: bool) -> Layout {
         Layout { version, flexible, nullable: version >= self.nullable_since }
     }
@@ -137,9 +137,9 @@ impl Default for FieldMeta {
 
 /// A type that can be a field.
 pub trait Field: Sized {
-    /// What it is to Kafka.
+    /// The type in Kafka's schemas.
     const KIND: Kind;
-    /// Whether it can say null.
+    /// Whether the type can represent null.
     const OPTIONAL: bool = false;
 
     /// Reads a value.
@@ -147,8 +147,8 @@ pub trait Field: Sized {
     /// Writes a value.
     fn write(&self, encoder: &mut Encoder, layout: Layout);
 
-    /// Reads a value that may be null. Structs have a marker in front (KIP-893); types with a length use it. A tagged one
-    /// that is null is nothing but a marker, and that is 0.
+    /// Reads a nullable value. A struct is preceded by a marker byte (KIP-893); types with a length encode null in the
+    /// length instead. A null tagged struct consists only of the marker 0.
     fn read_nullable(decoder: &mut Decoder, layout: Layout) -> Result<Option<Self>, DecodeError> {
         match decoder.i8()? {
             -1 => Ok(None),
@@ -169,13 +169,13 @@ pub trait Field: Sized {
         }
     }
 
-    /// Writes what stands for null in a version that does not know null.
+    /// Writes the substitute for null in a version where the field is not nullable.
     fn write_absent(encoder: &mut Encoder, layout: Layout);
 
-    /// Shows every error code in it.
+    /// Calls `visit` with every error code in the value.
     fn visit_errors(&self, _visit: &mut dyn FnMut(ErrorCode)) {}
 
-    /// The field of that name, of a struct that has it.
+    /// Returns the `throttle_time_ms` field, for a struct that has one.
     fn throttle_time_ms(&mut self) -> Option<&mut i32> {
         None
     }
@@ -306,7 +306,7 @@ impl Field for String {
     }
 }
 
-/// A text that is kept, or answered again, without a copy.
+/// A string that can be stored or echoed in a response without copying.
 impl Field for Arc<str> {
     const KIND: Kind = String::KIND;
 
@@ -326,7 +326,8 @@ impl Field for Arc<str> {
     }
 }
 
-/// What of a text fits the 16-bit length of older versions. A name that long can only have come in by a newer one.
+/// Truncates a string to the 16-bit length of non-flexible versions. A longer string can only have arrived through a
+/// flexible version.
 fn shortened(text: &str) -> &str {
     &text[..text.floor_char_boundary(i16::MAX as usize)]
 }

@@ -1,6 +1,6 @@
-//! Values for tests: any message, filled from a seed.
+//! Generates arbitrary messages from a seed, for tests.
 //!
-//! Only with the feature `arbitrary`, which tests and fuzzers turn on; no binary has this.
+//! Available only with the `arbitrary` feature, which tests and fuzzers enable. No binary includes it.
 
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
@@ -13,10 +13,10 @@ use crate::field::{Field, Layout};
 use crate::wire::Records;
 use crate::{ErrorCode, Uuid};
 
-/// Most items of a filled array.
+/// The maximum length of a generated array.
 const MAX_ITEMS: u64 = 3;
 
-/// Where filled values come from: the same seed gives the same values on every machine (SplitMix64).
+/// A deterministic random source (SplitMix64): a seed yields the same values on every machine.
 #[derive(Clone, Debug)]
 pub struct Source {
     state: u64,
@@ -36,7 +36,7 @@ impl Source {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `end`, which is not 0.
+    /// Returns a number below `end`, which must not be 0.
     pub fn below(&mut self, end: u64) -> u64 {
         self.bits() % end
     }
@@ -53,31 +53,31 @@ impl Source {
         }
     }
 
-    /// Bytes: mostly few, sometimes none, sometimes so many that they travel as a chunk of their own.
+    /// Returns bytes: usually few, sometimes none, and sometimes enough to be encoded as a separate chunk.
     fn bytes(&mut self) -> Vec<u8> {
         let length = if self.below(16) == 0 { 1000 + self.below(200) } else { self.below(40) };
         (0..length).map(|_| self.bits() as u8).collect()
     }
 }
 
-/// Something that can be filled with values and fitted to a version.
+/// A type that can be generated randomly and normalized to a version.
 pub trait Fill {
-    /// A value with something in every field, whatever the version.
+    /// Generates a value with every field set, regardless of version.
     fn fill(source: &mut Source) -> Self;
 
-    /// Makes of the value what a reader of the version finds after it was written: fields that the version lacks
-    /// have their defaults, and null is empty where null is not allowed.
+    /// Converts the value to what a round trip in this version yields: missing fields get their defaults, and null
+    /// becomes empty where null is not allowed.
     fn fit(&mut self, _: Layout) {}
 }
 
 /// A whole message that can be filled, compared and printed.
 pub trait FillMessage: Message + Fill + Clone + PartialEq + Debug {
-    /// A filled message.
+    /// Generates a message.
     fn filled(source: &mut Source) -> Self {
         Self::fill(source)
     }
 
-    /// What is left of the message in a version.
+    /// Returns the message as it would be after a round trip in `version`.
     fn fitted(&self, version: i16) -> Self {
         let flexible = Self::FLEXIBLE_FROM.is_some_and(|first| version >= first);
         let mut fitted = self.clone();
@@ -88,13 +88,13 @@ pub trait FillMessage: Message + Fill + Clone + PartialEq + Debug {
 
 impl<M: Message + Fill + Clone + PartialEq + Debug> FillMessage for M {}
 
-/// Is shown every message.
+/// A visitor of message types.
 pub trait Visitor {
-    /// One message and the versions that it has.
+    /// Visits one message type with its versions.
     fn visit<M: FillMessage>(&mut self, versions: RangeInclusive<i16>);
 }
 
-/// Shows every request, response and internal record.
+/// Visits every request, response and internal record type.
 pub fn visit_all(visitor: &mut impl Visitor) {
     crate::messages::visit_all(visitor);
     crate::internal::visit_all(visitor);
@@ -118,7 +118,7 @@ impl Fill for bool {
     }
 }
 
-/// Never not-a-number, which is not equal to itself.
+/// Never generates NaN, which is not equal to itself.
 impl Fill for f64 {
     fn fill(source: &mut Source) -> Self {
         source.integer() as f64 / 8.0

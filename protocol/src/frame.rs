@@ -1,4 +1,4 @@
-//! Frames: a length, a header, a message.
+//! Request and response framing: a length, a header and a message.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,40 +13,35 @@ use crate::wire::{DecodeError, Decoder, Encoder, SIZE_BYTES};
 const API_VERSIONS_KEY: i16 = 18;
 const CONTROLLED_SHUTDOWN_KEY: i16 = 7;
 
-/// What stands before every request.
+/// The header of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestHeader {
-    /// Which API.
+    /// The API key.
     pub api_key: i16,
-    /// Which version of it.
+    /// The API version.
     pub api_version: i16,
-    /// Comes back with the answer.
+    /// Echoed in the response.
     pub correlation_id: i32,
-    /// What the client calls itself.
+    /// The client's `client.id`.
     pub client_id: Option<Arc<str>>,
 }
 
 impl RequestHeader {
-    /// Reads a header off the front of a frame (without its length) and leaves the body.
+    /// Decodes the header of a frame (without its length prefix), and returns it with the body.
     ///
-    /// The client id has a 16-bit length in every header version; flexible versions add tagged fields, which are
-    /// skipped. Of an API or version that is not known here, the body starts somewhere that nobody can tell.
-    ///
-    /// # Errors
-    /// [`DecodeError`].
+    /// The client ID has a 16-bit length in every header version. Flexible versions add tagged fields, which are
+    /// skipped. For an unknown API or version, the header format is unknown, so the returned body may start at the
+    /// wrong position.
     pub fn decode(frame: Bytes) -> Result<(RequestHeader, Bytes), DecodeError> {
         RequestHeader::decode_known(frame, None)
     }
 
-    /// The same of a client that called itself `known` before, which is shared if it still does.
-    ///
-    /// # Errors
-    /// [`DecodeError`].
+    /// Like [`RequestHeader::decode`], but reuses `known`, the connection's previous client ID, if it is unchanged.
     pub fn decode_known(frame: Bytes, known: Option<&Arc<str>>) -> Result<(RequestHeader, Bytes), DecodeError> {
         let mut decoder = Decoder::new(frame);
         let (api_key, api_version, correlation_id) = (decoder.i16()?, decoder.i16()?, decoder.i32()?);
         let mut client_id = None;
-        // The one request whose header ended before the client id was invented.
+        // ControlledShutdown v0 is the only request whose header has no client ID.
         if (api_key, api_version) != (CONTROLLED_SHUTDOWN_KEY, 0) {
             client_id = decoder.length(false, false)?.map(|length| decoder.known_text(length, known)).transpose()?;
             if is_flexible(api_key, api_version) {
@@ -62,10 +57,11 @@ fn is_flexible(api_key: i16, api_version: i16) -> bool {
     api.is_some_and(|api| api.versions.contains(&api_version) && api.flexible_from.is_some_and(|v| api_version >= v))
 }
 
-/// An answer as it goes over the wire, with its length and header, in chunks.
+/// Encodes a response frame, including length and header, as chunks.
 ///
-/// The header never carries tagged fields, because some clients read it as a fixed number of bytes; the answer to
-/// ApiVersions has the old header in every version, because the client does not know yet what we speak (KIP-511).
+/// The header never carries tagged fields, because some clients read it as a fixed number of bytes. An ApiVersions
+/// response uses the non-flexible header in every version, because the client does not know the broker's versions yet
+/// (KIP-511).
 pub fn encode_response<M: Message>(api_key: i16, version: i16, correlation_id: i32, response: &M) -> Vec<Bytes> {
     let mut frame = Encoder::frame();
     frame.i32(correlation_id);
@@ -76,9 +72,9 @@ pub fn encode_response<M: Message>(api_key: i16, version: i16, correlation_id: i
     frame.finish_frame()
 }
 
-/// A request as it goes over the wire, with its length and header, in chunks.
+/// Encodes a request frame, including length and header, as chunks.
 ///
-/// `client_id` is cut at 32767 bytes, the most a header can say.
+/// `client_id` is truncated to 32767 bytes, the maximum that a header can hold.
 pub fn encode_request<R: Request>(
     request: &R,
     version: i16,
@@ -99,10 +95,7 @@ pub fn encode_request<R: Request>(
     frame.finish_frame()
 }
 
-/// Reads past the header of an answer.
-///
-/// # Errors
-/// [`DecodeError`].
+/// Skips a response header.
 pub fn skip_response_header(api_key: i16, version: i16, decoder: &mut Decoder) -> Result<(), DecodeError> {
     decoder.i32()?;
     if api_key != API_VERSIONS_KEY && is_flexible(api_key, version) {
@@ -111,16 +104,16 @@ pub fn skip_response_header(api_key: i16, version: i16, decoder: &mut Decoder) -
     Ok(())
 }
 
-/// A size that no frame has.
+/// An invalid frame size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FrameError {
-    /// Below zero.
+    /// The size is negative.
     NegativeSize(i32),
-    /// Above the limit, in bytes.
+    /// The size exceeds the limit.
     TooLarge {
-        /// What the peer announced.
+        /// The size in bytes that the peer sent.
         announced: usize,
-        /// What it may.
+        /// The maximum size in bytes.
         limit: usize,
     },
 }
@@ -138,9 +131,9 @@ impl fmt::Display for FrameError {
 
 impl std::error::Error for FrameError {}
 
-/// Cuts a stream of bytes into frames.
+/// Splits a byte stream into frames.
 ///
-/// It holds what has arrived and not been taken, never what was announced.
+/// Only received bytes are buffered; nothing is allocated based on the announced size.
 #[derive(Debug)]
 pub struct FrameDecoder {
     buffer: BytesMut,
@@ -148,20 +141,20 @@ pub struct FrameDecoder {
 }
 
 impl FrameDecoder {
-    /// `limit` is the most bytes that a frame may have, without its length.
+    /// Creates a decoder for frames of at most `limit` bytes, excluding the length prefix.
     pub fn new(limit: usize) -> FrameDecoder {
         FrameDecoder { buffer: BytesMut::new(), limit }
     }
 
-    /// Where bytes that arrive are to be added.
+    /// Returns the buffer to which the caller appends received bytes.
     pub fn buffer(&mut self) -> &mut BytesMut {
         &mut self.buffer
     }
 
-    /// The next whole frame without its length, or `None` until more bytes arrive.
+    /// Returns the next whole frame without its length prefix, or `None` until more bytes arrive.
     ///
     /// # Errors
-    /// [`FrameError`] as soon as the length is there. What follows it cannot be read any more.
+    /// [`FrameError`] as soon as an invalid length has arrived. The rest of the stream is then unreadable.
     pub fn next_frame(&mut self) -> Result<Option<Bytes>, FrameError> {
         let Some(size) = self.buffer.first_chunk::<SIZE_BYTES>() else { return Ok(None) };
         let announced = i32::from_be_bytes(*size);

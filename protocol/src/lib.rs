@@ -1,13 +1,13 @@
-//! THE WIRE: bytes to values and back.
+//! Encoding and decoding of the Kafka wire protocol.
 //!
-//! What Kafka's clients and brokers say to each other: frames and headers, every message in every released version,
-//! error codes, record batches and their codecs, and the records that coordinators keep in internal topics.
+//! This crate covers frames and headers, every message in every released version, error codes, record batches and
+//! their compression codecs, and the records that coordinators store in internal topics.
 //!
-//! Nothing here does I/O, reads a clock or knows what a broker decides. Decoding is total: any bytes give a value or
-//! an error, never a panic, and never an allocation much larger than the bytes that were given.
+//! It does no I/O, reads no clock and contains no broker logic. Decoding is total: any input yields a value or an
+//! error, never a panic or an allocation much larger than the input.
 //!
-//! Start at `api.rs`, where messages are declared; `messages/` has a file per API, `internal/` what coordinators keep,
-//! `records/` the batches.
+//! Start with `api.rs`, which defines how messages are declared. `messages/` has one file per API, `internal/` has the
+//! coordinators' records, and `records/` has the batch format.
 
 pub mod api;
 mod chunks;

@@ -17,10 +17,10 @@ impl Uuid {
     /// No id.
     pub const ZERO: Uuid = Uuid([0; 16]);
 
-    /// An id from 16 random bytes, with the version and variant bits of a random UUID (RFC 9562).
+    /// Creates an ID from 16 random bytes, setting the version and variant bits of a random UUID (RFC 9562).
     ///
-    /// Kafka never hands out an id whose text starts with `-`, because command-line tools would take it for a flag;
-    /// `None` asks the caller for other bytes.
+    /// Returns `None` if the text form would start with `-`, and the caller must retry with other bytes. Kafka never
+    /// generates such IDs, because command-line tools would take them for flags.
     pub fn from_random(mut bytes: [u8; 16]) -> Option<Uuid> {
         bytes[6] = (bytes[6] & 0x0f) | 0x40;
         bytes[8] = (bytes[8] & 0x3f) | 0x80;

@@ -1,7 +1,7 @@
-//! Kafka's primitive types on the wire.
+//! Encoding and decoding of Kafka's primitive wire types.
 //!
-//! Reading is total, and what it allocates is bounded by the size of the frame. Record sets and other byte fields are
-//! slices of the frame; on the way out, large ones are chunks of their own, so they are never copied together.
+//! Decoding never panics, and its allocations are bounded by the frame size. Record sets and other byte fields are
+//! slices of the frame. When encoding, large byte fields become separate chunks, so they are never copied.
 
 use std::cell::Cell;
 use std::fmt;
@@ -11,20 +11,21 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 pub use crate::chunks::Records;
 
-/// Byte fields at least this long travel as chunks of their own.
+/// Byte fields at least this long are encoded as separate chunks instead of being copied.
 pub const SHARED_MIN_BYTES: usize = 1024;
 
 /// An encoder starts a new chunk instead of growing one that has reached this size.
 const CHUNK_BYTES: usize = 128 * 1024;
 
-/// Memory that values may take for each byte of their frame. Small items grow most: a struct of a few strings takes
-/// a hundred bytes and stands in twenty. Only a frame made of empty items, which no client sends, needs more.
+/// The memory that decoded values may take per byte of their frame. Small items expand most: a struct of a few strings
+/// takes a hundred bytes in memory and twenty on the wire. Only a frame of empty items, which no client sends, needs
+/// more.
 pub const MEMORY_PER_BYTE: usize = 8;
 
-/// Memory that values may take whatever the size of their frame, in bytes.
+/// The additional memory that decoded values may take regardless of the frame size.
 pub const FREE_MEMORY_BYTES: usize = 64 * 1024;
 
-/// Why bytes are no message.
+/// Why a message could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DecodeError {
     /// The frame ends inside a field.
@@ -39,7 +40,7 @@ pub enum DecodeError {
     InvalidMarker(i8),
     /// A tagged field is longer than its value.
     TagLeftOver(usize),
-    /// A record in a version that is not known here.
+    /// An internal record has an unknown version.
     UnknownVersion(i16),
 }
 
@@ -59,11 +60,11 @@ impl fmt::Display for DecodeError {
 
 impl std::error::Error for DecodeError {}
 
-/// Reads fields off the front of a frame.
+/// Reads fields from the front of a frame.
 #[derive(Clone, Debug)]
 pub struct Decoder {
     bytes: Bytes,
-    /// What values may still allocate.
+    /// The remaining allocation budget in bytes.
     memory: usize,
 }
 
@@ -100,22 +101,22 @@ impl Decoder {
         Ok(())
     }
 
-    /// The next `length` bytes as text. What is not UTF-8 is replaced, as Kafka does: offsets have been committed
-    /// with metadata that is no text at all, and their clients must not be cut off for it.
+    /// Reads `length` bytes as a string. As in Kafka, invalid UTF-8 is replaced rather than rejected: some clients
+    /// commit offsets with binary metadata and must not be disconnected for it.
     pub(crate) fn text(&mut self, length: usize) -> Result<String, DecodeError> {
         let bytes = self.take(length)?;
         self.charge(length)?;
         match std::str::from_utf8(&bytes) {
             Ok(text) => Ok(text.to_owned()),
             Err(_) => {
-                // Each bad byte becomes a character of three, and the text grows by doubling.
+                // Each invalid byte becomes a three-byte replacement character, and the string grows by doubling.
                 self.charge(5 * length)?;
                 Ok(String::from_utf8_lossy(&bytes).into_owned())
             }
         }
     }
 
-    /// The same as a text that is shared from then on.
+    /// Like `text`, but returns a shared string.
     pub(crate) fn shared_text(&mut self, length: usize) -> Result<Arc<str>, DecodeError> {
         match self.bytes.get(..length).map(std::str::from_utf8) {
             Some(Ok(text)) => {
@@ -128,7 +129,7 @@ impl Decoder {
         }
     }
 
-    /// The same, and if it is what is known already that.
+    /// Like `shared_text`, but reuses `known` if the bytes are equal to it.
     pub(crate) fn known_text(&mut self, length: usize, known: Option<&Arc<str>>) -> Result<Arc<str>, DecodeError> {
         match known {
             Some(known) if self.bytes.get(..length) == Some(known.as_bytes()) => {
@@ -139,7 +140,7 @@ impl Decoder {
         }
     }
 
-    /// A tagged field's bytes, read by `read` to their end.
+    /// Decodes a tagged field of `size` bytes with `read`, which must consume all of them.
     pub(crate) fn tagged(
         &mut self,
         size: usize,
@@ -192,7 +193,7 @@ impl Decoder {
         Err(DecodeError::InvalidVarint)
     }
 
-    /// A length of bytes or an array: `None` is null.
+    /// Reads the length of a string, byte field or array. `None` means null.
     pub(crate) fn length(&mut self, flexible: bool, wide: bool) -> Result<Option<usize>, DecodeError> {
         let length = match (flexible, wide) {
             (true, _) => i64::from(self.uvarint()?) - 1,
@@ -206,7 +207,7 @@ impl Decoder {
         }
     }
 
-    /// Skips the tagged fields of a struct in which none is known.
+    /// Skips the tagged fields of a struct that has no known tags.
     pub fn skip_tags(&mut self) -> Result<(), DecodeError> {
         for _ in 0..self.uvarint()? {
             self.uvarint()?;
@@ -217,31 +218,31 @@ impl Decoder {
     }
 }
 
-/// Answers are mostly small and soon gone: those that one thread writes share a block of this many bytes, which is used
-/// again once they are.
+/// Most responses are small and short-lived, so the responses that one thread encodes share a block of this size. The
+/// block is reused once they are all dropped.
 const BLOCK_BYTES: usize = 8 * 1024;
-/// With less than this left of it, a block is not begun.
+/// A new frame is not started in a block with less than this left.
 const BLOCK_REST_BYTES: usize = 512;
 
 thread_local! {
-    /// What is left of this thread's block.
+    /// The unused rest of this thread's block.
     static BLOCK: Cell<BytesMut> = Cell::default();
 }
 
 /// Writes fields, and collects large byte fields without copying them.
 #[derive(Debug, Default)]
 pub struct Encoder {
-    /// The first bytes, once a shared chunk has followed them; still open for the size of a frame.
+    /// The first chunk, once a later chunk follows it. It stays mutable so that the frame size can be filled in.
     head: BytesMut,
     parts: Vec<Bytes>,
     parts_bytes: usize,
     tail: BytesMut,
 }
 
-/// Chunks of an answer that carries one batch: before it, itself, after it.
+/// The number of chunks in a response with one batch: before the batch, the batch, and after it.
 const PARTS: usize = 3;
 
-/// Bytes of the size in front of a frame.
+/// The length of a frame's size prefix.
 pub(crate) const SIZE_BYTES: usize = 4;
 
 impl Encoder {
@@ -250,11 +251,11 @@ impl Encoder {
         Encoder::default()
     }
 
-    /// An encoder of a frame: the size in front is filled in by [`Encoder::finish_frame`].
+    /// Creates an encoder for a frame. [`Encoder::finish_frame`] fills in the size prefix.
     pub(crate) fn frame() -> Encoder {
         let mut block = BLOCK.take();
         if block.capacity() < BLOCK_REST_BYTES {
-            // What was given out of it may be gone, and then it begins again.
+            // If all earlier frames from this block were dropped, reuse it from the start.
             if !block.try_reclaim(BLOCK_BYTES) {
                 block = BytesMut::with_capacity(BLOCK_BYTES);
             }
@@ -274,7 +275,7 @@ impl Encoder {
         self.len() == 0
     }
 
-    /// What was written, in order, as few chunks as can be without copying.
+    /// Returns the encoded bytes in as few chunks as possible without copying.
     pub fn finish(mut self) -> Vec<Bytes> {
         let tail = std::mem::take(&mut self.tail);
         self.gather(tail)
@@ -292,20 +293,20 @@ impl Encoder {
         chunks
     }
 
-    /// What was written, with its size in front.
+    /// Fills in the size prefix and returns the frame's chunks.
     pub(crate) fn finish_frame(mut self) -> Vec<Bytes> {
         let size = u32::try_from(self.len() - SIZE_BYTES).expect("answers are below 2 GiB").to_be_bytes();
         let first = if self.head.is_empty() { &mut self.tail } else { &mut self.head };
         first[..SIZE_BYTES].copy_from_slice(&size);
         let tail = self.tail.split();
-        // One that had to grow for a long answer is not kept for short ones.
+        // Do not keep a block that had to grow for a long response.
         if self.head.len() + tail.len() <= BLOCK_BYTES && self.tail.capacity() <= BLOCK_BYTES {
             BLOCK.set(std::mem::take(&mut self.tail));
         }
         self.gather(tail)
     }
 
-    /// What was written, in one piece.
+    /// Returns the encoded bytes as one contiguous buffer.
     pub fn into_bytes(self) -> Bytes {
         match <[Bytes; 1]>::try_from(self.finish()) {
             Ok([one]) => one,
@@ -342,7 +343,7 @@ impl Encoder {
         self.tail.put_u8(value as u8);
     }
 
-    /// Bytes, copied.
+    /// Appends a copy of `bytes`.
     pub fn slice(&mut self, bytes: &[u8]) {
         // Doubling a large buffer would briefly need three times its size.
         if self.tail.len() >= CHUNK_BYTES && self.tail.capacity() - self.tail.len() < bytes.len() {
@@ -352,7 +353,7 @@ impl Encoder {
         self.tail.put_slice(bytes);
     }
 
-    /// Bytes, shared if they are many.
+    /// Appends `bytes`, as a shared chunk if they are at least [`SHARED_MIN_BYTES`] long.
     pub fn shared(&mut self, bytes: &Bytes) {
         if bytes.len() < SHARED_MIN_BYTES {
             return self.slice(bytes);
@@ -374,15 +375,15 @@ impl Encoder {
         }
     }
 
-    /// What another encoder holds.
+    /// Appends the contents of another encoder.
     pub(crate) fn append(&mut self, other: Encoder) {
         other.finish().iter().for_each(|part| self.shared(part));
     }
 
-    /// A length of bytes or an array; `None` is null.
+    /// Writes the length of a string, byte field or array. `None` means null.
     ///
     /// # Panics
-    /// When it does not fit the field: the values of a broker are bounded far below.
+    /// If the length does not fit the field. A broker's values are bounded well below that.
     pub(crate) fn length(&mut self, length: Option<usize>, flexible: bool, wide: bool) {
         match (flexible, wide) {
             (true, _) => {
@@ -398,21 +399,21 @@ impl Encoder {
     }
 }
 
-/// The tagged fields of one struct, gathered to be written in the order of their tags.
+/// Collects the tagged fields of one struct, to write them in tag order.
 #[derive(Debug, Default)]
 pub(crate) struct Tags {
     fields: Vec<(u32, Encoder)>,
 }
 
 impl Tags {
-    /// The place of a field.
+    /// Adds a tagged field and returns the encoder for its value.
     pub(crate) fn field(&mut self, tag: u32) -> &mut Encoder {
         let place = self.fields.partition_point(|(other, _)| *other < tag);
         self.fields.insert(place, (tag, Encoder::new()));
         &mut self.fields[place].1
     }
 
-    /// Writes their number and each with its size.
+    /// Writes the field count, followed by each field's tag, size and value.
     pub(crate) fn write(self, encoder: &mut Encoder) {
         encoder.uvarint(self.fields.len() as u32);
         for (tag, field) in self.fields {

@@ -1,7 +1,7 @@
-//! Frames that somebody made to hurt: cut, changed, or announcing more than they have. None may panic, and none may
-//! make the decoder hold more memory than the size of the frame explains.
+//! Malicious frames: truncated, mutated, or declaring more data than they contain. Decoding must not panic, or use
+//! more memory than the frame size allows.
 //!
-//! The allocator of this test counts what each thread holds.
+//! This test's allocator counts the bytes that each thread holds.
 
 #![allow(unsafe_code, reason = "counting allocations takes an allocator")]
 
@@ -29,12 +29,12 @@ fn add(bytes: usize) {
     PEAK.set(PEAK.get().max(held));
 }
 
-// What one thread frees for another must not make a count negative.
+// Saturate, because a thread may free memory that another thread allocated.
 fn remove(bytes: usize) {
     HELD.set(HELD.get().saturating_sub(bytes));
 }
 
-// SAFETY: everything is handed to the system's allocator as it came.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         add(layout.size());
@@ -61,15 +61,15 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// What sharing a frame takes, whatever is in it.
+/// The fixed overhead of sharing a frame's buffer.
 const SHARING_BYTES: usize = 256;
 
-/// The most that values of a frame may hold.
+/// Returns the memory limit for decoding a frame.
 fn allowed(frame: &[u8]) -> usize {
     MEMORY_PER_BYTE * frame.len() + FREE_MEMORY_BYTES + SHARING_BYTES
 }
 
-/// Reads the bytes as a message, within the bound; says whether they were one.
+/// Decodes the bytes and asserts the memory bound. Returns whether decoding succeeded.
 fn is_read<M: Message>(bytes: Bytes, version: i16, what: &dyn Fn() -> String) -> bool {
     let allowed = allowed(&bytes);
     let before = HELD.get();
@@ -86,12 +86,12 @@ fn sample<M: FillMessage>(version: i16, seed: u64) -> Bytes {
     encoder.into_bytes()
 }
 
-/// At most `most` places, spread evenly over a frame.
+/// Returns at most `most` positions, spread evenly over a frame.
 fn places(length: usize, most: usize) -> impl Iterator<Item = usize> {
     (0..length).step_by(length.div_ceil(most).max(1))
 }
 
-/// Shows every message in every version to a check.
+/// Runs a check on every version of every message.
 struct EachVersion<C>(C);
 
 trait Check {
@@ -150,7 +150,7 @@ fn a_message_that_is_changed_does_no_harm() {
     }
     let mut changes = Changes::default();
     visit_all(&mut EachVersion(&mut changes));
-    // Both happen often, or the samples would not reach what they are for.
+    // Both outcomes must be frequent, or the samples do not exercise the decoder.
     assert!(changes.still_read > 10_000 && changes.refused > 10_000, "{changes:?}");
 
     impl std::fmt::Debug for Changes {
@@ -160,7 +160,7 @@ fn a_message_that_is_changed_does_no_harm() {
     }
 }
 
-/// Counts and lengths of every width, put over what is there and in front of it: one of the places is a length.
+/// Overwrites and inserts huge counts of every width at many positions, some of which are length fields.
 #[test]
 fn huge_counts_take_no_memory() {
     const HUGE: [&[u8]; 7] = [
@@ -190,7 +190,7 @@ fn huge_counts_take_no_memory() {
     visit_all(&mut EachVersion(Counts));
 }
 
-/// Frames as large as they come, made of as many small things as fit: empty strings and structs, nulls, tags.
+/// Large frames filled with minimal items: empty strings and structs, nulls and tags.
 #[test]
 fn frames_of_empty_items_hold_no_more_than_others() {
     const FRAME_BYTES: usize = 16 * 1024;
@@ -212,7 +212,7 @@ fn frames_of_empty_items_hold_no_more_than_others() {
     visit_all(&mut EachVersion(Empties));
 }
 
-/// The bound has to bite somewhere, or the frames above are no test of it.
+/// Some frame must hit the memory bound, or the tests above do not exercise it.
 #[test]
 fn the_bound_is_reached() {
     use protocol::messages::MetadataRequest;
@@ -225,7 +225,7 @@ fn the_bound_is_reached() {
     assert_eq!(read, Err(DecodeError::TooManyItems));
 }
 
-/// Text that is no text grows when it is replaced.
+/// Invalid UTF-8 grows when it is replaced.
 #[test]
 fn text_that_is_not_utf8_is_within_the_bound() {
     use protocol::messages::{MetadataRequest, OffsetCommitRequest};

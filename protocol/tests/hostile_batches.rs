@@ -1,7 +1,7 @@
-//! Batches that somebody made to hurt: nothing in them may panic, or take more memory than the caller allows.
+//! Malicious batches must not cause a panic, or use more memory than the caller allows.
 //!
-//! The allocator of this test counts what each thread holds. What the C library of Zstandard takes for itself is not
-//! counted, but its output is ours and is.
+//! This test's allocator counts the bytes that each thread holds. The Zstandard C library's internal allocations are
+//! not counted, but its output buffer is.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot make its input has nothing to say")]
 #![allow(unsafe_code, reason = "counting allocations takes an allocator")]
@@ -28,12 +28,12 @@ fn add(bytes: usize) {
     PEAK.set(PEAK.get().max(held));
 }
 
-// What one thread frees for another must not make a count negative.
+// Saturate, because a thread may free memory that another thread allocated.
 fn remove(bytes: usize) {
     HELD.set(HELD.get().saturating_sub(bytes));
 }
 
-// SAFETY: everything is handed to the system's allocator as it came.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         add(layout.size());
@@ -60,10 +60,10 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// What a decoder may take beside its output: mostly the window and tables of gzip.
+/// The memory that a decoder may use besides its output, mostly gzip's window and tables.
 const SCRATCH_BYTES: usize = 96 * 1024;
 
-/// Runs `work` and says how many bytes it held at most.
+/// Runs `work` and returns its peak memory use with its result.
 fn peak_of<T>(work: impl FnOnce() -> T) -> (usize, T) {
     let before = HELD.get();
     PEAK.set(before);
@@ -73,7 +73,7 @@ fn peak_of<T>(work: impl FnOnce() -> T) -> (usize, T) {
 
 const CAP: usize = 256 * 1024;
 
-/// Everything the crate can do with bytes that may be batches.
+/// Runs every batch operation of the crate on arbitrary bytes.
 fn use_all(bytes: &[u8]) {
     for batch in batches(bytes) {
         let Ok(batch) = batch else { return };
@@ -88,7 +88,7 @@ fn use_all(bytes: &[u8]) {
         let mut copy = BatchBuilder::like(&batch);
         for record in records.iter().flatten() {
             assert_eq!(record.headers.iter().count(), record.headers.len());
-            // Offsets may be out of order, which is an answer too.
+            // An error for out-of-order offsets is acceptable.
             let _ = copy.append_record(&record);
         }
         let copy = copy.build();
@@ -110,10 +110,10 @@ fn sample(codec: Codec, random: &mut fastrand::Rng) -> Vec<u8> {
     builder.build().to_vec()
 }
 
-/// Changes some bytes, preferring values at the edge of something, and sometimes inserts, cuts or repeats.
+/// Mutates some bytes, preferring boundary values, and sometimes inserts or truncates.
 fn mutate(bytes: &mut Vec<u8>, random: &mut fastrand::Rng) {
     for _ in 0..random.usize(1..6) {
-        // Half of the time leave alone the fields that decide whether anything else is looked at.
+        // Half of the time, spare the header fields that decide whether the records are read at all.
         let from = if random.bool() { 0 } else { HEADER_LEN.min(bytes.len() - 1) };
         let at = random.usize(from..bytes.len());
         match random.u8(0..8) {
@@ -179,7 +179,7 @@ fn bombs_stop_at_the_limit() {
         let (peak, result) = peak_of(|| decompress(codec, &bomb, CAP));
         assert_eq!(result, Err(CodecError::TooLarge { max_bytes: CAP }), "{codec:?}");
         assert!(peak <= CAP + SCRATCH_BYTES, "{codec:?} held {peak} bytes");
-        // The same as a batch.
+        // The same payload inside a batch.
         let mut batch = BatchBuilder::new(0).codec(codec, None);
         batch.append(0, None, Some(&zeros[..BOMB_BYTES / 8]), &[]);
         let batch = batch.build();
@@ -189,7 +189,7 @@ fn bombs_stop_at_the_limit() {
     }
 }
 
-/// A few bytes that announce a lot must not make room for it, even where the caller would allow it.
+/// A large declared size must not cause an allocation, even if the caller's limit would allow it.
 #[test]
 fn promises_are_not_prepaid() {
     let zstd_window_of_128_mib = [0x28, 0xb5, 0x2f, 0xfd, 0x00, 0x88, 0x01, 0x00, 0x00];
@@ -206,13 +206,13 @@ fn promises_are_not_prepaid() {
         assert!(peak <= SCRATCH_BYTES, "{codec:?} held {peak} bytes for {bytes:02x?}, then gave {result:?}");
         result
     };
-    // Large windows and blocks are legal, and small frames may have them; the others lie.
+    // Large windows and block sizes are legal even in small frames. The other inputs declare false sizes.
     assert_eq!(check(Codec::Zstd, &zstd_window_of_128_mib), Ok(Vec::new()));
     assert_eq!(check(Codec::Zstd, &zstd_content_of_1_gib), Err(CodecError::Corrupt(Codec::Zstd)));
     assert_eq!(check(Codec::Lz4, &lz4_blocks_of_4_mib), Ok(b"x".to_vec()));
     assert_eq!(check(Codec::Snappy, &snappy_of_1_gib), Err(CodecError::Corrupt(Codec::Snappy)));
 
-    // Counts of records and headers are promises too.
+    // Declared record and header counts must not cause allocations either.
     let mut builder = BatchBuilder::new(0);
     builder.append(0, None, None, &[]);
     let mut bytes = builder.build();
@@ -232,7 +232,7 @@ fn walking_an_uncompressed_batch_allocates_nothing() {
     assert!(walked.is_ok() && count > 0);
 }
 
-/// However much the records are, a walk holds a piece of them.
+/// A walk holds only one piece of the records, regardless of their total size.
 #[test]
 fn a_walk_holds_little_of_what_it_sees() {
     const RECORDS_BYTES: usize = 24 << 20;

@@ -1,6 +1,6 @@
-//! The records of `__consumer_offsets` that groups of the consumer protocol make (KIP-848).
+//! The `__consumer_offsets` records of consumer protocol groups (KIP-848).
 //!
-//! Every value is flexible from its first version, so that fields can be added without older brokers choking on them.
+//! Every value is flexible from its first version, so that fields can be added without breaking older brokers.
 
 use bytes::Bytes;
 
@@ -21,13 +21,13 @@ versioned! {
     ConsumerGroupMetadataValue, versions 0..=0, flexible 0..;
     {
         epoch: i32,
-        /// Of all topics that members subscribe to; when it changes, so does the assignment (KIP-1101).
+        /// A hash of all subscribed topics. A change triggers a new assignment (KIP-1101).
         metadata_hash: i64 [tag 0],
     }
 }
 
 versioned! {
-    /// Key of the topics that a group was assigned from.
+    /// Key of a group's subscribed topic metadata.
     ConsumerGroupPartitionMetadataKey, versions 4..=4;
     {
         group_id: String,
@@ -35,7 +35,8 @@ versioned! {
 }
 
 versioned! {
-    /// The topics that a group was assigned from. Since Kafka 4.1 their hash stands with the epoch instead.
+    /// The topic metadata on which a group's assignment is based. Since Kafka 4.1, a hash stored with the group epoch
+    /// replaces it.
     ConsumerGroupPartitionMetadataValue, versions 0..=0, flexible 0..;
     {
         topics: Vec<ConsumerGroupTopicMetadata>,
@@ -43,7 +44,7 @@ versioned! {
 }
 
 wire_struct! {
-    /// A topic as the group knew it.
+    /// The metadata of one subscribed topic.
     ConsumerGroupTopicMetadata {
         topic_id: Uuid,
         topic_name: String,
@@ -53,7 +54,7 @@ wire_struct! {
 }
 
 wire_struct! {
-    /// Where a partition's replicas are. Unused since 4.0.
+    /// The racks of a partition's replicas. Unused since Kafka 4.0.
     ConsumerGroupPartitionMetadata {
         partition: i32,
         racks: Vec<String>,
@@ -70,7 +71,7 @@ versioned! {
 }
 
 versioned! {
-    /// A member: who it is, and what it wants to read.
+    /// A member's identity and subscription.
     ConsumerGroupMemberMetadataValue, versions 0..=0, flexible 0..;
     {
         instance_id: Option<String> [nullable 0],
@@ -81,13 +82,13 @@ versioned! {
         subscribed_topic_regex: Option<String> [nullable 0],
         rebalance_timeout_ms: i32 = -1,
         server_assignor: Option<String> [nullable 0],
-        /// Only of a member that speaks the classic protocol.
+        /// Set only for a member that uses the classic protocol.
         classic_member_metadata: Option<ClassicMemberMetadata> [nullable 0, tag 0],
     }
 }
 
 wire_struct! {
-    /// What a member said in JoinGroup.
+    /// A classic member's JoinGroup parameters.
     ClassicMemberMetadata {
         session_timeout_ms: i32,
         supported_protocols: Vec<ClassicProtocol>,
@@ -95,7 +96,7 @@ wire_struct! {
 }
 
 wire_struct! {
-    /// An assignment strategy of a classic member, and what it says about itself for it.
+    /// An assignment strategy of a classic member, with the member's metadata for it.
     ClassicProtocol {
         name: String,
         metadata: Bytes,
@@ -115,7 +116,7 @@ versioned! {
     ConsumerGroupTargetAssignmentMetadataValue, versions 0..=0, flexible 0..;
     {
         assignment_epoch: i32,
-        /// When that was (KIP-1263).
+        /// When the assignment was computed (KIP-1263).
         assignment_timestamp: i64 [tag 0],
     }
 }
@@ -130,7 +131,7 @@ versioned! {
 }
 
 versioned! {
-    /// What a member shall have in the end.
+    /// A member's target assignment.
     ConsumerGroupTargetAssignmentMemberValue, versions 0..=0, flexible 0..;
     {
         topic_partitions: Vec<TargetTopicPartition>,
@@ -155,11 +156,11 @@ versioned! {
 }
 
 versioned! {
-    /// What a member has now, and what it is giving back.
+    /// A member's assigned partitions and its partitions pending revocation.
     ConsumerGroupCurrentMemberAssignmentValue, versions 0..=0, flexible 0..;
     {
         member_epoch: i32,
-        /// The epoch before: the answer with the new one may have been lost.
+        /// Kept because the response with the new epoch may have been lost.
         previous_member_epoch: i32,
         /// 0 stable, 1 unrevoked partitions, 2 unreleased partitions.
         state: i8,
@@ -173,7 +174,7 @@ wire_struct! {
     CurrentTopicPartitions {
         topic_id: Uuid,
         partitions: Vec<i32>,
-        /// For each of them the epoch at which the member got it.
+        /// For each partition, the epoch at which it was assigned to the member.
         assignment_epochs: Option<Vec<i32>> [nullable 0, tag 0],
     }
 }
@@ -188,11 +189,11 @@ versioned! {
 }
 
 versioned! {
-    /// The topics that it was found to match.
+    /// The topics that match the regular expression.
     ConsumerGroupRegularExpressionValue, versions 0..=0, flexible 0..;
     {
         topics: Vec<String>,
-        /// Of the cluster's metadata at that time.
+        /// The version of the cluster metadata that the expression was resolved against.
         version: i64,
         timestamp: i64,
     }

@@ -1,7 +1,6 @@
-//! The records of `__consumer_offsets` that classic groups make.
+//! The `__consumer_offsets` records of committed offsets and classic groups.
 //!
-//! Version 4 of the values is flexible, so that from then on fields can be added without older brokers choking on
-//! them (KIP-915).
+//! Version 4 of the values is flexible, so that later fields can be added without breaking older brokers (KIP-915).
 
 use bytes::Bytes;
 
@@ -10,7 +9,7 @@ use crate::Uuid;
 use crate::api::*;
 
 versioned! {
-    /// Key of a committed offset. Version 0 dates from the days when offsets were kept in ZooKeeper.
+    /// Key of a committed offset. Version 0 dates from when offsets were stored in ZooKeeper.
     OffsetCommitKey, versions 0..=1;
     {
         group: String,
@@ -20,7 +19,7 @@ versioned! {
 }
 
 versioned! {
-    /// A committed offset. Version 1 came from clients that asked for a retention time of their own.
+    /// A committed offset. Version 1 was written for clients that requested their own retention time.
     OffsetCommitValue, versions 0..=4, flexible 4..;
     {
         offset: i64,
@@ -41,7 +40,7 @@ versioned! {
 }
 
 versioned! {
-    /// A group's latest generation: its members, and what each was assigned.
+    /// A group's latest generation: its members and their assignments.
     GroupMetadataValue, versions 0..=4, flexible 4..;
     {
         protocol_type: String,

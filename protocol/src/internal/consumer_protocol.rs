@@ -1,6 +1,6 @@
-//! What consumers of a classic group tell each other through the coordinator, which passes it on unread.
+//! The embedded protocol of classic consumer groups, which the coordinator relays between members as opaque bytes.
 //!
-//! v1 owned partitions (KIP-429). v2 generation (KIP-792). v3 rack (KIP-881).
+//! Version 1 adds owned partitions (KIP-429), version 2 the generation (KIP-792), and version 3 the rack (KIP-881).
 
 use bytes::Bytes;
 
@@ -8,7 +8,7 @@ use super::versioned;
 use crate::api::*;
 
 versioned! {
-    /// What a consumer wants, as it says in JoinGroup.
+    /// A consumer's subscription, sent in JoinGroup.
     ConsumerProtocolSubscription, versions 0..=3;
     {
         topics: Vec<String>,
@@ -20,7 +20,7 @@ versioned! {
 }
 
 versioned! {
-    /// What a consumer gets, as the leader says in SyncGroup.
+    /// A consumer's assignment, sent by the group leader in SyncGroup.
     ConsumerProtocolAssignment, versions 0..=3;
     {
         assigned_partitions: Vec<TopicPartition>,

@@ -1,7 +1,7 @@
-//! What is written inside records: the keys and values of internal topics, and what consumers tell each other.
+//! Embedded messages: the keys and values of internal topics, and the consumer protocol.
 //!
-//! Each is two bytes of version, and then a message in that version. Nobody negotiates here: a reader meets whatever
-//! some broker or client once wrote.
+//! Each is a two-byte version followed by a message in that version. Versions are not negotiated, so a reader must
+//! handle any version that a broker or client ever wrote.
 
 mod consumer_group;
 mod consumer_offsets;
@@ -30,18 +30,18 @@ use crate::api::{Message, recode};
 use crate::field::StructInfo;
 use crate::wire::{DecodeError, Decoder, Encoder};
 
-/// A message with its version in front.
+/// A message that is prefixed with its version.
 pub trait Versioned: Message {
     /// Every version that was ever written.
     const VERSIONS: RangeInclusive<i16>;
 }
 
-/// The version that stands in front. In a key it also says what kind of record it is.
+/// Returns the version prefix. In a key, it also identifies the record type.
 pub fn version_of(bytes: &[u8]) -> Option<i16> {
     bytes.first_chunk().map(|version| i16::from_be_bytes(*version))
 }
 
-/// Version and message as bytes.
+/// Encodes a message with its version prefix.
 pub fn encode<V: Versioned>(message: &V, version: i16) -> Bytes {
     let mut encoder = Encoder::new();
     encoder.i16(version);
@@ -49,10 +49,10 @@ pub fn encode<V: Versioned>(message: &V, version: i16) -> Bytes {
     encoder.into_bytes()
 }
 
-/// Reads the version and then the message. Bytes behind it are left alone.
+/// Decodes a version prefix and the message. Trailing bytes are ignored.
 ///
 /// # Errors
-/// [`DecodeError`]; of a version that is not known here nothing can be said.
+/// [`DecodeError`] if the bytes are malformed or the version is unknown.
 pub fn decode<V: Versioned>(bytes: Bytes) -> Result<V, DecodeError> {
     let mut decoder = Decoder::new(bytes);
     let version = decoder.i16()?;
@@ -62,11 +62,11 @@ pub fn decode<V: Versioned>(bytes: Bytes) -> Result<V, DecodeError> {
     V::decode(&mut decoder, version)
 }
 
-/// Like [`decode`], but reads a newer version as the newest that is known here. Only for messages whose makers
-/// promised to add fields at the end and nowhere else: those of the consumer protocol.
+/// Like [`decode`], but decodes a newer version as the latest known version. Use it only for the consumer protocol,
+/// which guarantees that fields are only ever appended.
 ///
 /// # Errors
-/// [`DecodeError`]; a negative version is unknown.
+/// [`DecodeError`] if the bytes are malformed or the version is negative.
 pub fn decode_or_newer<V: Versioned>(bytes: Bytes) -> Result<V, DecodeError> {
     let mut decoder = Decoder::new(bytes);
     let version = decoder.i16()?;
@@ -76,15 +76,15 @@ pub fn decode_or_newer<V: Versioned>(bytes: Bytes) -> Result<V, DecodeError> {
     V::decode(&mut decoder, version.min(*V::VERSIONS.end()))
 }
 
-/// A kind of message as data, for tests.
+/// A description of a versioned message type, for tests.
 pub struct VersionedInfo {
     /// Every version that was ever written.
     pub versions: RangeInclusive<i16>,
     /// The first flexible version.
     pub flexible_from: Option<i16>,
-    /// Its name and fields.
+    /// The name and fields.
     pub fields: &'static StructInfo,
-    /// Reads one without its version, and writes it again.
+    /// Decodes and re-encodes a message without its version prefix.
     pub recode: fn(&mut Decoder, i16) -> Result<Encoder, DecodeError>,
 }
 
@@ -99,7 +99,7 @@ macro_rules! all {
         /// Every kind of message in this module.
         pub static ALL: &[VersionedInfo] = &[$(VersionedInfo::of::<$name>()),*];
 
-        /// Shows every kind of message.
+        /// Visits every message type.
         #[cfg(feature = "arbitrary")]
         pub(crate) fn visit_all(visitor: &mut impl crate::fill::Visitor) {
             $(visitor.visit::<$name>($name::VERSIONS);)*
@@ -132,7 +132,7 @@ all! {
     TransactionLogValue
 }
 
-/// Declares such a message, as `api!` declares a request.
+/// Declares a version-prefixed message, with the field syntax of `api!`.
 macro_rules! versioned {
     (
         $(#[$meta:meta])*

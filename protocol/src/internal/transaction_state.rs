@@ -1,4 +1,4 @@
-//! The records of `__transaction_state`: what a transaction coordinator knows of each transactional id.
+//! The `__transaction_state` records: the transaction coordinator's state for each transactional ID.
 //!
 //! Version 1 of the value is flexible, and is written once `transaction.version` is 1 or higher (KIP-890, KIP-915).
 
@@ -14,16 +14,16 @@ versioned! {
 }
 
 versioned! {
-    /// A transactional id as its latest change left it.
+    /// The latest state of a transactional ID.
     TransactionLogValue, versions 0..=1, flexible 1..;
     {
         producer_id: i64,
         /// The producer id before this change.
         previous_producer_id: i64 [since 1, tag 0] = -1,
-        /// Takes the place of the producer id when the transaction that is ending has ended; −1 for none.
+        /// Replaces the producer ID once the current transaction completes; −1 for none.
         next_producer_id: i64 [since 1, tag 1] = -1,
         producer_epoch: i16,
-        /// The epoch that goes with the next producer id (KIP-939); nobody writes it yet.
+        /// The epoch for the next producer ID (KIP-939). Not written yet.
         next_producer_epoch: i16 [since 1, tag 3] = -1,
         transaction_timeout_ms: i32,
         /// The state, as a number.
@@ -33,7 +33,7 @@ versioned! {
         transaction_last_update_timestamp_ms: i64,
         /// −1 before the first transaction.
         transaction_start_timestamp_ms: i64,
-        /// Of the client that made the change.
+        /// The transaction version of the client that made the change.
         client_transaction_version: i16 [since 1, tag 2],
     }
 }

@@ -1,5 +1,5 @@
-//! AddOffsetsToTxn: a transactional producer tells its transaction coordinator that offsets of a consumer group will be
-//! part of the transaction; since KIP-890 the group coordinator does so itself.
+//! AddOffsetsToTxn: a transactional producer tells its transaction coordinator that the transaction will include a
+//! consumer group's offsets. Since KIP-890, the group coordinator does this implicitly.
 
 use crate::ErrorCode;
 use crate::api::*;

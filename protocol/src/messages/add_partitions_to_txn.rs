@@ -1,11 +1,12 @@
-//! AddPartitionsToTxn: a transactional producer tells its transaction coordinator which partitions it is about to write
-//! to; from version 4 on, brokers ask in a batch whether they are in the transaction (KIP-890).
+//! AddPartitionsToTxn: a transactional producer registers the partitions that it is about to write with its
+//! transaction coordinator. From version 4 on, brokers send batched requests to verify that partitions are in a
+//! transaction (KIP-890).
 
 use crate::ErrorCode;
 use crate::api::*;
 
 api! {
-    /// Adds partitions to a transaction, or asks whether they are in it.
+    /// Adds partitions to a transaction, or verifies that they are in it.
     AddPartitionsToTxn = 24, versions 0..=5, flexible 3..;
 
     request AddPartitionsToTxnRequest {

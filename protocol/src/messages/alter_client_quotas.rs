@@ -41,7 +41,7 @@ api! {
 
     struct EntityData {
         entity_type: String,
-        /// Null is the default.
+        /// Null means the default entity.
         entity_name: Option<String> [nullable 0],
     }
 }

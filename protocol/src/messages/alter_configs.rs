@@ -1,5 +1,5 @@
-//! AlterConfigs: an admin client replaces all dynamic configuration of a resource; what it leaves out goes back to its
-//! default. Superseded by IncrementalAlterConfigs.
+//! AlterConfigs: an admin client replaces all dynamic configuration of a resource. Omitted keys revert to their
+//! defaults. Superseded by IncrementalAlterConfigs.
 
 use crate::ErrorCode;
 use crate::api::*;

@@ -1,10 +1,10 @@
-//! AlterPartitionReassignments: an admin client moves partitions to other brokers, or cancels such a move (KIP-455).
+//! AlterPartitionReassignments: an admin client starts or cancels partition reassignments (KIP-455).
 
 use crate::ErrorCode;
 use crate::api::*;
 
 api! {
-    /// Moves partitions to other brokers.
+    /// Starts or cancels partition reassignments.
     AlterPartitionReassignments = 45, versions 0..=1, flexible 0..;
 
     request AlterPartitionReassignmentsRequest {
@@ -28,7 +28,7 @@ api! {
 
     struct ReassignablePartition {
         partition_index: i32,
-        /// Null cancels a move.
+        /// Null cancels the reassignment.
         replicas: Option<Vec<i32>> [nullable 0],
     }
 

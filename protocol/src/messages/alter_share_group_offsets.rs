@@ -1,4 +1,4 @@
-//! AlterShareGroupOffsets: an admin client sets where an empty share group starts reading (KIP-932).
+//! AlterShareGroupOffsets: an admin client sets the start offsets of an empty share group (KIP-932).
 
 use crate::api::*;
 use crate::{ErrorCode, Uuid};

@@ -1,11 +1,11 @@
-//! ApiVersions: a client asks, before anything else on a connection, which APIs and versions a broker speaks; the
-//! answer also carries the features of the cluster (KIP-584).
+//! ApiVersions: the first request on a connection, which asks for the APIs and versions that the broker supports. The
+//! response also carries the cluster's features (KIP-584).
 
 use crate::ErrorCode;
 use crate::api::*;
 
 api! {
-    /// Asks which APIs and versions a broker speaks.
+    /// Lists the APIs and versions that a broker supports.
     ApiVersions = 18, versions 0..=4, flexible 3..;
 
     request ApiVersionsRequest {

@@ -1,5 +1,5 @@
-//! ConsumerGroupHeartbeat: a consumer of the new protocol joins, stays in and leaves its group, and learns its
-//! assignment, all by this one request to the group coordinator (KIP-848).
+//! ConsumerGroupHeartbeat: the single request with which a consumer protocol member joins its group, heartbeats,
+//! receives its assignment and leaves (KIP-848).
 
 use crate::api::*;
 use crate::{ErrorCode, Uuid};
@@ -11,17 +11,17 @@ api! {
     request ConsumerGroupHeartbeatRequest {
         group_id: String,
         member_id: String,
-        /// 0 joins, −1 leaves, −2 leaves for now as a static member.
+        /// 0 joins, −1 leaves, and −2 leaves temporarily as a static member.
         member_epoch: i32,
         instance_id: Option<String> [nullable 0],
         rack_id: Option<String> [nullable 0],
-        /// −1 when it has not changed.
+        /// −1 if unchanged.
         rebalance_timeout_ms: i32 = -1,
-        /// Null when they have not changed.
+        /// Null if unchanged.
         subscribed_topic_names: Option<Vec<String>> [nullable 0],
         subscribed_topic_regex: Option<String> [since 1, nullable 1],
         server_assignor: Option<String> [nullable 0],
-        /// Null when they have not changed.
+        /// Null if unchanged.
         topic_partitions: Option<Vec<RequestedTopicPartitions>> [nullable 0],
     }
 
@@ -32,7 +32,7 @@ api! {
         member_id: Option<String> [nullable 0],
         member_epoch: i32,
         heartbeat_interval_ms: i32,
-        /// Null when the member is to keep what it has.
+        /// Null if the assignment is unchanged.
         assignment: Option<Assignment> [nullable 0],
     }
 

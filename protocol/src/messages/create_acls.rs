@@ -1,10 +1,10 @@
-//! CreateAcls: an admin client adds access rules.
+//! CreateAcls: an admin client creates ACLs.
 
 use crate::ErrorCode;
 use crate::api::*;
 
 api! {
-    /// Adds access rules.
+    /// Creates ACLs.
     CreateAcls = 30, versions 0..=3, flexible 2..;
 
     request CreateAclsRequest {

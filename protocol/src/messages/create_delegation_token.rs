@@ -1,5 +1,5 @@
-//! CreateDelegationToken: an authenticated admin client asks for a token that authenticates others in its name
-//! (KIP-48).
+//! CreateDelegationToken: an authenticated admin client requests a token with which other clients can authenticate as
+//! the token's owner (KIP-48).
 
 use bytes::Bytes;
 
@@ -14,7 +14,7 @@ api! {
         owner_principal_type: Option<String> [since 3, nullable 3],
         owner_principal_name: Option<String> [since 3, nullable 3],
         renewers: Vec<CreatableRenewers>,
-        /// −1 is what the broker is configured to.
+        /// −1 uses the broker's configured value.
         max_lifetime_ms: i64,
     }
 

@@ -1,10 +1,10 @@
-//! CreatePartitions: an admin client gives topics more partitions.
+//! CreatePartitions: an admin client increases the partition count of topics.
 
 use crate::ErrorCode;
 use crate::api::*;
 
 api! {
-    /// Gives topics more partitions.
+    /// Adds partitions to topics.
     CreatePartitions = 37, versions 0..=3, flexible 2..;
 
     request CreatePartitionsRequest {
@@ -20,9 +20,9 @@ api! {
 
     struct CreatePartitionsTopic {
         name: String,
-        /// How many there are to be in all.
+        /// The new total number of partitions.
         count: i32,
-        /// Of the new partitions; null is automatic.
+        /// The replica assignments of the new partitions; null assigns them automatically.
         assignments: Option<Vec<CreatePartitionsAssignment>> [nullable 0] = Some(Vec::new()),
     }
 

@@ -53,8 +53,8 @@ api! {
         name: String [since 5],
         value: Option<String> [since 5, nullable 5],
         read_only: bool [since 5],
-        /// 1 topic, 2 one broker, 3 all brokers, 4 the broker's file, 5 default, 6 broker logger, 7 client metrics, 8
-        /// group; 0 unknown.
+        /// 1 topic, 2 dynamic broker, 3 dynamic default broker, 4 static broker, 5 default, 6 broker logger, 7 client
+        /// metrics, 8 group; 0 unknown.
         config_source: i8 [since 5] = -1,
         is_sensitive: bool [since 5],
     }

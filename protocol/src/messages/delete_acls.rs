@@ -1,10 +1,10 @@
-//! DeleteAcls: an admin client removes the access rules that match filters.
+//! DeleteAcls: an admin client deletes the ACLs that match filters.
 
 use crate::ErrorCode;
 use crate::api::*;
 
 api! {
-    /// Removes access rules.
+    /// Deletes ACLs.
     DeleteAcls = 31, versions 0..=3, flexible 2..;
 
     request DeleteAclsRequest {
@@ -20,7 +20,7 @@ api! {
         /// 1 any, 2 topic, 3 group, 4 cluster, 5 transactional id, 6 delegation token, 7 user.
         resource_type_filter: i8,
         resource_name_filter: Option<String> [nullable 0],
-        /// 1 any, 2 all that match, 3 literal, 4 prefixed.
+        /// 1 any, 2 match, 3 literal, 4 prefixed.
         pattern_type_filter: i8 [since 1] = 3,
         principal_filter: Option<String> [nullable 0],
         host_filter: Option<String> [nullable 0],

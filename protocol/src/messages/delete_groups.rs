@@ -1,4 +1,4 @@
-//! DeleteGroups: an admin client asks a group coordinator to forget groups that have no members.
+//! DeleteGroups: an admin client asks a group coordinator to delete groups that have no members.
 
 use crate::ErrorCode;
 use crate::api::*;

@@ -1,5 +1,5 @@
-//! DeleteRecords: an admin client, or a streams application that is done with its repartition topics, drops the records
-//! of partitions before an offset (KIP-107).
+//! DeleteRecords: deletes a partition's records before an offset (KIP-107). Used by admin clients, and by Kafka
+//! Streams to purge repartition topics.
 
 use crate::ErrorCode;
 use crate::api::*;
@@ -36,7 +36,7 @@ api! {
 
     struct DeleteRecordsPartitionResult {
         partition_index: i32,
-        /// −1 with an error.
+        /// −1 on error.
         low_watermark: i64,
         error_code: ErrorCode,
     }

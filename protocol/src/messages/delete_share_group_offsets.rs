@@ -1,4 +1,4 @@
-//! DeleteShareGroupOffsets: an admin client removes what an empty share group knows of topics (KIP-932).
+//! DeleteShareGroupOffsets: an admin client deletes an empty share group's offsets for topics (KIP-932).
 
 use crate::api::*;
 use crate::{ErrorCode, Uuid};

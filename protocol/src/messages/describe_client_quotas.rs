@@ -9,7 +9,7 @@ api! {
 
     request DescribeClientQuotasRequest {
         components: Vec<ComponentData>,
-        /// Whether entities of further types are left out.
+        /// Whether to exclude entities that have additional entity types.
         strict: bool,
     }
 
@@ -22,7 +22,7 @@ api! {
 
     struct ComponentData {
         entity_type: String,
-        /// 0 that name, 1 the default, 2 any that is named.
+        /// 0 exact name, 1 the default entity, 2 any specified name.
         match_type: i8,
         r#match: Option<String> [nullable 0],
     }
@@ -34,7 +34,7 @@ api! {
 
     struct EntityData {
         entity_type: String,
-        /// Null is the default.
+        /// Null means the default entity.
         entity_name: Option<String> [nullable 0],
     }
 

@@ -1,4 +1,5 @@
-//! DescribeCluster: an admin client asks for the cluster's id, its brokers or controllers, and who leads (KIP-700).
+//! DescribeCluster: an admin client requests the cluster ID, the brokers or controllers, and the controller ID
+//! (KIP-700).
 
 use crate::ErrorCode;
 use crate::api::*;
@@ -24,7 +25,7 @@ api! {
         /// −1 when unknown.
         controller_id: i32 = -1,
         brokers: Vec<DescribeClusterBroker>,
-        /// A bit for each operation that is allowed, by its number; `i32::MIN` when nobody asked.
+        /// A bit field of the authorized operations, by operation code; `i32::MIN` if not requested.
         cluster_authorized_operations: i32 = i32::MIN,
     }
 

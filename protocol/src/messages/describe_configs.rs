@@ -23,7 +23,7 @@ api! {
         /// 2 topic, 4 broker, 8 broker loggers, 16 client metrics, 32 group.
         resource_type: i8,
         resource_name: String,
-        /// Null is all of them.
+        /// Null means all keys.
         configuration_keys: Option<Vec<String>> [nullable 0] = Some(Vec::new()),
     }
 
@@ -40,8 +40,8 @@ api! {
         value: Option<String> [nullable 0],
         read_only: bool,
         is_default: bool [until 0],
-        /// 1 topic, 2 one broker, 3 all brokers, 4 the broker's file, 5 default, 6 broker logger, 7 client metrics, 8
-        /// group; 0 unknown.
+        /// 1 topic, 2 dynamic broker, 3 dynamic default broker, 4 static broker, 5 default, 6 broker logger, 7 client
+        /// metrics, 8 group; 0 unknown.
         config_source: i8 [since 1] = -1,
         is_sensitive: bool,
         synonyms: Vec<DescribeConfigsSynonym> [since 1],
@@ -53,8 +53,7 @@ api! {
     struct DescribeConfigsSynonym {
         name: String [since 1],
         value: Option<String> [since 1, nullable 0],
-        /// 1 topic, 2 one broker, 3 all brokers, 4 the broker's file, 5 default, 6 broker logger, 7 client metrics, 8
-        /// group; 0 unknown.
+        /// Numbered like `config_source`.
         source: i8 [since 1],
     }
 }

@@ -10,7 +10,7 @@ api! {
     DescribeDelegationToken = 41, versions 0..=3, flexible 2..;
 
     request DescribeDelegationTokenRequest {
-        /// Null is everybody.
+        /// Null means all owners.
         owners: Option<Vec<DescribeDelegationTokenOwner>> [nullable 0] = Some(Vec::new()),
     }
 

@@ -27,7 +27,7 @@ api! {
         protocol_type: String,
         protocol_data: String,
         members: Vec<DescribedGroupMember>,
-        /// A bit for each operation that is allowed, by its number; `i32::MIN` when nobody asked.
+        /// A bit field of the authorized operations, by operation code; `i32::MIN` if not requested.
         authorized_operations: i32 [since 3] = i32::MIN,
     }
 

@@ -1,4 +1,4 @@
-//! DescribeLogDirs: an admin client asks a broker what its log directories hold and how much room they have (KIP-113,
+//! DescribeLogDirs: an admin client requests the contents and free space of a broker's log directories (KIP-113,
 //! KIP-827).
 
 use crate::ErrorCode;
@@ -9,7 +9,7 @@ api! {
     DescribeLogDirs = 35, versions 0..=5, flexible 2..;
 
     request DescribeLogDirsRequest {
-        /// Null is all of them.
+        /// Null means all topics.
         topics: Option<Vec<DescribableLogDirTopic>> [nullable 0] = Some(Vec::new()),
     }
 
@@ -44,9 +44,9 @@ api! {
         partition_index: i32,
         /// In bytes.
         partition_size: i64,
-        /// Offsets behind the high watermark, or of a future log behind the present one.
+        /// The lag behind the high watermark or, for a future log, behind the current log.
         offset_lag: i64,
-        /// Whether it is being filled to replace the present log.
+        /// Whether this is a future log, which will replace the current log.
         is_future_key: bool,
     }
 }

@@ -1,4 +1,5 @@
-//! DescribeQuorum: an admin client asks how far the voters and observers of the metadata quorum are (KIP-595, KIP-836).
+//! DescribeQuorum: an admin client requests the replication state of the metadata quorum's voters and observers
+//! (KIP-595, KIP-836).
 
 use crate::api::*;
 use crate::{ErrorCode, Uuid};
@@ -58,7 +59,7 @@ api! {
         replica_id: i32,
         replica_directory_id: Uuid [since 2],
         log_end_offset: i64,
-        /// By the leader's clock, in milliseconds; −1 unknown, and of the leader.
+        /// In ms by the leader's clock; −1 if unknown, and for the leader itself.
         last_fetch_timestamp: i64 [since 1] = -1,
         /// By the leader's clock, in milliseconds; −1 unknown.
         last_caught_up_timestamp: i64 [since 1] = -1,

@@ -1,4 +1,4 @@
-//! DescribeShareGroupOffsets: an admin client reads where share groups start reading (KIP-932).
+//! DescribeShareGroupOffsets: an admin client requests the start offsets of share groups (KIP-932).
 
 use crate::api::*;
 use crate::{ErrorCode, Uuid};

@@ -10,14 +10,14 @@ api! {
     request DescribeTopicPartitionsRequest {
         topics: Vec<TopicRequest>,
         response_partition_limit: i32 = 2000,
-        /// Where to go on; null is the start.
+        /// The first partition to return; null starts at the beginning.
         cursor: Option<RequestedCursor> [nullable 0],
     }
 
     response DescribeTopicPartitionsResponse {
         throttle_time_ms: i32,
         topics: Vec<DescribeTopicPartitionsResponseTopic>,
-        /// Null when this was all.
+        /// Null on the last page.
         next_cursor: Option<Cursor> [nullable 0],
     }
 
@@ -36,7 +36,7 @@ api! {
         topic_id: Uuid,
         is_internal: bool,
         partitions: Vec<DescribeTopicPartitionsResponsePartition>,
-        /// A bit for each operation that is allowed, by its number; `i32::MIN` when nobody asked.
+        /// A bit field of the authorized operations, by operation code; `i32::MIN` if not requested.
         topic_authorized_operations: i32 = i32::MIN,
     }
 

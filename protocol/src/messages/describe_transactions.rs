@@ -21,7 +21,7 @@ api! {
         transactional_id: String,
         transaction_state: String,
         transaction_timeout_ms: i32,
-        /// −1 when none runs.
+        /// −1 if no transaction is ongoing.
         transaction_start_time_ms: i64,
         producer_id: i64,
         producer_epoch: i16,

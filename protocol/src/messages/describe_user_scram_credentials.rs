@@ -1,5 +1,5 @@
-//! DescribeUserScramCredentials: an admin client asks which users have SCRAM credentials, never what they are
-//! (KIP-554).
+//! DescribeUserScramCredentials: an admin client lists the users that have SCRAM credentials. The secrets are never
+//! returned (KIP-554).
 
 use crate::ErrorCode;
 use crate::api::*;
@@ -9,7 +9,7 @@ api! {
     DescribeUserScramCredentials = 50, versions 0..=0, flexible 0..;
 
     request DescribeUserScramCredentialsRequest {
-        /// Null or empty is all of them.
+        /// Null or empty means all users.
         users: Option<Vec<UserName>> [nullable 0] = Some(Vec::new()),
     }
 

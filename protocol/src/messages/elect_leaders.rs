@@ -1,4 +1,4 @@
-//! ElectLeaders: an admin client has leaders elected, preferred ones or, at the price of data, any that are alive
+//! ElectLeaders: an admin client triggers preferred leader elections, or unclean elections that may lose data
 //! (KIP-460).
 
 use crate::ErrorCode;
@@ -9,9 +9,9 @@ api! {
     ElectLeaders = 43, versions 0..=2, flexible 2..;
 
     request ElectLeadersRequest {
-        /// 0 the preferred replica, 1 any that is alive.
+        /// 0 preferred, 1 unclean.
         election_type: i8 [since 1],
-        /// Null is all of them.
+        /// Null means all partitions.
         topic_partitions: Option<Vec<TopicPartitions>> [nullable 0] = Some(Vec::new()),
         timeout_ms: i32 = 60_000,
     }

@@ -1,5 +1,5 @@
-//! EndTxn: a transactional producer commits or aborts its transaction; from version 5 on it also gets the epoch of its
-//! next one (KIP-890).
+//! EndTxn: a transactional producer commits or aborts its transaction. From version 5 on, the response has the
+//! producer epoch for the next transaction (KIP-890).
 
 use crate::ErrorCode;
 use crate::api::*;
@@ -19,7 +19,7 @@ api! {
     response EndTxnResponse {
         throttle_time_ms: i32,
         error_code: ErrorCode,
-        /// Of the next transaction; −1 with an error.
+        /// The producer ID for the next transaction; −1 on error.
         producer_id: i64 [since 5] = -1,
         producer_epoch: i16 [since 5] = -1,
     }

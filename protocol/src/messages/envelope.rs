@@ -1,4 +1,4 @@
-//! Envelope: a broker hands on what a client has asked of it, to the one that can answer (KIP-590).
+//! Envelope: a broker forwards a client's request to the node that can handle it (KIP-590).
 
 use bytes::Bytes;
 
@@ -6,7 +6,7 @@ use crate::ErrorCode;
 use crate::api::*;
 
 api! {
-    /// Hands on a request.
+    /// Forwards a request.
     Envelope = 58, versions 0..=0, flexible 0..;
 
     request EnvelopeRequest {

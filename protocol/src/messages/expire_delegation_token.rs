@@ -1,4 +1,5 @@
-//! ExpireDelegationToken: an admin client sets when a delegation token ends, or ends it at once (KIP-48).
+//! ExpireDelegationToken: an admin client changes a delegation token's expiry time, or expires it immediately
+//! (KIP-48).
 
 use bytes::Bytes;
 
@@ -6,12 +7,12 @@ use crate::ErrorCode;
 use crate::api::*;
 
 api! {
-    /// Ends a delegation token.
+    /// Expires a delegation token.
     ExpireDelegationToken = 40, versions 0..=2, flexible 2..;
 
     request ExpireDelegationTokenRequest {
         hmac: Bytes,
-        /// Negative is at once.
+        /// A negative value expires the token immediately.
         expiry_time_period_ms: i64,
     }
 

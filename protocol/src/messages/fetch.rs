@@ -1,5 +1,5 @@
-//! Fetch: consumers, followers and voters of the metadata quorum read record batches; from version 7 on a session
-//! remembers what they read (KIP-227).
+//! Fetch: consumers, followers and metadata quorum voters read record batches. From version 7 on, a fetch session
+//! allows incremental requests (KIP-227).
 
 use std::sync::Arc;
 
@@ -13,17 +13,17 @@ api! {
 
     request FetchRequest {
         cluster_id: Option<String> [since 12, nullable 12, tag 0],
-        /// −1 is a consumer; since version 15 it is in `replica_state`.
+        /// −1 for a consumer. Moved to `replica_state` in version 15.
         replica_id: i32 [until 14] = -1,
         replica_state: ReplicaState [since 15, tag 1],
         max_wait_ms: i32,
         min_bytes: i32,
         max_bytes: i32 [since 3] = i32::MAX,
-        /// 0 reads everything, 1 only what is committed.
+        /// 0 `read_uncommitted`, 1 `read_committed`.
         isolation_level: i8 [since 4],
         /// 0 when there is no session yet.
         session_id: i32 [since 7],
-        /// −1 without a session, 0 to open one; otherwise one more than the request before.
+        /// −1 without a session, 0 to open one, and otherwise the previous request's epoch plus one.
         session_epoch: i32 [since 7] = -1,
         topics: Vec<FetchTopic>,
         forgotten_topics_data: Vec<ForgottenTopic> [since 7],
@@ -54,9 +54,9 @@ api! {
         /// −1 when the client does not know.
         current_leader_epoch: i32 [since 9] = -1,
         fetch_offset: i64,
-        /// −1 when the log is empty, or a consumer's.
+        /// −1 for an empty log or a consumer.
         last_fetched_epoch: i32 [since 12] = -1,
-        /// The follower's own; −1 of a consumer.
+        /// The follower's log start offset; −1 for a consumer.
         log_start_offset: i64 [since 5] = -1,
         partition_max_bytes: i32,
         replica_directory_id: Uuid [since 17, tag 0],
@@ -81,12 +81,12 @@ api! {
         high_watermark: i64,
         last_stable_offset: i64 [since 4] = -1,
         log_start_offset: i64 [since 5] = -1,
-        /// Where the reader's log and the leader's part (KIP-595).
+        /// Where the fetcher's log diverges from the leader's (KIP-595).
         diverging_epoch: EpochEndOffset [since 12, tag 0],
         current_leader: LeaderIdAndEpoch [since 12, tag 1],
         snapshot_id: SnapshotId [since 12, tag 2],
         aborted_transactions: Option<Vec<AbortedTransaction>> [since 4, nullable 4] = Some(Vec::new()),
-        /// Where to read instead (KIP-392); −1 is here.
+        /// The replica to fetch from instead (KIP-392), or −1 for none.
         preferred_read_replica: i32 [since 11] = -1,
         records: Option<Records> [nullable 0],
     }

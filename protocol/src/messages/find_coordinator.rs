@@ -1,5 +1,5 @@
-//! FindCoordinator: a client asks any broker which one coordinates its groups, transactions or share partitions; from
-//! version 4 on for many at once (KIP-699).
+//! FindCoordinator: a client asks any broker for the coordinator of a group, transaction or share partition. Version 4
+//! adds batching (KIP-699).
 
 use crate::ErrorCode;
 use crate::api::*;

@@ -1,4 +1,4 @@
-//! GetTelemetrySubscriptions: a client asks which metrics of its own a broker wants to have, and how often (KIP-714).
+//! GetTelemetrySubscriptions: a client asks which of its metrics to push to the broker, and how often (KIP-714).
 
 use crate::api::*;
 use crate::{ErrorCode, Uuid};
@@ -8,7 +8,7 @@ api! {
     GetTelemetrySubscriptions = 71, versions 0..=0, flexible 0..;
 
     request GetTelemetrySubscriptionsRequest {
-        /// Zero the first time.
+        /// Zero in the first request.
         client_instance_id: Uuid,
     }
 
@@ -17,11 +17,11 @@ api! {
         error_code: ErrorCode,
         client_instance_id: Uuid,
         subscription_id: i32,
-        /// As in the attributes of record batches, best first.
+        /// Codec IDs as in record batch attributes, in order of preference.
         accepted_compression_types: Vec<i8>,
         push_interval_ms: i32,
         telemetry_max_bytes: i32,
-        /// Whether counters are sent as differences.
+        /// Whether counters are sent as deltas.
         delta_temporality: bool,
         requested_metrics: Vec<String>,
     }

@@ -1,10 +1,10 @@
-//! IncrementalAlterConfigs: an admin client changes single values of the configuration of a resource (KIP-339).
+//! IncrementalAlterConfigs: an admin client changes individual configuration values of a resource (KIP-339).
 
 use crate::ErrorCode;
 use crate::api::*;
 
 api! {
-    /// Changes single configuration values.
+    /// Changes individual configuration values.
     IncrementalAlterConfigs = 44, versions 0..=1, flexible 1..;
 
     request IncrementalAlterConfigsRequest {

@@ -1,4 +1,4 @@
-//! JoinGroup: a consumer joins a classic group, and waits until all members of the next generation are there.
+//! JoinGroup: a consumer joins a classic group, and waits until all members of the next generation have joined.
 
 use bytes::Bytes;
 
@@ -12,9 +12,9 @@ api! {
     request JoinGroupRequest {
         group_id: String,
         session_timeout_ms: i32,
-        /// −1 is the session's.
+        /// −1 uses the session timeout.
         rebalance_timeout_ms: i32 [since 1] = -1,
-        /// Empty when the broker is to give one.
+        /// Empty to have the coordinator assign an ID.
         member_id: String,
         group_instance_id: Option<String> [since 5, nullable 5],
         protocol_type: String,
@@ -31,7 +31,7 @@ api! {
         leader: String,
         skip_assignment: bool [since 9],
         member_id: String,
-        /// Only the leader gets them.
+        /// Sent only to the group leader.
         members: Vec<JoinGroupResponseMember>,
     }
 

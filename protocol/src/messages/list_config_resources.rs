@@ -1,5 +1,5 @@
-//! ListConfigResources: an admin client lists the resources that have configuration (KIP-1142); until 4.1 only those of
-//! client metrics.
+//! ListConfigResources: an admin client lists the resources that have configuration (KIP-1142). Before Kafka 4.1, it
+//! listed only client metrics resources.
 
 use crate::ErrorCode;
 use crate::api::*;
@@ -9,7 +9,7 @@ api! {
     ListConfigResources = 74, versions 0..=1, flexible 0..;
 
     request ListConfigResourcesRequest {
-        /// Empty is all; 2 topic, 4 broker, 8 broker loggers, 16 client metrics, 32 group.
+        /// 2 topic, 4 broker, 8 broker loggers, 16 client metrics, 32 group. Empty means all types.
         resource_types: Vec<i8> [since 1],
     }
 

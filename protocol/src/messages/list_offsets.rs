@@ -1,5 +1,5 @@
-//! ListOffsets: consumers and admin clients ask the leader of partitions for the offset of a timestamp, or of an end of
-//! the log.
+//! ListOffsets: consumers and admin clients ask a partition's leader for the offset at a timestamp, or for the
+//! earliest or latest offset.
 
 use crate::ErrorCode;
 use crate::api::*;
@@ -9,9 +9,9 @@ api! {
     ListOffsets = 2, versions 0..=11, flexible 6..;
 
     request ListOffsetsRequest {
-        /// −1 is a consumer.
+        /// −1 for a consumer.
         replica_id: i32,
-        /// 0 reads everything, 1 only what is committed.
+        /// 0 `read_uncommitted`, 1 `read_committed`.
         isolation_level: i8 [since 2],
         topics: Vec<ListOffsetsTopic>,
         timeout_ms: i32 [since 10],
@@ -31,8 +31,8 @@ api! {
         partition_index: i32,
         /// −1 when the client does not know.
         current_leader_epoch: i32 [since 4] = -1,
-        /// In milliseconds; −1 the end, −2 the start, −3 the largest timestamp, −4 the start on local disks, −5 the end
-        /// in tiered storage, −6 the next to be tiered.
+        /// A time in ms, or −1 latest, −2 earliest, −3 maximum timestamp, −4 earliest local, −5 latest tiered, −6
+        /// earliest pending upload.
         timestamp: i64,
         max_num_offsets: i32 [until 0] = 1,
     }
@@ -46,9 +46,9 @@ api! {
         partition_index: i32,
         error_code: ErrorCode,
         old_style_offsets: Vec<i64> [until 0],
-        /// In milliseconds; −1 with an end of the log.
+        /// In ms; −1 for an earliest or latest offset query.
         timestamp: i64 [since 1] = -1,
-        /// −1 when no record is that late.
+        /// −1 if no record is at or after the timestamp.
         offset: i64 [since 1] = -1,
         leader_epoch: i32 [since 4] = -1,
     }

@@ -1,15 +1,15 @@
-//! ListPartitionReassignments: an admin client asks which partitions are on the move (KIP-455).
+//! ListPartitionReassignments: an admin client lists the ongoing partition reassignments (KIP-455).
 
 use crate::ErrorCode;
 use crate::api::*;
 
 api! {
-    /// Lists partitions on the move.
+    /// Lists ongoing partition reassignments.
     ListPartitionReassignments = 46, versions 0..=0, flexible 0..;
 
     request ListPartitionReassignmentsRequest {
         timeout_ms: i32 = 60_000,
-        /// Null is all of them.
+        /// Null means all topics.
         topics: Option<Vec<ListPartitionReassignmentsTopics>> [nullable 0],
     }
 

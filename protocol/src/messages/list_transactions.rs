@@ -10,7 +10,7 @@ api! {
     request ListTransactionsRequest {
         state_filters: Vec<String>,
         producer_id_filters: Vec<i64>,
-        /// In milliseconds: only those that have run longer; negative is all.
+        /// Lists only transactions that have run longer than this, in ms. A negative value disables the filter.
         duration_filter: i64 [since 1] = -1,
         transactional_id_pattern: Option<String> [since 2, nullable 2],
     }

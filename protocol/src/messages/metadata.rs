@@ -1,5 +1,4 @@
-//! Metadata: every client asks which brokers there are and which of them leads each partition; asking may create a
-//! topic.
+//! Metadata: a client requests the brokers and each partition's leader. The request may auto-create topics.
 
 use crate::api::*;
 use crate::{ErrorCode, Uuid};
@@ -9,7 +8,7 @@ api! {
     Metadata = 3, versions 0..=13, flexible 9..;
 
     request MetadataRequest {
-        /// Null is all of them; in version 0 empty is.
+        /// Null means all topics. In version 0, an empty list means all topics.
         topics: Option<Vec<MetadataRequestTopic>> [nullable 1] = Some(Vec::new()),
         allow_auto_topic_creation: bool [since 4] = true,
         include_cluster_authorized_operations: bool [since 8, until 10],
@@ -23,7 +22,7 @@ api! {
         /// −1 when unknown.
         controller_id: i32 [since 1] = -1,
         topics: Vec<MetadataResponseTopic>,
-        /// A bit for each operation that is allowed, by its number; `i32::MIN` when nobody asked.
+        /// A bit field of the authorized operations, by operation code; `i32::MIN` if not requested.
         cluster_authorized_operations: i32 [since 8, until 10] = i32::MIN,
         error_code: ErrorCode [since 13],
     }
@@ -46,14 +45,14 @@ api! {
         topic_id: Uuid [since 10],
         is_internal: bool [since 1],
         partitions: Vec<MetadataResponsePartition>,
-        /// A bit for each operation that is allowed, by its number; `i32::MIN` when nobody asked.
+        /// A bit field of the authorized operations, by operation code; `i32::MIN` if not requested.
         topic_authorized_operations: i32 [since 8] = i32::MIN,
     }
 
     struct MetadataResponsePartition {
         error_code: ErrorCode,
         partition_index: i32,
-        /// −1 when there is none.
+        /// −1 if there is no leader.
         leader_id: i32,
         leader_epoch: i32 [since 7] = -1,
         replica_nodes: Vec<i32>,

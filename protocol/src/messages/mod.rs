@@ -1,6 +1,6 @@
-//! One file per API; each declares its request and response in every version that was ever released, up to Kafka 4.3.
+//! One module per API, declaring its request and response in every released version up to Kafka 4.3.
 //!
-//! A version that only exists behind a switch in Kafka itself is not here: it may still change its layout.
+//! Versions that Kafka marks as unstable are omitted, because their layout may still change.
 
 pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;
@@ -86,15 +86,16 @@ macro_rules! apis {
     ($($module:ident $request:ident $response:ident;)*) => {
         $(pub use $module::{$request, $response};)*
 
-        /// Every API that has messages here, sorted by key.
+        /// Every API that is declared here, sorted by key.
         ///
-        /// Whoever names this table links all of them; a program that serves some has its own.
+        /// Referencing this table links the code of all messages, so a program that serves only some APIs keeps its
+        /// own table.
         pub static ALL: &[ApiInfo] = &[$(ApiInfo::of::<$request>()),*];
 
-        /// What a header needs to know of each API, sorted by key.
+        /// The header format of each API, sorted by key.
         pub(crate) static HEADERS: &[HeaderInfo] = &[$(HeaderInfo::of::<$request>()),*];
 
-        /// Shows every request and response.
+        /// Visits every request and response type.
         #[cfg(feature = "arbitrary")]
         pub(crate) fn visit_all(visitor: &mut impl crate::fill::Visitor) {
             use crate::api::Request;

@@ -1,6 +1,6 @@
-//! What the APIs are called.
+//! API names.
 
-/// Names of the APIs by key, those between brokers included, for log lines.
+/// API names by key, including inter-broker APIs, for log lines.
 const NAMES: &[&str] = &[
     "Produce",
     "Fetch",

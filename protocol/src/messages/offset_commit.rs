@@ -1,4 +1,4 @@
-//! OffsetCommit: a consumer or an admin client stores how far a group has read.
+//! OffsetCommit: a consumer or an admin client commits a group's offsets.
 
 use crate::api::*;
 use crate::{ErrorCode, Uuid};
@@ -9,11 +9,11 @@ api! {
 
     request OffsetCommitRequest {
         group_id: String,
-        /// −1 when no group is behind it.
+        /// −1 for a commit without group membership.
         generation_id_or_member_epoch: i32 [since 1] = -1,
         member_id: String [since 1],
         group_instance_id: Option<String> [since 7, nullable 7],
-        /// −1 is what the broker is configured to.
+        /// −1 uses the broker's configured value.
         retention_time_ms: i64 [since 2, until 4] = -1,
         topics: Vec<OffsetCommitRequestTopic>,
     }
@@ -34,7 +34,7 @@ api! {
         committed_offset: i64,
         /// −1 when unknown.
         committed_leader_epoch: i32 [since 6] = -1,
-        /// −1 is now.
+        /// −1 means the current time.
         commit_timestamp: i64 [since 1, until 1] = -1,
         committed_metadata: Option<String> [nullable 0],
     }

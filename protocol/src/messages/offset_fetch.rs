@@ -1,4 +1,4 @@
-//! OffsetFetch: a consumer or an admin client reads how far groups have read; from version 8 on of many groups at once
+//! OffsetFetch: a consumer or an admin client reads a group's committed offsets. Version 8 adds batching of groups
 //! (KIP-709).
 
 use crate::api::*;
@@ -10,7 +10,7 @@ api! {
 
     request OffsetFetchRequest {
         group_id: String [until 7],
-        /// Null is all of them.
+        /// Null means all topics.
         topics: Option<Vec<OffsetFetchRequestTopic>> [until 7, nullable 2] = Some(Vec::new()),
         groups: Vec<OffsetFetchRequestGroup> [since 8],
         require_stable: bool [since 7],
@@ -31,9 +31,9 @@ api! {
     struct OffsetFetchRequestGroup {
         group_id: String [since 8],
         member_id: Option<String> [since 9, nullable 9],
-        /// −1 when no member asks.
+        /// −1 if the caller is not a group member.
         member_epoch: i32 [since 9] = -1,
-        /// Null is all of them.
+        /// Null means all topics.
         topics: Option<Vec<OffsetFetchRequestTopics>> [since 8, nullable 8] = Some(Vec::new()),
     }
 
@@ -50,7 +50,7 @@ api! {
 
     struct OffsetFetchResponsePartition {
         partition_index: i32 [until 7],
-        /// −1 when there is none.
+        /// −1 if no offset is committed.
         committed_offset: i64 [until 7],
         /// −1 when unknown.
         committed_leader_epoch: i32 [since 5, until 7] = -1,
@@ -72,7 +72,7 @@ api! {
 
     struct OffsetFetchResponsePartitions {
         partition_index: i32 [since 8],
-        /// −1 when there is none.
+        /// −1 if no offset is committed.
         committed_offset: i64 [since 8],
         /// −1 when unknown.
         committed_leader_epoch: i32 [since 8] = -1,

@@ -1,15 +1,15 @@
-//! OffsetForLeaderEpoch: consumers and followers ask the leader where an epoch ended, to find out whether they have
-//! what was truncated (KIP-101, KIP-320).
+//! OffsetForLeaderEpoch: consumers and followers ask the leader for an epoch's end offset, to detect log truncation
+//! (KIP-101, KIP-320).
 
 use crate::ErrorCode;
 use crate::api::*;
 
 api! {
-    /// Asks where leader epochs ended.
+    /// Finds the end offsets of leader epochs.
     OffsetForLeaderEpoch = 23, versions 0..=4, flexible 4..;
 
     request OffsetForLeaderEpochRequest {
-        /// −1 is a consumer, −2 one that debugs.
+        /// −1 for a consumer, −2 for a debugging consumer.
         replica_id: i32 [since 3] = -2,
         topics: Vec<OffsetForLeaderTopic>,
     }

@@ -10,7 +10,7 @@ api! {
 
     request ProduceRequest {
         transactional_id: Option<String> [since 3, nullable 3],
-        /// 0 none and no answer either, 1 the leader, −1 all in sync.
+        /// 0 for no response, 1 to wait for the leader, −1 to wait for the full ISR.
         acks: i16,
         timeout_ms: i32,
         topic_data: Vec<TopicProduceData>,
@@ -42,9 +42,9 @@ api! {
     struct PartitionProduceResponse {
         index: i32,
         error_code: ErrorCode,
-        /// −1 with an error.
+        /// −1 on error.
         base_offset: i64,
-        /// −1 unless the topic stamps records itself.
+        /// −1 unless the topic uses LogAppendTime.
         log_append_time_ms: i64 [since 2] = -1,
         log_start_offset: i64 [since 5] = -1,
         record_errors: Vec<BatchIndexAndErrorMessage> [since 8],

@@ -1,4 +1,4 @@
-//! PushTelemetry: a client sends its metrics, as it was asked to (KIP-714).
+//! PushTelemetry: a client pushes the metrics that the broker subscribed to (KIP-714).
 
 use bytes::Bytes;
 

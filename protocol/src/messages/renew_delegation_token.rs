@@ -1,4 +1,4 @@
-//! RenewDelegationToken: a renewer of a delegation token puts off its end (KIP-48).
+//! RenewDelegationToken: a renewer extends the expiry time of a delegation token (KIP-48).
 
 use bytes::Bytes;
 
@@ -6,12 +6,12 @@ use crate::ErrorCode;
 use crate::api::*;
 
 api! {
-    /// Puts off the end of a delegation token.
+    /// Renews a delegation token.
     RenewDelegationToken = 39, versions 0..=2, flexible 2..;
 
     request RenewDelegationTokenRequest {
         hmac: Bytes,
-        /// −1 is what the broker is configured to.
+        /// −1 uses the broker's configured value.
         renew_period_ms: i64,
     }
 

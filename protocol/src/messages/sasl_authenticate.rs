@@ -1,5 +1,5 @@
-//! SaslAuthenticate: a client sends the bytes of its SASL mechanism, until both sides are content; again before its
-//! session ends (KIP-152, KIP-368).
+//! SaslAuthenticate: carries the SASL mechanism's messages until authentication completes. A client also uses it to
+//! reauthenticate before its session expires (KIP-152, KIP-368).
 
 use bytes::Bytes;
 
@@ -18,7 +18,7 @@ api! {
         error_code: ErrorCode,
         error_message: Option<String> [nullable 0],
         auth_bytes: Bytes,
-        /// 0 when it does not end.
+        /// 0 if the session does not expire.
         session_lifetime_ms: i64 [since 1],
     }
 }

@@ -1,5 +1,5 @@
-//! SaslHandshake: a client says which SASL mechanism it wants to use; after version 0 the mechanism's bytes follow
-//! without Kafka's framing.
+//! SaslHandshake: a client selects its SASL mechanism. After a version 0 handshake, the mechanism's messages follow
+//! without Kafka request headers.
 
 use crate::ErrorCode;
 use crate::api::*;

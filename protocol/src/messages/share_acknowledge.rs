@@ -1,4 +1,4 @@
-//! ShareAcknowledge: a consumer of a share group says what became of records, without fetching more (KIP-932).
+//! ShareAcknowledge: a share group consumer acknowledges records without fetching more (KIP-932).
 
 use crate::api::*;
 use crate::{ErrorCode, Uuid};
@@ -10,7 +10,7 @@ api! {
     request ShareAcknowledgeRequest {
         group_id: Option<String> [nullable 0],
         member_id: Option<String> [nullable 0],
-        /// 0 opens a session, −1 closes it; otherwise one more than the request before.
+        /// 0 opens a session and −1 closes it. Otherwise, the previous request's epoch plus one.
         share_session_epoch: i32,
         is_renew_ack: bool [since 2],
         topics: Vec<AcknowledgeTopic>,

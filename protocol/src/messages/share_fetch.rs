@@ -1,4 +1,4 @@
-//! ShareFetch: a consumer of a share group acquires records, and says what became of earlier ones (KIP-932).
+//! ShareFetch: a share group consumer acquires records and acknowledges earlier records (KIP-932).
 
 use crate::api::*;
 use crate::wire::Records;
@@ -11,7 +11,7 @@ api! {
     request ShareFetchRequest {
         group_id: Option<String> [nullable 0],
         member_id: Option<String> [nullable 0],
-        /// 0 opens a session, −1 closes it; otherwise one more than the request before.
+        /// 0 opens a session and −1 closes it. Otherwise, the previous request's epoch plus one.
         share_session_epoch: i32,
         max_wait_ms: i32,
         min_bytes: i32,

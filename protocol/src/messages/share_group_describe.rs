@@ -26,7 +26,7 @@ api! {
         assignment_epoch: i32,
         assignor_name: String,
         members: Vec<Member>,
-        /// A bit for each operation that is allowed, by its number; `i32::MIN` when nobody asked.
+        /// A bit field of the authorized operations, by operation code; `i32::MIN` if not requested.
         authorized_operations: i32 = i32::MIN,
     }
 

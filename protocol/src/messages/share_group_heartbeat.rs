@@ -1,4 +1,4 @@
-//! ShareGroupHeartbeat: a consumer joins, stays in and leaves its share group, and learns its assignment (KIP-932).
+//! ShareGroupHeartbeat: a consumer joins its share group, heartbeats, receives its assignment and leaves (KIP-932).
 
 use crate::api::*;
 use crate::{ErrorCode, Uuid};
@@ -13,7 +13,7 @@ api! {
         /// 0 joins, −1 leaves.
         member_epoch: i32,
         rack_id: Option<String> [nullable 0],
-        /// Null when they have not changed.
+        /// Null if unchanged.
         subscribed_topic_names: Option<Vec<String>> [nullable 0],
     }
 
@@ -24,7 +24,7 @@ api! {
         member_id: Option<String> [nullable 0],
         member_epoch: i32,
         heartbeat_interval_ms: i32,
-        /// Null when the member is to keep what it has.
+        /// Null if the assignment is unchanged.
         assignment: Option<Assignment> [nullable 0],
     }
 

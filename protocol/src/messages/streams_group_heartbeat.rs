@@ -1,5 +1,5 @@
-//! StreamsGroupHeartbeat: an instance of a streams application joins, stays in and leaves its group, tells its
-//! topology, and learns its tasks (KIP-1071).
+//! StreamsGroupHeartbeat: a Kafka Streams instance joins its group with its topology, heartbeats, receives its tasks
+//! and leaves (KIP-1071).
 
 use crate::ErrorCode;
 use crate::api::*;
@@ -11,14 +11,14 @@ api! {
     request StreamsGroupHeartbeatRequest {
         group_id: String,
         member_id: String,
-        /// 0 joins, −1 leaves, −2 leaves for now as a static member.
+        /// 0 joins, −1 leaves, and −2 leaves temporarily as a static member.
         member_epoch: i32,
         endpoint_information_epoch: i32,
         instance_id: Option<String> [nullable 0],
         rack_id: Option<String> [nullable 0],
-        /// −1 when it has not changed.
+        /// −1 if unchanged.
         rebalance_timeout_ms: i32 = -1,
-        /// Only from who joins.
+        /// Sent only when joining.
         topology: Option<Topology> [nullable 0],
         active_tasks: Option<Vec<RequestedTaskIds>> [nullable 0],
         standby_tasks: Option<Vec<RequestedTaskIds>> [nullable 0],
@@ -76,7 +76,7 @@ api! {
 
     struct TopicInfo {
         name: String,
-        /// 0 when any number will do.
+        /// 0 if no specific partition count is required.
         partitions: i32,
         /// 0 is the broker's default.
         replication_factor: i16,

@@ -13,7 +13,7 @@ api! {
         group_id: String,
         producer_id: i64,
         producer_epoch: i16,
-        /// −1 when no group is behind it.
+        /// −1 for a commit without group membership.
         generation_id: i32 [since 3] = -1,
         member_id: String [since 3],
         group_instance_id: Option<String> [since 3, nullable 3],

@@ -1,10 +1,10 @@
-//! UnregisterBroker: an admin client makes the controller forget a broker that is not coming back.
+//! UnregisterBroker: an admin client removes the registration of a decommissioned broker.
 
 use crate::ErrorCode;
 use crate::api::*;
 
 api! {
-    /// Forgets a broker.
+    /// Unregisters a broker.
     UnregisterBroker = 64, versions 0..=0, flexible 0..;
 
     request UnregisterBrokerRequest {

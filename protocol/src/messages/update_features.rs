@@ -25,7 +25,7 @@ api! {
         /// Below 1 removes the feature.
         max_version_level: i16,
         allow_downgrade: bool [until 0],
-        /// 1 only up, 2 down if nothing is lost, 3 down whatever is lost.
+        /// 1 upgrade only, 2 safe (lossless) downgrade, 3 unsafe downgrade.
         upgrade_type: i8 [since 1] = 1,
     }
 

@@ -1,11 +1,11 @@
-//! WriteTxnMarkers: a transaction coordinator has the end of a transaction written to its partitions; an admin client
-//! does so to end a hanging one (KIP-664).
+//! WriteTxnMarkers: a transaction coordinator writes commit or abort markers to a transaction's partitions. An admin
+//! client uses it to abort a hanging transaction (KIP-664).
 
 use crate::ErrorCode;
 use crate::api::*;
 
 api! {
-    /// Writes the ends of transactions.
+    /// Writes transaction markers.
     WriteTxnMarkers = 27, versions 0..=2, flexible 1..;
 
     request WriteTxnMarkersRequest {
@@ -19,11 +19,11 @@ api! {
     struct WritableTxnMarker {
         producer_id: i64,
         producer_epoch: i16,
-        /// True is committed.
+        /// True for commit, false for abort.
         transaction_result: bool,
         topics: Vec<WritableTxnMarkerTopic>,
         coordinator_epoch: i32,
-        /// 0 and 1 are markers from before KIP-890, 2 from after.
+        /// 0 or 1 for the protocol before KIP-890, and 2 for the KIP-890 protocol.
         transaction_version: i8 [since 2],
     }
 

@@ -1,9 +1,9 @@
 //! The 16 attribute bits of a batch: bits 0 to 2 name the codec, the next four are flags, the rest is unused.
 
-/// How the records of a batch are compressed. The numbers are those of the wire.
+/// The compression codec of a batch. The discriminants are the wire values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum Codec {
-    /// The records lie in the batch as they are.
+    /// Uncompressed.
     #[default]
     None = 0,
     /// One or more gzip members.
@@ -31,12 +31,12 @@ impl Codec {
         }
     }
 
-    /// The codec of that name. `uncompressed` and `producer`, which only topics know, are not codecs.
+    /// Returns the codec with this name. The topic-only values `uncompressed` and `producer` are not codecs.
     pub fn from_name(name: &str) -> Option<Codec> {
         Codec::ALL.into_iter().find(|codec| codec.name() == name)
     }
 
-    /// The codec of that number, if Kafka has given it a meaning.
+    /// Returns the codec with this ID, if Kafka defines one.
     pub fn from_id(id: u8) -> Option<Codec> {
         Codec::ALL.get(usize::from(id)).copied()
     }
@@ -47,7 +47,7 @@ impl Codec {
     }
 }
 
-/// Who set the timestamps of a batch (KIP-32).
+/// The source of a batch's timestamps (KIP-32).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub enum TimestampType {
     /// The producer, for each record.

@@ -1,4 +1,4 @@
-//! One batch, seen where it lies.
+//! A zero-copy view of a record batch.
 
 use std::fmt;
 
@@ -28,19 +28,19 @@ const SMALLEST_LENGTH: i32 = 14;
 
 /// A borrowed view of exactly one whole batch of magic 2.
 ///
-/// That the bytes are all there, and the codec is a known one, is all that has been checked: ask
-/// [`Batch::is_crc_valid`] before believing the rest.
+/// Parsing checks only that the batch is complete and has a known codec. Call [`Batch::is_crc_valid`] before trusting
+/// its contents.
 #[derive(Clone, Copy)]
 pub struct Batch<'a> {
     bytes: &'a [u8],
 }
 
 impl<'a> Batch<'a> {
-    /// The first batch in `bytes`. What follows it is not looked at.
+    /// Parses the first batch in `bytes`, ignoring any bytes after it.
     ///
     /// # Errors
-    /// [`BatchError::Truncated`] when the batch does not end within `bytes`, and otherwise what is wrong with its size,
-    /// magic or codec. A wrong size or magic is reported even when the rest of the batch is missing.
+    /// [`BatchError::Truncated`] if the batch is incomplete, or an error for an invalid size, magic or codec. An
+    /// invalid size or magic is reported even if the batch is incomplete.
     pub fn parse(bytes: &'a [u8]) -> Result<Batch<'a>, BatchError> {
         let size_bytes = whole_size(bytes)?;
         let bytes = bytes.get(..size_bytes).ok_or(BatchError::Truncated { needed: size_bytes })?;
@@ -52,11 +52,11 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// The header of the batch that starts `bytes`, which need not have the rest of it, and how many bytes the whole
-    /// batch has. What the header does not hold must not be asked of it.
+    /// Parses only the header of the first batch in `bytes`, and returns it with the size of the whole batch. Only
+    /// header accessors may be called on the result.
     ///
     /// # Errors
-    /// As [`Batch::parse`]; [`BatchError::Truncated`] when the header itself is cut short.
+    /// As for [`Batch::parse`], but [`BatchError::Truncated`] only if the header is incomplete.
     pub fn parse_header(bytes: &'a [u8]) -> Result<(Batch<'a>, usize), BatchError> {
         let size_bytes = whole_size(bytes)?;
         let header = bytes.get(..HEADER_LEN).ok_or(BatchError::Truncated { needed: HEADER_LEN })?;
@@ -73,22 +73,22 @@ impl<'a> Batch<'a> {
         self.bytes.len()
     }
 
-    /// The records as they lie in the batch, compressed or not.
+    /// The bytes after the header: the records, possibly compressed.
     pub fn body(&self) -> &'a [u8] {
         &self.bytes[HEADER_LEN..]
     }
 
-    /// The offset that record deltas count from. It stays when compaction removes the first record.
+    /// The base for the records' offset deltas. It does not change when compaction removes the first record.
     pub fn base_offset(&self) -> i64 {
         i64::from_be_bytes(self.field(BASE_OFFSET))
     }
 
-    /// The last offset the batch takes up, whether or not a record still stands there.
+    /// The last offset that the batch covers, even if compaction has removed that record.
     pub fn last_offset(&self) -> i64 {
         self.base_offset().saturating_add(i64::from(self.last_offset_delta()))
     }
 
-    /// The base offset of whatever follows.
+    /// The offset after the batch's last offset.
     pub fn next_offset(&self) -> i64 {
         self.last_offset().saturating_add(1)
     }
@@ -103,12 +103,12 @@ impl<'a> Batch<'a> {
         i8::from_be_bytes(self.field(MAGIC))
     }
 
-    /// The checksum that the header states; see [`Batch::is_crc_valid`].
+    /// The checksum stored in the header. See [`Batch::is_crc_valid`].
     pub fn crc(&self) -> u32 {
         u32::from_be_bytes(self.field(CRC))
     }
 
-    /// Whether the stated checksum is that of the bytes after it.
+    /// Whether the stored checksum matches the bytes after it.
     pub fn is_crc_valid(&self) -> bool {
         self.crc() == crc32c::crc32c(&self.bytes[ATTRIBUTES..])
     }
@@ -123,7 +123,7 @@ impl<'a> Batch<'a> {
         Codec::from_id((self.attributes() & CODEC_MASK) as u8).expect("parsing refuses unknown codecs")
     }
 
-    /// Who set the timestamps.
+    /// Whether the producer or the broker set the timestamps.
     pub fn timestamp_type(&self) -> TimestampType {
         match self.has(LOG_APPEND_TIME) {
             true => TimestampType::LogAppendTime,
@@ -136,17 +136,17 @@ impl<'a> Batch<'a> {
         self.has(TRANSACTIONAL)
     }
 
-    /// Whether the batch holds a broker's marker, which consumers skip.
+    /// Whether this is a control batch, which consumers skip.
     pub fn is_control(&self) -> bool {
         self.has(CONTROL)
     }
 
-    /// Whether compaction has put the time when tombstones may go into the base timestamp (KIP-534).
+    /// Whether compaction has stored a delete horizon in the base timestamp (KIP-534).
     pub fn has_delete_horizon(&self) -> bool {
         self.has(DELETE_HORIZON)
     }
 
-    /// The time in ms from which compaction may drop the tombstones or markers in here, once it has been decided.
+    /// The time in ms from which compaction may drop this batch's tombstones or markers, if set.
     pub fn delete_horizon_ms(&self) -> Option<i64> {
         self.has_delete_horizon().then(|| self.base_timestamp())
     }
@@ -156,17 +156,17 @@ impl<'a> Batch<'a> {
         i32::from_be_bytes(self.field(LAST_OFFSET_DELTA))
     }
 
-    /// The timestamp in ms that record deltas count from.
+    /// The base in ms for the records' timestamp deltas.
     pub fn base_timestamp(&self) -> i64 {
         i64::from_be_bytes(self.field(BASE_TIMESTAMP))
     }
 
-    /// The largest timestamp in ms, as the producer claims or, with LogAppendTime, as the broker has set it.
+    /// The maximum timestamp in ms, as claimed by the producer or, with LogAppendTime, set by the broker.
     pub fn max_timestamp(&self) -> i64 {
         i64::from_be_bytes(self.field(MAX_TIMESTAMP))
     }
 
-    /// The idempotent producer that wrote the batch, or -1.
+    /// The ID of the idempotent producer that wrote the batch, or -1.
     pub fn producer_id(&self) -> i64 {
         i64::from_be_bytes(self.field(PRODUCER_ID))
     }
@@ -176,7 +176,7 @@ impl<'a> Batch<'a> {
         self.producer_id() >= 0
     }
 
-    /// The epoch of that producer, or -1.
+    /// The producer epoch, or -1.
     pub fn producer_epoch(&self) -> i16 {
         i16::from_be_bytes(self.field(PRODUCER_EPOCH))
     }
@@ -186,7 +186,7 @@ impl<'a> Batch<'a> {
         i32::from_be_bytes(self.field(BASE_SEQUENCE))
     }
 
-    /// The sequence number of the last record: after 2^31 - 1 comes 0. It is -1 when the first is.
+    /// The sequence number of the last record, wrapping from 2^31 - 1 to 0. It is -1 if the base sequence is -1.
     pub fn last_sequence(&self) -> i32 {
         match self.base_sequence() {
             -1 => -1,
@@ -194,7 +194,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// How many records the header claims. Compaction can leave 0, and hostile bytes a negative number.
+    /// The record count in the header. It can be 0 after compaction, and negative in malformed input.
     pub fn record_count(&self) -> i32 {
         i32::from_be_bytes(self.field(RECORD_COUNT))
     }
@@ -222,12 +222,12 @@ impl fmt::Debug for Batch<'_> {
     }
 }
 
-/// The sequence number `delta` after `sequence`, in the ring of 0 to 2^31 - 1.
+/// Adds `delta` to a sequence number, modulo 2^31.
 fn add_sequence(sequence: i32, delta: i32) -> i32 {
     sequence.wrapping_add(delta) & i32::MAX
 }
 
-/// The size of the batch that starts `bytes`, from its length field, once size and magic make sense.
+/// Validates the length field and magic of the first batch in `bytes`, and returns the batch's size.
 fn whole_size(bytes: &[u8]) -> Result<usize, BatchError> {
     let Some(length) = bytes.get(BATCH_LENGTH..LOG_OVERHEAD).and_then(|bytes| bytes.first_chunk()) else {
         return Err(BatchError::Truncated { needed: HEADER_LEN });
@@ -236,7 +236,7 @@ fn whole_size(bytes: &[u8]) -> Result<usize, BatchError> {
     if length < SMALLEST_LENGTH {
         return Err(BatchError::InvalidSize(length));
     }
-    // Messages of the old formats may be shorter than our header, so the magic decides before the size does.
+    // Legacy messages can be shorter than a v2 header, so check the magic before the size.
     if let Some(&magic) = bytes.get(MAGIC)
         && magic as i8 != MAGIC_V2
     {
@@ -249,10 +249,10 @@ fn whole_size(bytes: &[u8]) -> Result<usize, BatchError> {
     }
 }
 
-/// The batches in `bytes`, one after the other.
+/// Iterates over the batches in `bytes`.
 ///
-/// The first error is the last item: nothing says where the next batch would start. A tail that is not a whole batch
-/// is such an error, [`BatchError::Truncated`].
+/// Iteration ends after the first error, because the next batch's position is then unknown. An incomplete trailing
+/// batch yields [`BatchError::Truncated`].
 pub fn batches(bytes: &[u8]) -> Batches<'_> {
     Batches { rest: bytes }
 }
@@ -288,30 +288,30 @@ impl<'a> Iterator for Batches<'a> {
 
 impl std::iter::FusedIterator for Batches<'_> {}
 
-/// Why bytes are not a batch, or not the batch they claim to be.
+/// Why a batch is malformed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BatchError {
-    /// The bytes end before the batch does. `needed` counts from the start of the batch; as long as its size is not
-    /// known, that is a whole header.
+    /// The batch is incomplete. `needed` counts from the start of the batch, and is the header size if the batch's
+    /// size is not known yet.
     Truncated {
-        /// Bytes a complete batch takes.
+        /// The bytes required for a complete batch.
         needed: usize,
     },
-    /// The length field holds a number that no batch has.
+    /// The length field is invalid.
     InvalidSize(i32),
-    /// A message of the formats before Kafka 0.11 (0 or 1), or of none.
+    /// The magic is 0 or 1 (the formats before Kafka 0.11), or unknown.
     UnsupportedMagic(i8),
-    /// The codec bits hold a number without a meaning (5 to 7).
+    /// The codec ID is undefined (5 to 7).
     UnknownCodec(u8),
-    /// The header claims fewer than no records.
+    /// The record count is negative.
     NegativeCount(i32),
-    /// The records do not decompress, or take too much memory.
+    /// The records fail to decompress, or exceed the size limit.
     Compression(CodecError),
-    /// A record is not well-formed, or not where it should be.
+    /// A record is malformed or out of order.
     InvalidRecord {
-        /// Its place in the batch, from 0.
+        /// The record's zero-based index in the batch.
         index: u32,
-        /// What is wrong with it, in words for a person.
+        /// A human-readable description of the problem.
         reason: &'static str,
     },
     /// This many bytes follow the last record.
@@ -369,7 +369,7 @@ mod tests {
             let mut bytes = sample();
             bytes[at..at + value.len()].copy_from_slice(value);
             assert_eq!(Batch::parse(&bytes).err(), Some(expected.clone()));
-            // What is wrong with the start shows without the rest, and a batch that is cut off shows nothing else.
+            // An invalid size or magic is detected from a prefix. Other errors need the whole batch.
             match expected {
                 BatchError::UnknownCodec(_) => {}
                 _ => assert_eq!(Batch::parse(&bytes[..MAGIC + 1]).err(), Some(expected)),

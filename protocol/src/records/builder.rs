@@ -1,4 +1,4 @@
-//! Making batches from records.
+//! Builds record batches.
 
 use std::fmt;
 
@@ -15,9 +15,9 @@ const NO_TIMESTAMP: i64 = -1;
 /// How much [`BatchBuilder::build_from`] passes to the compressor at a time.
 const PIECE_BYTES: usize = 64 * 1024;
 
-/// Collects records and writes them as one batch, byte for byte as the Java classes would.
+/// Collects records and writes them as one batch, byte for byte as Kafka's Java classes would.
 ///
-/// Everything but the records is said first, each setting by a method that returns the builder.
+/// Apply all settings before adding records.
 #[derive(Clone, Debug)]
 pub struct BatchBuilder {
     base_offset: i64,
@@ -30,20 +30,20 @@ pub struct BatchBuilder {
     producer_id: i64,
     producer_epoch: i16,
     base_sequence: i32,
-    /// The least that the header's last offset delta shall be.
+    /// The minimum value for the header's last offset delta.
     reach: i64,
-    /// Of the records so far, or what the batch says as long as it is empty.
+    /// The maximum timestamp of the records so far, or the header's value while there are none.
     max_timestamp: i64,
     first_timestamp: Option<i64>,
     /// Relative to the base offset.
     next_offset_delta: i64,
     record_count: i32,
-    /// Room for the header, then the records uncompressed.
+    /// Space for the header, followed by the uncompressed records.
     buffer: BytesMut,
 }
 
 impl BatchBuilder {
-    /// A batch of user records without a producer id, uncompressed, with the producer's timestamps.
+    /// Starts an uncompressed data batch with CreateTime timestamps and no producer ID.
     pub fn new(base_offset: i64) -> BatchBuilder {
         BatchBuilder {
             base_offset,
@@ -65,10 +65,10 @@ impl BatchBuilder {
         }
     }
 
-    /// A batch that takes the place of `original` with fewer records, for compaction.
+    /// Starts a replacement for `original` with fewer records, for compaction.
     ///
-    /// It covers the same offsets and says the same about producer, transaction, codec, leader epoch and delete
-    /// horizon. Without any record left it is a header alone, which still carries the producer's last sequence number.
+    /// The batch covers the same offsets and has the same producer, transaction flags, codec, leader epoch and delete
+    /// horizon. Without records it is just a header, which still carries the producer's last sequence number.
     pub fn like(original: &Batch<'_>) -> BatchBuilder {
         BatchBuilder {
             leader_epoch: original.partition_leader_epoch(),
@@ -86,19 +86,19 @@ impl BatchBuilder {
         }
     }
 
-    /// Compresses the records, at a level of `compression.<codec>.level` or else the codec's default.
+    /// Sets the codec and its `compression.<codec>.level`. `None` uses the codec's default level.
     pub fn codec(mut self, codec: Codec, level: Option<i32>) -> BatchBuilder {
         (self.codec, self.level) = (codec, level);
         self
     }
 
-    /// Gives all records the time in ms at which the batch is appended.
+    /// Uses LogAppendTime, with `now_ms` as the timestamp of all records.
     pub fn log_append_time(mut self, now_ms: i64) -> BatchBuilder {
         self.append_timestamp = Some(now_ms);
         self
     }
 
-    /// Names the idempotent producer. The base sequence is -1 in markers.
+    /// Sets the idempotent producer's ID, epoch and base sequence. The base sequence is -1 in markers.
     pub fn producer(mut self, producer_id: i64, producer_epoch: i16, base_sequence: i32) -> BatchBuilder {
         (self.producer_id, self.producer_epoch, self.base_sequence) = (producer_id, producer_epoch, base_sequence);
         self
@@ -110,26 +110,26 @@ impl BatchBuilder {
         self
     }
 
-    /// Marks the batch as a broker's own, not for users.
+    /// Marks the batch as a control batch.
     pub fn control(mut self) -> BatchBuilder {
         self.attributes |= CONTROL;
         self
     }
 
-    /// Says under which leader the batch is appended; -1, the default, when that is not known yet.
+    /// Sets the partition leader epoch. The default, -1, means not yet known.
     pub fn leader_epoch(mut self, leader_epoch: i32) -> BatchBuilder {
         self.leader_epoch = leader_epoch;
         self
     }
 
-    /// Says from when, in ms, compaction may drop the tombstones in the batch (KIP-534).
+    /// Sets the time in ms from which compaction may drop the batch's tombstones (KIP-534).
     pub fn delete_horizon(mut self, delete_horizon_ms: i64) -> BatchBuilder {
         self.delete_horizon_ms = Some(delete_horizon_ms);
         self
     }
 
-    /// Makes the batch reach to `last_offset`, less than 2^31 after the base offset, should its last record stand
-    /// before that.
+    /// Extends the batch to `last_offset` if its last record is earlier. The offset must be less than 2^31 after the
+    /// base offset.
     pub fn last_offset(mut self, last_offset: i64) -> BatchBuilder {
         self.reach = last_offset.saturating_sub(self.base_offset);
         self
@@ -146,25 +146,25 @@ impl BatchBuilder {
         }
     }
 
-    /// Adds a record that was read from a batch, at the offset it has.
+    /// Adds a record from another batch, keeping its offset.
     ///
     /// # Errors
-    /// When that is not after the offset of the record before, or too far from the base offset. The builder is as it
-    /// was.
+    /// If the offset is not after the previous record's, or is too far from the base offset. The builder is then
+    /// unchanged.
     pub fn append_record(&mut self, record: &Record<'_>) -> Result<(), OffsetOutOfOrder> {
         self.begin(self.shape_of(record)?);
         self.buffer.extend_from_slice(record.headers.bytes);
         Ok(())
     }
 
-    /// Builds the batch from `records` alone, compressing as it goes: unlike [`BatchBuilder::append_record`], it never holds
-    /// the uncompressed records in memory. It iterates twice, because Zstandard needs the size in advance.
+    /// Builds the batch from `records`, compressing incrementally. Unlike [`BatchBuilder::append_record`], this never
+    /// holds the uncompressed records in memory. It iterates twice, because Zstandard needs the size in advance.
     ///
     /// # Errors
-    /// As [`BatchBuilder::append_record`].
+    /// As for [`BatchBuilder::append_record`].
     ///
     /// # Panics
-    /// When records were added before, and as [`BatchBuilder::build`].
+    /// If records were already added, and in the same cases as [`BatchBuilder::build`].
     pub fn build_from<'r>(
         mut self,
         records: impl Iterator<Item = Record<'r>> + Clone,
@@ -227,7 +227,7 @@ impl BatchBuilder {
         })
     }
 
-    /// Writes all of a record but the headers themselves.
+    /// Writes a record up to and including its header count.
     fn begin(&mut self, record: Shape<'_>) {
         let rest_bytes = self.put_front(&record);
         self.buffer.reserve(rest_bytes);
@@ -262,7 +262,7 @@ impl BatchBuilder {
         length
     }
 
-    /// What timestamps count from: the delete horizon takes the place of the first one.
+    /// Returns the base timestamp: the delete horizon if set, otherwise the first record's timestamp.
     fn base_timestamp(&self, otherwise: i64) -> i64 {
         self.delete_horizon_ms.or(self.first_timestamp).unwrap_or(otherwise)
     }
@@ -282,10 +282,10 @@ impl BatchBuilder {
         self.buffer.len()
     }
 
-    /// Writes the batch. One without records is a header alone, neither compressed nor with a delete horizon.
+    /// Writes the batch. An empty batch is just a header, without compression or a delete horizon.
     ///
     /// # Panics
-    /// When the records take 2 GiB or more, or reach 2^31 offsets or more, which the header cannot say.
+    /// If the records take 2 GiB or more, or span 2^31 offsets or more, which the header cannot represent.
     pub fn build(mut self) -> BytesMut {
         if self.is_empty() {
             (self.codec, self.delete_horizon_ms) = (Codec::None, None);
@@ -328,7 +328,7 @@ impl BatchBuilder {
     }
 }
 
-/// One record, as far as it is written before its headers.
+/// The fields of a record that precede its headers.
 struct Shape<'a> {
     timestamp: i64,
     offset_delta: i64,
@@ -354,12 +354,12 @@ fn put_sized(out: &mut BytesMut, bytes: Option<&[u8]>) {
     }
 }
 
-/// A record's offset is not one that can come next in a batch.
+/// A record's offset is not valid as the next offset in a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OffsetOutOfOrder {
     /// The record's offset.
     pub offset: i64,
-    /// The smallest offset that could have come next.
+    /// The smallest valid offset.
     pub expected: i64,
 }
 

@@ -1,18 +1,18 @@
-//! Control batches: what brokers write between the records of users.
+//! Control batches, which brokers write between user records.
 //!
-//! Consumers count their offsets and show nothing of them. The one record's key names the kind: a version, then the
-//! type, each an int16. Of the values, only the one that ends a transaction is read here (KIP-98).
+//! They occupy offsets, but consumers do not return them to applications. The key of the single record is an int16
+//! version followed by an int16 type. Only the value of transaction markers (KIP-98) is parsed here.
 
 use bytes::BytesMut;
 
 use super::{Batch, BatchBuilder, Record};
 
-/// What a control batch says.
+/// The type of a control batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ControlType {
-    /// The producer's open transaction is void.
+    /// Aborts the producer's open transaction.
     Abort,
-    /// The producer's open transaction counts.
+    /// Commits the producer's open transaction.
     Commit,
     /// A Raft leader begins its epoch (KIP-595).
     LeaderChange,
@@ -20,16 +20,16 @@ pub enum ControlType {
     SnapshotHeader,
     /// A Raft snapshot ends (KIP-630).
     SnapshotFooter,
-    /// The Raft version in force (KIP-853).
+    /// The current Raft version (KIP-853).
     KRaftVersion,
-    /// The Raft voters in force (KIP-853).
+    /// The current Raft voter set (KIP-853).
     KRaftVoters,
     /// A type of a later release. Kafka's clients skip these.
     Unknown(i16),
 }
 
 impl ControlType {
-    /// The type of that number.
+    /// Returns the type with this wire ID.
     pub fn from_id(id: i16) -> ControlType {
         match id {
             0 => ControlType::Abort,
@@ -58,25 +58,25 @@ impl ControlType {
     }
 }
 
-/// The end of a producer's transaction in one partition.
+/// A commit or abort marker for a producer's transaction in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EndTxnMarker {
-    /// Commit, or else abort.
+    /// True for commit, false for abort.
     pub committed: bool,
-    /// The epoch of the transaction coordinator that decided; a marker of an older one is a zombie's.
+    /// The epoch of the deciding transaction coordinator, used to fence zombie coordinators.
     pub coordinator_epoch: i32,
 }
 
-/// No control record comes near this size, save lists of Raft voters.
+/// The size limit for a control batch's records. Only Raft voter sets could approach it.
 const MAX_CONTROL_BYTES: usize = 1 << 20;
 
 impl Batch<'_> {
-    /// What a control batch says. `None` for other batches, and for a control batch that cannot be read.
+    /// Returns the control type, or `None` for a data batch or an unreadable control batch.
     pub fn control_type(&self) -> Option<ControlType> {
         self.control_record(control_type)
     }
 
-    /// The commit or abort marker in the batch, if that is what it holds.
+    /// Returns the batch's commit or abort marker, if it has one.
     pub fn end_txn_marker(&self) -> Option<EndTxnMarker> {
         self.control_record(|record| {
             let committed = match control_type(record)? {
@@ -84,7 +84,7 @@ impl Batch<'_> {
                 ControlType::Abort => false,
                 _ => return None,
             };
-            // A version, which readers of a later one ignore, then the epoch.
+            // The value is a version, which is ignored, followed by the coordinator epoch.
             let coordinator_epoch = i32::from_be_bytes(*record.value?.get(2..)?.first_chunk()?);
             Some(EndTxnMarker { committed, coordinator_epoch })
         })
@@ -117,7 +117,7 @@ pub struct MarkerPosition {
     pub timestamp: i64,
 }
 
-/// The batch that ends a transaction of `producer_id` in one partition.
+/// Builds the marker batch that ends a transaction of `producer_id` in one partition.
 pub fn control_batch(
     marker: EndTxnMarker,
     producer_id: i64,

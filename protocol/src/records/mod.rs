@@ -1,12 +1,12 @@
-//! Record batches: what producers send, logs keep and consumers get, byte for byte.
+//! Record batches, the format that producers send, logs store and consumers receive unchanged.
 //!
-//! [`Batch`] is a view of one whole batch where it lies; [`batches`] walks a run of them. [`patch`] rewrites the
-//! fields a broker owns, in place; [`BatchBuilder`] makes batches from records. All of them know the format of Kafka
-//! 0.11 and later (magic 2, KIP-98); [`legacy`] converts those before it.
+//! [`Batch`] is a zero-copy view of one batch, and [`batches`] iterates over consecutive batches. [`patch`] rewrites
+//! broker-owned header fields in place, and [`BatchBuilder`] builds batches from records. All use the format of Kafka
+//! 0.11 and later (magic 2, KIP-98); [`legacy`] converts the older formats.
 //!
-//! Parsing a batch looks at its header and nothing else, since a broker moves most batches without looking inside. Where one
-//! comes from a client, [`walk_records`] shows what its records say, and [`rewrite`] puts right what nobody could read.
-//! Whoever looks inside says how many bytes the records may take once decompressed, and gets an error instead of more.
+//! Parsing reads only the header, because a broker moves most batches without inspecting their records. For batches
+//! from clients, [`walk_records`] inspects the records, and [`rewrite`] re-encodes batches that consumers could not
+//! read. Every function that reads records takes a limit on their uncompressed size, and fails if it is exceeded.
 
 mod attributes;
 mod batch;
@@ -30,8 +30,8 @@ pub use record::{Header, Headers, Record, RecordIter, RecordSet};
 pub use rewrite::{RewriteError, rewrite};
 pub use walk::{Outline, Walked, walk_records};
 
-/// Bytes before the first record: the whole header of a batch.
+/// The size of a batch header.
 pub const HEADER_LEN: usize = 61;
 
-/// Bytes that a batch's own length field does not count: its base offset and that field.
+/// The bytes that a batch's length field does not count: the base offset and the length field itself.
 pub const LOG_OVERHEAD: usize = 12;

@@ -8,14 +8,14 @@ use super::compression::{Stream, decompress};
 use super::varint::Cursor;
 use super::{Batch, BatchError, Codec, TimestampType};
 
-/// One record, borrowed from the batch or from what the batch was decompressed into.
+/// One record, borrowed from its batch or from the batch's decompressed data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record<'a> {
-    /// Its place in the log.
+    /// The offset in the log.
     pub offset: i64,
-    /// In ms: the producer's, or with LogAppendTime that of the whole batch; -1 when a producer set none.
+    /// The producer's timestamp in ms, or the batch's with LogAppendTime; -1 if the producer set none.
     pub timestamp: i64,
-    /// `None` is null, which is not the empty key.
+    /// `None` is null, which differs from an empty key.
     pub key: Option<&'a [u8]>,
     /// `None` is null: a tombstone, in a compacted topic.
     pub value: Option<&'a [u8]>,
@@ -28,12 +28,12 @@ pub struct Record<'a> {
 /// The headers of one record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Headers<'a> {
-    /// As they lie in the record, without their count, already seen to be whole.
+    /// The encoded, already validated headers, without their count.
     pub(super) bytes: &'a [u8],
     pub(super) count: usize,
 }
 
-/// One header. Keys are UTF-8 by convention, which nobody checks.
+/// One header. Keys are UTF-8 by convention, but this is not validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header<'a> {
     /// Never null.
@@ -43,17 +43,17 @@ pub struct Header<'a> {
 }
 
 impl<'a> Headers<'a> {
-    /// How many there are.
+    /// Returns the number of headers.
     pub fn len(&self) -> usize {
         self.count
     }
 
-    /// Whether the record has none.
+    /// Whether the record has no headers.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// All of them, in order.
+    /// Iterates over the headers in order.
     pub fn iter(&self) -> impl Iterator<Item = Header<'a>> + use<'a> {
         let mut cursor = Cursor { rest: self.bytes };
         (0..self.count).map_while(move |_| read_header(&mut cursor).ok())
@@ -61,11 +61,11 @@ impl<'a> Headers<'a> {
 }
 
 impl<'a> Batch<'a> {
-    /// The records of the batch: where they lie when they are not compressed, decompressed at once when they are.
+    /// Returns the batch's records, borrowed if uncompressed and otherwise fully decompressed.
     ///
     /// # Errors
-    /// When the records take more than `max_uncompressed_bytes`, do not decompress, or their count is negative. That
-    /// each record is well-formed, and that there are as many as the header says, shows while iterating.
+    /// If the records exceed `max_uncompressed_bytes`, fail to decompress or have a negative count. Malformed records
+    /// and a wrong count are detected during iteration.
     pub fn records(&self, max_uncompressed_bytes: usize) -> Result<RecordSet<'a>, BatchError> {
         let count = u32::try_from(self.record_count()).map_err(|_| BatchError::NegativeCount(self.record_count()))?;
         let data = match self.codec() {
@@ -73,7 +73,7 @@ impl<'a> Batch<'a> {
                 return Err(super::CodecError::TooLarge { max_bytes: max_uncompressed_bytes }.into());
             }
             Codec::None => Cow::Borrowed(self.body()),
-            // Some writers leave out the empty stream of an empty batch.
+            // Some writers omit the compressed stream of an empty batch.
             _ if count == 0 && self.body().is_empty() => Cow::Borrowed(self.body()),
             codec => Cow::Owned(decompress(codec, self.body(), max_uncompressed_bytes)?),
         };
@@ -127,7 +127,7 @@ impl std::ops::Deref for Data<'_> {
     }
 }
 
-/// What records count from.
+/// The base values for the records' offset and timestamp deltas.
 #[derive(Clone, Copy, Debug)]
 struct Base {
     offset: i64,
@@ -213,7 +213,7 @@ impl<'s> Iterator for RecordIter<'s> {
 
 impl std::iter::FusedIterator for RecordIter<'_> {}
 
-/// What is wrong with a record, in words for a person.
+/// A human-readable description of why a record is invalid.
 type Reason = &'static str;
 
 const VARINT: Reason = "a varint is truncated or too long";
@@ -232,7 +232,7 @@ fn read_record<'s>(cursor: &mut Cursor<'s>, base: Base) -> Result<Record<'s>, Re
         return Err("its length is larger than its content");
     }
     Ok(Record {
-        // Wrapping as in Java: writers of absurd timestamps rely on the sum coming out right.
+        // Wrap as Java does: writers of extreme timestamps rely on the wrapped sum.
         timestamp: base.append_timestamp.unwrap_or(base.timestamp.wrapping_add(timestamp_delta)),
         offset: base.offset.saturating_add(i64::from(offset_delta)),
         key,
@@ -243,7 +243,7 @@ fn read_record<'s>(cursor: &mut Cursor<'s>, base: Base) -> Result<Record<'s>, Re
     })
 }
 
-/// Any negative length is null, as for Kafka.
+/// As in Kafka, any negative length means null.
 fn read_nullable<'s>(cursor: &mut Cursor<'s>) -> Result<Option<&'s [u8]>, Reason> {
     match usize::try_from(cursor.varint().ok_or(VARINT)?) {
         Ok(length) => cursor.take(length).map(Some).ok_or("a key or value is longer than the record"),
@@ -254,7 +254,7 @@ fn read_nullable<'s>(cursor: &mut Cursor<'s>) -> Result<Option<&'s [u8]>, Reason
 fn read_headers<'s>(cursor: &mut Cursor<'s>) -> Result<Headers<'s>, Reason> {
     let count = cursor.varint().ok_or(VARINT)?;
     let count = usize::try_from(count).map_err(|_| "its header count is negative")?;
-    // A header takes two bytes at least, so the loop ends soon after the bytes do, whatever the count.
+    // A header takes at least two bytes, so the input bounds the loop regardless of the count.
     let start = cursor.rest;
     for _ in 0..count {
         read_header(cursor)?;

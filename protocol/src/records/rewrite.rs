@@ -1,4 +1,4 @@
-//! Writing the records of a batch anew: in another codec, or with offsets that count up as they should.
+//! Re-encodes a batch's records, with another codec or with consecutive offsets.
 
 use std::fmt;
 
@@ -12,16 +12,16 @@ use super::source::{ENDS_EARLY, Fault, Plain, Source, byte, varint, varlong};
 use super::varint::{put, size_of};
 use super::{Batch, BatchError, Codec, HEADER_LEN, LOG_OVERHEAD, Walked};
 
-/// A length, attributes, a timestamp and an offset.
+/// The maximum size of a record's length, attributes, timestamp delta and offset delta.
 const FRONT_MAX_BYTES: usize = 5 + 1 + 10 + 5;
 
-/// The batch with the same records, in `codec`, and offsets that count up from its base offset by one.
+/// Returns a batch with the same records, compressed with `codec` and with consecutive offsets from the base offset.
 ///
-/// Neither the old nor the new records are ever whole in memory without compression. What the header says otherwise stays,
-/// but for attributes that are the broker's own.
+/// The records are streamed and never fully held uncompressed in memory. Other header fields are preserved, except for
+/// broker-only attributes.
 ///
 /// # Errors
-/// When it would have more than `max_bytes`, or the batch is not the one that was walked.
+/// If the result exceeds `max_bytes`, or `walked` does not describe `batch`.
 pub fn rewrite(
     batch: &Batch<'_>,
     walked: &Walked,
@@ -75,7 +75,7 @@ impl Copy {
         Ok(())
     }
 
-    /// Writes the front of a record, up to its offset, which is its place. Answers how long the rest is.
+    /// Copies a record up to its offset delta, which it sets to `index`. Returns the length of the rest of the record.
     fn front(&mut self, source: &mut impl Source, index: u32) -> Result<usize, Fault> {
         let length = varint(source)? as usize;
         let start = source.position();
@@ -97,7 +97,7 @@ impl Copy {
         Ok(rest)
     }
 
-    /// Copies so many bytes, and stops as soon as it is clear that there are too many.
+    /// Copies `length` bytes, failing as soon as the output exceeds the limit.
     fn pass(&mut self, source: &mut impl Source, mut length: usize, index: u32) -> Result<(), RewriteError> {
         loop {
             let rest = source.rest();
@@ -119,15 +119,15 @@ impl Copy {
     }
 }
 
-/// Why a batch was not written anew.
+/// Why a batch could not be rewritten.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RewriteError {
-    /// It would have more bytes than the caller allows.
+    /// The result would exceed the caller's limit.
     TooLarge {
-        /// What it allows.
+        /// The limit in bytes.
         max_bytes: usize,
     },
-    /// The batch is not what it was when it was walked.
+    /// The batch does not match the result of the earlier walk.
     Batch(BatchError),
 }
 

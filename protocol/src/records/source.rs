@@ -1,23 +1,23 @@
-//! The records of a batch as a stream: where they lie when they are not compressed, else decompressed piece by piece.
+//! A batch's records as a byte stream: borrowed if uncompressed, and otherwise decompressed incrementally.
 
 use super::compression::Stream;
 use super::{BatchError, CodecError};
 
 /// Bytes that are read once, in order.
 pub(super) trait Source {
-    /// What is at hand.
+    /// Returns the buffered, unread bytes.
     fn rest(&self) -> &[u8];
 
-    /// Reads so many bytes of what is at hand.
+    /// Consumes `bytes` of the buffered bytes.
     fn advance(&mut self, bytes: usize);
 
-    /// Puts more at hand when nothing is. False at the end.
+    /// Refills an empty buffer. Returns false at the end.
     fn refill(&mut self) -> Result<bool, CodecError>;
 
-    /// How many bytes were at hand so far.
+    /// Returns the total bytes buffered so far, read or not.
     fn total_bytes(&self) -> usize;
 
-    /// Whether all clients can read this.
+    /// Whether all clients can read this stream.
     fn is_common(&self) -> bool;
 
     /// How many bytes were read.
@@ -82,15 +82,15 @@ impl Source for Stream<'_> {
     }
 }
 
-/// Why a stream cannot be read on.
+/// Why reading a stream failed.
 pub(super) enum Fault {
-    /// A record is not well-formed, in words for a person.
+    /// A record is malformed, with a human-readable reason.
     Malformed(&'static str),
     Codec(CodecError),
 }
 
 impl Fault {
-    /// The same, of the record at this place in its batch.
+    /// Converts the fault into an error for the record at `index`.
     pub(super) fn at(self, index: u32) -> BatchError {
         match self {
             Fault::Malformed(reason) => BatchError::InvalidRecord { index, reason },
@@ -144,7 +144,7 @@ fn unsigned(source: &mut impl Source, max_bytes: u32) -> Result<u64, Fault> {
     Err(VARINT)
 }
 
-/// Passes over `length` bytes.
+/// Skips `length` bytes.
 pub(super) fn skip(source: &mut impl Source, mut length: usize) -> Result<(), Fault> {
     loop {
         let at_hand = length.min(source.rest().len());

@@ -4,13 +4,14 @@
 
 use bytes::BufMut;
 
-/// Reads from the front of a slice. Every method gives `None` when the bytes do not hold what is asked for.
+/// Reads from the front of a slice. Every method returns `None` if the input is too short or malformed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Cursor<'a> {
     pub(super) rest: &'a [u8],
 }
 
-// A call costs several times what these do, six times a record, and they are compiled with little optimisation (Cargo.toml).
+// Always inlined: these run six times per record, a call costs several times their work, and they are compiled with
+// little optimization (Cargo.toml).
 impl<'a> Cursor<'a> {
     /// A 32-bit number of at most 5 bytes. Bits beyond the 32nd are dropped, as Java's readers do.
     #[inline(always)]
@@ -66,7 +67,7 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// Appends `value` in as few bytes as it takes. For numbers of 32 bits the bytes are the same as those of a varint.
+/// Appends `value` as a minimal varlong. For a 32-bit value, the encoding equals that of a varint.
 pub(super) fn put(out: &mut impl BufMut, value: i64) {
     let mut raw = zig_zag(value);
     while raw >= 0x80 {

@@ -1,4 +1,4 @@
-//! Looking at every record of a batch without keeping any, however large they are.
+//! Streams over every record of a batch without retaining any, regardless of their size.
 
 use super::compression::Stream;
 use super::source::{Fault, Plain, Source, byte, skip, varint, varlong};
@@ -8,41 +8,42 @@ use super::{Batch, BatchError};
 /// No timestamp was set.
 const NO_TIMESTAMP: i64 = -1;
 
-/// What a walk sees of a record: all but its contents.
+/// A record's metadata, without its contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outline {
-    /// Its place in the batch, from 0.
+    /// The record's zero-based index in the batch.
     pub index: u32,
-    /// What it says itself, in ms, whatever the header says of all.
+    /// The record's own timestamp in ms, regardless of the batch's timestamp type.
     pub timestamp: i64,
-    /// What it adds to the base offset: its index, if it was written as it should be.
+    /// The offset relative to the base offset. It equals `index` in a well-formed produced batch.
     pub offset_delta: i32,
-    /// Whether its key is not null.
+    /// Whether the key is non-null.
     pub has_key: bool,
 }
 
-/// What [`walk_records`] has seen.
+/// The summary that [`walk_records`] returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Walked {
     /// The size of the records without compression.
     pub uncompressed_bytes: usize,
     /// The largest timestamp in ms, or -1 when no record has one.
     pub max_timestamp: i64,
-    /// Whether offsets count up by one from the base offset.
+    /// Whether the offsets are consecutive from the base offset.
     pub is_in_order: bool,
-    /// Whether every client's decoder reads the records. Not all know the rarer forms that a compressed stream may have: a
-    /// second stream behind the first, or LZ4 blocks that refer to one another.
+    /// Whether every client's decoder can read the records. Some do not support rare forms of compressed streams, such
+    /// as concatenated streams or linked LZ4 blocks.
     pub is_common: bool,
 }
 
-/// Shows every record of a batch, as many as the header says and well-formed to the last byte.
+/// Calls `show` with every record of a batch, and checks that the records are well-formed and match the header's
+/// count.
 ///
-/// Compressed ones are decompressed piece by piece, in memory that is used again, the others are looked at where they lie.
-/// The batch's own claims, such as its largest timestamp, are not compared with what is found.
+/// Compressed records are decompressed incrementally into a reused buffer, and uncompressed records are read in place.
+/// Other header fields, such as the maximum timestamp, are not checked against the records.
 ///
 /// # Errors
-/// When the records take more than `max_uncompressed_bytes` or do not decompress, at the first record that is not
-/// well-formed, and when something follows the last.
+/// If the records exceed `max_uncompressed_bytes` or fail to decompress, a record is malformed, or bytes follow the
+/// last record.
 pub fn walk_records(
     batch: &Batch<'_>,
     max_uncompressed_bytes: usize,
@@ -50,7 +51,7 @@ pub fn walk_records(
 ) -> Result<Walked, BatchError> {
     let count = u32::try_from(batch.record_count()).map_err(|_| BatchError::NegativeCount(batch.record_count()))?;
     let body = batch.body();
-    // Some writers leave out the empty stream of an empty batch.
+    // Some writers omit the compressed stream of an empty batch.
     let is_empty = count == 0 && body.is_empty();
     match Stream::new(batch.codec(), body, max_uncompressed_bytes).filter(|_| !is_empty) {
         Some(stream) => walk(stream, batch.base_timestamp(), count, show),
@@ -81,7 +82,7 @@ fn walk(
         show(&outline);
     }
     if source.rest().is_empty() {
-        // The end of a stream is checked too.
+        // Validate the end of the compressed stream too.
         source.refill()?;
     }
     match source.rest().len() {
@@ -92,8 +93,8 @@ fn walk(
     Ok(Walked { uncompressed_bytes, max_timestamp, is_in_order, is_common })
 }
 
-/// A record and how many bytes it takes, if all of it is at hand and well-formed: most are, and this is several times faster
-/// than [`read`], which says what is wrong with the others.
+/// The fast path for a record that is fully buffered and well-formed, as most are. Returns the record and its size. It
+/// is several times faster than [`read`], which handles the other cases and reports errors.
 #[inline(always)]
 fn read_at_hand(at_hand: &[u8], base_timestamp: i64, index: u32) -> Option<(Outline, usize)> {
     let mut all = Cursor { rest: at_hand };
@@ -123,9 +124,9 @@ fn pass_nullable(record: &mut Cursor<'_>) -> Option<bool> {
 fn read(source: &mut impl Source, base_timestamp: i64, index: u32) -> Result<Outline, Fault> {
     let length = usize::try_from(varint(source)?).map_err(|_| Fault::Malformed("its length is negative"))?;
     let start = source.position();
-    // No attributes are defined, and Kafka does not look at them.
+    // No record attributes are defined, and Kafka ignores the byte.
     byte(source)?;
-    // Wrapping as in Java: writers of absurd timestamps rely on the sum coming out right.
+    // Wrap as Java does: writers of extreme timestamps rely on the wrapped sum.
     let timestamp = base_timestamp.wrapping_add(varlong(source)?);
     let offset_delta = varint(source)?;
     let has_key = skip_nullable(source)?;
@@ -134,7 +135,7 @@ fn read(source: &mut impl Source, base_timestamp: i64, index: u32) -> Result<Out
     if headers < 0 {
         return Err(Fault::Malformed("its header count is negative"));
     }
-    // A header takes two bytes at least, so the loop ends soon after the bytes do, whatever the count.
+    // A header takes at least two bytes, so the input bounds the loop regardless of the count.
     for _ in 0..headers {
         if !skip_nullable(source)? {
             return Err(Fault::Malformed("a header key is null"));
@@ -147,7 +148,7 @@ fn read(source: &mut impl Source, base_timestamp: i64, index: u32) -> Result<Out
     }
 }
 
-/// Whether there was something. Any negative length is null, as for Kafka.
+/// Skips a nullable field and returns whether it was non-null. As in Kafka, any negative length means null.
 fn skip_nullable(source: &mut impl Source) -> Result<bool, Fault> {
     match usize::try_from(varint(source)?) {
         Ok(length) => skip(source, length).map(|()| true),

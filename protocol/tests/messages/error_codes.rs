@@ -1,4 +1,4 @@
-//! All errors, with what they are called and what they mean, against a list that Kafka's own class wrote
+//! Compares all error codes, names and messages with a list generated from Kafka's own class
 //! (`golden/ErrorCodes.java`).
 
 use protocol::ErrorCode;

@@ -1,6 +1,7 @@
-//! What the fuzzer checks, a bounded number of times: frames and batches of Kafka's own classes, changed at random.
+//! Runs the fuzzer's checks a bounded number of times, on random mutations of frames and batches from Kafka's own
+//! classes.
 //!
-//! Each change has a seed of its own; a failure says it, and `OTTLA_SEED` runs that one alone.
+//! Each mutation has its own seed. A failure prints it, and `OTTLA_SEED` runs only that seed.
 
 use std::env;
 use std::ops::Range;
@@ -11,7 +12,7 @@ mod checks;
 
 use crate::golden::corpus;
 
-/// Inputs of a run; together they take some seconds.
+/// The seeds of each run. Together they take a few seconds.
 const FRAMES: Range<u64> = 0..300_000;
 const BATCHES: Range<u64> = 0..60_000;
 const MESSAGES: Range<u64> = 0..60_000;
@@ -19,7 +20,7 @@ const MESSAGES: Range<u64> = 0..60_000;
 /// The longest input, in bytes.
 const MAX_BYTES: usize = 16 * 1024;
 
-/// Says which input it was when a check panics.
+/// Prints the input if a check panics.
 struct Case {
     seed: u64,
     input: Vec<u8>,
@@ -40,7 +41,7 @@ fn seeds(all: Range<u64>) -> Range<u64> {
     }
 }
 
-/// Runs `check` over changed inputs, and says of how many it found something.
+/// Runs `check` on mutated inputs, and returns how often it returned true.
 fn run(corpus: &[Vec<u8>], all: Range<u64>, mut check: impl FnMut(&[u8]) -> bool) -> u64 {
     let mut found = 0;
     for seed in seeds(all) {
@@ -51,7 +52,7 @@ fn run(corpus: &[Vec<u8>], all: Range<u64>, mut check: impl FnMut(&[u8]) -> bool
     found
 }
 
-/// An input of the corpus with a few changes: mostly small ones, sometimes a piece of another input.
+/// Returns a corpus input with a few mutations: mostly small edits, sometimes a splice from another input.
 fn changed(corpus: &[Vec<u8>], random: &mut fastrand::Rng) -> Vec<u8> {
     const EDGES: [u8; 10] = [0, 1, 2, 0x0f, 0x3f, 0x40, 0x7f, 0x80, 0xfe, 0xff];
     let any = |random: &mut fastrand::Rng| &corpus[random.usize(..corpus.len())];

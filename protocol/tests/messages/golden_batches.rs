@@ -1,6 +1,7 @@
-//! Batches that Kafka's own classes wrote, against ours: the same header, the same records, and the same bytes again.
+//! Checks batches written by Kafka's own classes: this crate must parse the same header and records, and rebuild the
+//! same bytes.
 //!
-//! `golden_batches/batches.txt` is the output of the Java program beside it, which says how to run it again.
+//! `golden_batches/batches.txt` is the output of the Java program next to it, which documents how to regenerate it.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use protocol::records::{
 const GOLDEN: &str = include_str!("golden_batches/batches.txt");
 const MAX_BYTES: usize = 1 << 20;
 
-/// One batch of the file: what Java reads from it, and its bytes.
+/// One golden batch: its fields as Java reads them, and its bytes.
 #[derive(Default)]
 struct Golden<'t> {
     name: &'t str,
@@ -57,7 +58,7 @@ impl<'t> Golden<'t> {
         self.header[field].parse().unwrap()
     }
 
-    /// A builder told what the header says.
+    /// Returns a builder configured from the golden header.
     fn builder(&self) -> BatchBuilder {
         let mut builder = BatchBuilder::new(self.number("base_offset"))
             .leader_epoch(self.number("leader_epoch"))
@@ -80,7 +81,7 @@ fn from_hex(text: &str) -> Vec<u8> {
     (0..text.len()).step_by(2).map(|i| u8::from_str_radix(&text[i..i + 2], 16).unwrap()).collect()
 }
 
-/// A record in the words of the file.
+/// Formats a record as in the golden file.
 fn describe(record: &Record<'_>) -> String {
     let mut text = format!("{} {} {} {}", record.offset, record.timestamp, word(record.key), word(record.value));
     for header in record.headers.iter() {
@@ -148,7 +149,7 @@ fn records_are_those_java_reads() {
 #[test]
 fn uncompressed_batches_come_out_byte_for_byte() {
     for golden in Golden::all() {
-        // The records of a batch with LogAppendTime no longer say what their deltas were made of, and compaction has
+        // The original timestamps of a LogAppendTime batch cannot be recovered from its records, and compaction has
         // its own test.
         let batch = golden.batch();
         if batch.codec() != Codec::None
@@ -180,7 +181,7 @@ fn log_append_time_comes_out_byte_for_byte() {
     }
     assert_eq!(builder.build(), golden.bytes);
 
-    // A broker gets there from the producer's batch without touching the records.
+    // A broker produces the same bytes by patching only the header of the producer's batch.
     let mut patched = mixed.bytes.clone();
     patch::set_log_append_time(&mut patched, golden.number("max_timestamp"));
     assert_eq!(patched, golden.bytes);

@@ -1,7 +1,7 @@
-//! Frames that Kafka's own classes wrote, against ours: every message in every version reads, and writes the same
-//! bytes again.
+//! Checks frames written by Kafka's own classes: every version of every message must decode, and re-encode to the same
+//! bytes.
 //!
-//! `golden/frames-*.txt` are the output of the Java program beside them, which says how to run it again.
+//! `golden/frames-*.txt` are the output of the Java program next to them, which documents how to regenerate them.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use protocol::wire::{DecodeError, Decoder, Encoder};
 
 type Recode = fn(&mut Decoder, i16) -> Result<Encoder, DecodeError>;
 
-/// Reads and writes a body; the error says what went wrong.
+/// Decodes and re-encodes a message body.
 fn recoded(recode: Recode, bytes: &Bytes, version: i16) -> Result<Bytes, String> {
     let mut decoder = Decoder::new(bytes.clone());
     let encoder = recode(&mut decoder, version).map_err(|error| error.to_string())?;
@@ -72,7 +72,7 @@ fn headers_are_those_of_kafka() {
     }
 }
 
-/// Whole frames as the broker and the client write them are the headers that Kafka writes, and a body.
+/// The frames that the broker and the client encode consist of Kafka's header bytes and the body.
 #[test]
 fn frames_are_a_header_of_kafka_and_a_body() {
     use protocol::api::{Message, Request};
@@ -130,8 +130,8 @@ fn nothing_is_missing() {
     }
 }
 
-/// The corpus would notice a message that is read or written in another version's layout. A few pass rightly: those
-/// that only gained tagged fields, and those whose equal versions are in the two files.
+/// The corpus detects a message that is coded with another version's layout. A few legitimately pass: versions that
+/// only added tagged fields, and identical versions that are split across the two files.
 #[test]
 fn other_layouts_rarely_pass() {
     let (mut passed, mut tried) = (0, 0);

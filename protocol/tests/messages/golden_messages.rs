@@ -1,6 +1,6 @@
-//! Message sets that Kafka's own classes wrote, and what they make of batches for old consumers, against ours.
+//! Checks up-conversion and down-conversion against message sets written by Kafka's own classes.
 //!
-//! `golden_messages/messages.txt` is the output of the Java program beside it, which says how to run it again.
+//! `golden_messages/messages.txt` is the output of the Java program next to it, which documents how to regenerate it.
 
 use protocol::records::legacy::{
     DownConversion, DownError, Message, MessageError, MessageFormat, UpLimits, down_convert, messages, up_convert,
@@ -11,7 +11,7 @@ const GOLDEN: &str = include_str!("golden_messages/messages.txt");
 const MAX_BYTES: usize = 1 << 20;
 const ROOMY: UpLimits = UpLimits { max_message_bytes: MAX_BYTES, max_uncompressed_bytes: MAX_BYTES };
 
-/// A set, and the batch that it was made of if it was.
+/// A golden message set and, for a down-conversion, its source batches.
 #[derive(Default)]
 struct Golden<'t> {
     is_down: bool,
@@ -64,7 +64,7 @@ fn sets_of_java_become_one_batch_of_their_codec() {
         assert!(batch.is_crc_valid());
         assert_eq!((batch.base_offset(), batch.producer_id(), batch.base_sequence()), (0, -1, -1), "{name}");
         assert!(name.ends_with(batch.codec().name()), "{name}");
-        // The offsets of the set are the producer's, and forgotten.
+        // Up-conversion discards the producer's offsets.
         let records: Vec<String> = (batch.records(MAX_BYTES).unwrap().iter())
             .map(|record| record.unwrap())
             .map(|r| format!("{} {} {} {}", r.offset + 1234, r.timestamp, text(r.key), text(r.value)))
@@ -90,7 +90,7 @@ fn batches_become_the_sets_that_java_makes_of_them() {
             assert_eq!(fields(ours), fields(java), "{}", golden.name);
             let codec = Codec::from_id(ours.codec_id()).unwrap();
             let (ours, java) = (ours.value.unwrap_or_default(), java.value.unwrap_or_default());
-            // Each writer has its own way to compress, but the head of an LZ4 frame, with the checksum, is the same.
+            // Compressors differ in their output, but the LZ4 frame header, including its checksum, must match.
             if codec == Codec::Lz4 {
                 assert_eq!(ours[..7], java[..7], "{}", golden.name);
             }

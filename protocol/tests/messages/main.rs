@@ -1,4 +1,5 @@
-//! What is on the wire: against the bytes, schemas and error codes of Apache Kafka, and any message there and back.
+//! Wire format tests: comparisons with Apache Kafka's bytes, schemas and error codes, and round trips of every
+//! message.
 
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 

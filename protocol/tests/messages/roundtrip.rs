@@ -1,6 +1,6 @@
-//! Every message in every version: filled, written, read and written again.
+//! Round trips of every version of every message: generate, encode, decode and encode again.
 //!
-//! `OTTLA_SEED` runs one seed instead of the fixed ones; a failure says which it was.
+//! A failure prints its seed, and `OTTLA_SEED` runs only that seed.
 
 use std::env;
 use std::ops::RangeInclusive;
@@ -11,7 +11,7 @@ use protocol::fill::{FillMessage, Source, Visitor, visit_all};
 use protocol::messages;
 use protocol::wire::{Decoder, Encoder};
 
-/// Values of each message.
+/// The seeds for each message.
 const SEEDS: RangeInclusive<u64> = 1..=60;
 
 fn seeds() -> RangeInclusive<u64> {
@@ -34,7 +34,7 @@ fn written<M: Message>(message: &M, version: i16) -> Bytes {
 struct RoundTrips {
     messages: usize,
     layouts: usize,
-    /// Of everything written, to see that the generator generates.
+    /// The total bytes encoded, to confirm that the generator produces data.
     bytes: usize,
 }
 
@@ -63,7 +63,7 @@ fn round_trip<M: FillMessage>(version: i16, seed: u64) -> usize {
     assert_eq!(read, fitted, "{place}");
     assert_eq!(written(&read, version), bytes, "{place}: written again");
 
-    // What follows a message is not its business.
+    // Decoding must leave trailing bytes unread.
     let mut decoder = Decoder::new([&bytes[..], b"next"].concat().into());
     assert_eq!(M::decode(&mut decoder, version).as_ref(), Ok(&fitted), "{place}: with something behind it");
     assert_eq!(decoder.rest(), "next", "{place}");
@@ -82,14 +82,14 @@ fn every_message_in_every_version_comes_back_equal() {
     println!("{} messages, {} layouts, {average} bytes on average", found.messages, found.layouts);
 }
 
-/// Defaults are values too, and the ones that most tests of a broker send.
+/// Default values must round-trip too, and most broker tests send them.
 #[test]
 fn defaults_come_back_equal() {
     struct Defaults;
     impl Visitor for Defaults {
         fn visit<M: FillMessage>(&mut self, versions: RangeInclusive<i16>) {
             for version in versions {
-                // Nothing but what the version lacks: a version that does not exist lacks every field.
+                // A nonexistent version has no fields, so fitting to it yields the defaults.
                 let default = M::filled(&mut Source::new(0)).fitted(NO_VERSION);
                 let bytes = written(&default, version);
                 let read = M::decode(&mut Decoder::new(bytes.clone()), version);
@@ -101,10 +101,10 @@ fn defaults_come_back_equal() {
     visit_all(&mut Defaults);
 }
 
-/// Before every field.
+/// A version below every field's first version.
 const NO_VERSION: i16 = -1;
 
-/// A generator that forgot a field, or never says null, would make the tests above weaker than they look.
+/// A generator that skipped a field or never produced null would silently weaken the tests above.
 #[test]
 fn filled_messages_differ_from_their_defaults_in_every_field() {
     struct Fields;

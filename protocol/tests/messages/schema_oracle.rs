@@ -1,8 +1,8 @@
-//! Every message against Kafka's own schemas, field by field and version by version.
+//! Compares every message with Kafka's own schemas, field by field and version by version.
 //!
-//! The schemas lie in the jars of Kafka's releases and are taken out by `cargo xtask oracle schemas`; somewhere else if
-//! `OTTLA_KAFKA_SCHEMAS` says so. Two releases together have every version that was ever released: 3.9 still has those
-//! that 4.0 dropped. Without schemas the test says that it was skipped, and fails where `CI` is set.
+//! `cargo xtask oracle schemas` extracts the schemas from the jars of Kafka releases, and `OTTLA_KAFKA_SCHEMAS`
+//! overrides their location. Two releases cover every released version, because 3.9 still has the versions that 4.0
+//! dropped. Without schemas the test is skipped, or fails if `CI` is set.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -16,19 +16,19 @@ use protocol::{internal, messages};
 const NEWEST: &str = "4.3.1";
 const RELEASES: [&str; 2] = ["3.9.1", NEWEST];
 
-/// What only brokers and controllers say to each other, and is not declared here.
+/// Inter-broker and controller APIs, which this crate does not declare.
 const BETWEEN_BROKERS: &[i16] = &[4, 5, 6, 7, 52, 53, 54, 56, 59, 62, 63, 67, 70, 73, 82, 83, 84, 85, 86, 87];
 
-/// By that name until 4.1; its one version then is the first of today's API.
+/// Names used before Kafka 4.1. The old API's only version is the first version of the renamed API.
 const FORMER_NAMES: &[&str] = &["ListClientMetricsResourcesRequest"];
 
-/// One message as we declare it.
+/// A message as this crate declares it.
 struct Declared {
     info: &'static StructInfo,
     versions: RangeInclusive<i16>,
     flexible_from: Option<i16>,
     key: Option<i16>,
-    /// Whose schema says which versions are released.
+    /// The name of the schema that lists the released versions.
     versions_of: &'static str,
 }
 
@@ -40,7 +40,7 @@ fn schemas_dir() -> Option<PathBuf> {
     RELEASES.iter().all(|release| dir.join(release).is_dir()).then_some(dir)
 }
 
-/// The schemas of each release, by name, or `None` when there are none here.
+/// Returns each release's schemas by name, or `None` if they have not been extracted.
 fn releases(test: &str) -> Option<Vec<BTreeMap<String, Schema>>> {
     let Some(dir) = schemas_dir() else {
         let told_to = env::var("CI").is_ok_and(|ci| ci == "true" || ci == "1");
@@ -80,7 +80,7 @@ fn messages_are_those_of_kafka() {
         for (release, schemas) in RELEASES.iter().zip(&releases) {
             let Some(schema) = schemas.get(message.info.name) else { continue };
             let versions = schemas[message.versions_of].stable_versions();
-            // Since 4.1 the version in front of a key stands in the schema's place of an API key.
+            // Since Kafka 4.1, a record key's version prefix is stored in the schema's API key field.
             match schema.api_key.filter(|_| message.key.is_none() && message.info.name.ends_with("Key")) {
                 Some(version) => released.push(version),
                 None => released.extend(versions.clone()),
@@ -159,7 +159,7 @@ fn compare_struct(
     let tagged: BTreeMap<_, _> =
         ours.iter().filter(|f| f.meta.is_tagged_in(version)).map(|f| (f.meta.tag, f)).collect();
     let kafka_tagged: BTreeMap<_, _> = kafka.iter().filter(|f| f.is_tagged_in(version)).map(|f| (f.tag, f)).collect();
-    // A later release may add tags to a version that is out already: that is what tags are for.
+    // A later release may add tags to an already released version.
     let missing_in_kafka = tagged.keys().any(|tag| !kafka_tagged.contains_key(tag)) && place.contains(NEWEST);
     if kafka_tagged.keys().any(|tag| !tagged.contains_key(tag)) || missing_in_kafka {
         differences.push(format!("{place}: tags {:?}, in Kafka {:?}", tagged.keys(), kafka_tagged.keys()));
@@ -194,7 +194,7 @@ fn compare_kind(ours: &Kind, kafka: &Type, version: i16, place: &str, difference
     match (ours, kafka) {
         (Kind::Primitive(ours), Type::Primitive(kafka)) if ours == kafka => {}
         (Kind::Array(ours), Type::Array(kafka)) => compare_kind(ours, kafka, version, place, differences),
-        // Where a request and its answer use one name for two structs, ours have longer ones.
+        // If a request and its response use the same name for different structs, this crate prefixes one of them.
         (Kind::Struct(ours), Type::Struct(name, fields)) if ours.name.ends_with(name.as_str()) => {
             compare_struct(ours, fields, version, place, differences);
         }

@@ -1,4 +1,4 @@
-//! Compressing what comes in pieces.
+//! Incremental compression.
 
 use std::io::Write;
 
@@ -7,23 +7,23 @@ use lz4_flex::frame::FrameEncoder;
 
 use super::{Codec, gzip, lz4, lz4_high, snappy, zstandard};
 
-/// A stream that is being compressed, as [`compress`](super::compress) does it whole.
+/// The streaming equivalent of [`compress`](super::compress).
 pub(in super::super) enum Encoder {
     None(Vec<u8>),
     Gzip(GzEncoder<Vec<u8>>),
-    // Its tables are in it.
+    // Boxed because the encoder contains its tables inline.
     Snappy(Box<snappy::Encoder>),
     Lz4(FrameEncoder<Vec<u8>>),
     Lz4High(Box<lz4_high::Encoder>),
     Zstd(zstd::stream::write::Encoder<'static, Vec<u8>>),
-    /// Only counts what is written.
+    /// Discards the input and only counts its bytes.
     Nowhere(usize),
 }
 
 const IN_MEMORY: &str = "writing into memory does not fail";
 
 impl Encoder {
-    /// Appends to `out` what comes of `size_bytes`, no more and no less.
+    /// Creates an encoder that appends to `out`. Exactly `size_bytes` of input must be written.
     pub(in super::super) fn new(codec: Codec, level: Option<i32>, size_bytes: usize, out: Vec<u8>) -> Encoder {
         match codec {
             Codec::None => Encoder::None(out),
@@ -49,7 +49,8 @@ impl Encoder {
         }
     }
 
-    /// How long the output is by now, with what stood there before; some of it may still be on its way.
+    /// Returns the current output length, including the initial contents of `out` but not data that the codec still
+    /// buffers.
     pub(in super::super) fn len(&self) -> usize {
         match self {
             Encoder::None(out) => out.len(),
@@ -62,7 +63,7 @@ impl Encoder {
         }
     }
 
-    /// The output, whole.
+    /// Finishes the stream and returns the output.
     pub(in super::super) fn finish(self) -> Vec<u8> {
         match self {
             Encoder::None(out) => out,

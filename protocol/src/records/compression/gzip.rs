@@ -1,5 +1,5 @@
-//! Gzip: any number of members, one after the other, as Java's GZIPInputStream reads them. Like that one this takes what
-//! follows a member and does not begin another for the end of the stream.
+//! Gzip. Like Java's `GZIPInputStream`, the decoder accepts any number of concatenated members, and treats trailing
+//! bytes that do not start a member as the end of the stream.
 
 use std::cell::Cell;
 use std::io::Write;
@@ -10,23 +10,23 @@ use flate2::{Compression, Decompress, FlushDecompress, Status};
 use super::inflate::{Inflated, inflate};
 use super::{Codec, CodecError, Output};
 
-/// How much output is made room for at a time.
+/// The output buffer size for one streaming step.
 const PIECE_BYTES: usize = 64 * 1024;
 
-/// The most output that is decoded at once.
+/// The maximum output size for one-shot decoding.
 const AT_ONCE_BYTES: usize = 1 << 20;
 
-/// Nor is there room for more than so many times the input, whatever that says of its length.
+/// One-shot decoding also allocates at most this multiple of the input size, regardless of the declared length.
 const USUAL_EXPANSION: usize = 64;
 
-/// Room behind the output in which the decoder writes ahead, where it is fastest.
+/// Slack after the output, which lets the decoder stay on its fast path.
 const AHEAD_BYTES: usize = 512;
 
 const MAGIC: [u8; 3] = [0x1f, 0x8b, 8];
 const CORRUPT: CodecError = CodecError::Corrupt(Codec::Gzip);
 
 thread_local! {
-    // An inflater takes some 40 KiB, which a small batch would pay for each time.
+    // Reused, because allocating an inflater's 40 KiB would be costly for each small batch.
     static INFLATER: Cell<Option<Decompress>> = const { Cell::new(None) };
 }
 
@@ -42,12 +42,12 @@ pub(super) fn encoder(level: Option<i32>, out: Vec<u8>) -> GzEncoder<Vec<u8>> {
     GzEncoder::new(out, Compression::new(level as u32))
 }
 
-/// Members that are being decompressed.
+/// A decoder of gzip members.
 pub(super) struct Members<'a> {
     rest: &'a [u8],
-    /// Some from the first member on that is not decoded at once.
+    /// Created for the first member that is not decoded in one shot.
     inflater: Option<Decompress>,
-    /// Of the current member, whose output ends with both.
+    /// The running CRC and length of the current member, to compare with its trailer.
     crc: crc32fast::Hasher,
     length: u32,
     is_inside: bool,
@@ -68,12 +68,12 @@ impl<'a> Members<'a> {
         }
     }
 
-    /// Whether this is one member and nothing else: some clients read no more.
+    /// Whether the input is exactly one member. Some clients cannot read anything else.
     pub(super) fn is_single(&self) -> bool {
         self.count == 1 && !self.has_leftovers
     }
 
-    /// Appends what comes next. False at the end.
+    /// Appends the next piece of output. Returns false at the end.
     pub(super) fn more(&mut self, out: &mut Output) -> Result<bool, CodecError> {
         if !self.is_inside {
             if !self.begin()? {
@@ -96,7 +96,7 @@ impl<'a> Members<'a> {
         out.written(written)?;
         match status {
             Status::StreamEnd => self.end()?,
-            // There is room, so it waits for input that does not come.
+            // No progress despite free output space means that the input is truncated.
             _ if read == 0 && written == 0 => return Err(CORRUPT),
             _ => {}
         }
@@ -118,10 +118,10 @@ impl<'a> Members<'a> {
         Ok(true)
     }
 
-    /// Appends all of a member that has begun, if that is little and sound. False when it has to be seen piece by piece, or
-    /// what is wrong with it.
+    /// Decodes the current member in one shot, if it is small and valid. Returns false if the streaming decoder must
+    /// process it or find its error.
     fn append_at_once(&mut self, out: &mut Output) -> Result<bool, CodecError> {
-        // The last member says at its end how long it is, and there are seldom others.
+        // The last member's trailer has its uncompressed length, and there is usually only one member.
         let Some(stated) = self.rest.last_chunk() else { return Ok(false) };
         let stated = u32::from_le_bytes(*stated) as usize;
         if stated > AT_ONCE_BYTES.min(self.rest.len().saturating_mul(USUAL_EXPANSION)) {
@@ -150,7 +150,7 @@ impl<'a> Members<'a> {
 impl Drop for Members<'_> {
     fn drop(&mut self) {
         if let Some(inflater) = self.inflater.take() {
-            // A thread that ends keeps nothing.
+            // The thread-local is unavailable while the thread exits.
             let _ = INFLATER.try_with(|kept| kept.set(Some(inflater)));
         }
     }
@@ -161,11 +161,11 @@ fn kept_inflater() -> Decompress {
     kept.unwrap_or_else(|| Decompress::new(false))
 }
 
-/// What follows the header of a member (RFC 1952), if `data` begins with one.
+/// Parses a member header (RFC 1952) and returns the bytes after it, or `None` if it is invalid.
 fn after_header(data: &[u8]) -> Option<&[u8]> {
     let (fixed, mut rest) = data.split_first_chunk::<10>()?;
     let flags = fixed[3];
-    // The highest three bits have no meaning yet, and whoever does not know it cannot read on.
+    // The top three flag bits are reserved, and a decoder must reject them.
     if !fixed.starts_with(&MAGIC) || flags & 0xe0 != 0 {
         return None;
     }

@@ -1,7 +1,7 @@
-//! Inflating what fits into memory, all at once.
+//! One-shot inflation with libdeflate, for output that fits in memory.
 //!
-//! libdeflate does this in a fifth to a half of the time that decoders of streams take, and says how much of the input it has
-//! read, which none of its safe bindings passes on.
+//! libdeflate takes a fifth to a half of the time of streaming decoders. It is called directly because none of its
+//! safe bindings exposes the number of input bytes consumed.
 
 use std::cell::Cell;
 use std::ptr::NonNull;
@@ -12,41 +12,42 @@ use libdeflate_sys::{
 };
 
 thread_local! {
-    // It takes 11 KiB, and making one takes as long as decoding a small batch.
+    // Reused, because it takes 11 KiB and creating it costs as much as decoding a small batch.
     static INFLATER: Cell<Option<Inflater>> = const { Cell::new(None) };
 }
 
-/// How far a stream went.
+/// The number of bytes consumed and produced.
 pub(super) struct Inflated {
     pub(super) read: usize,
     pub(super) written: usize,
 }
 
-/// Decodes the deflate stream that `data` begins with into `out`. None when it is not sound or there is not enough room.
+/// Decodes the deflate stream at the start of `data` into `out`. Returns `None` if the stream is invalid or `out` is
+/// too small.
 pub(super) fn inflate(data: &[u8], out: &mut [u8]) -> Option<Inflated> {
     let mut inflater = INFLATER.try_with(Cell::take).ok().flatten().or_else(Inflater::new)?;
     let inflated = inflater.inflate(data, out);
-    // A thread that ends keeps nothing.
+    // The thread-local is unavailable while the thread exits.
     let _ = INFLATER.try_with(|kept| kept.set(Some(inflater)));
     inflated
 }
 
-/// The library's tables, which belong to nobody else.
+/// An exclusively owned libdeflate decompressor.
 struct Inflater(NonNull<libdeflate_decompressor>);
 
 impl Inflater {
-    /// None when there is no memory.
+    /// Returns `None` if the allocation fails.
     #[allow(unsafe_code, reason = "a C library")]
     fn new() -> Option<Inflater> {
-        // SAFETY: it asks for nothing, and answers null when it fails.
+        // SAFETY: the function has no preconditions and returns null on failure.
         NonNull::new(unsafe { libdeflate_alloc_decompressor() }).map(Inflater)
     }
 
     #[allow(unsafe_code, reason = "a C library")]
     fn inflate(&mut self, data: &[u8], out: &mut [u8]) -> Option<Inflated> {
         let (mut read, mut written) = (0, 0);
-        // SAFETY: the decompressor lives as long as this does and nobody else uses it; both slices are passed with their
-        // lengths, and the library keeps neither.
+        // SAFETY: the decompressor is valid for the lifetime of `self` and is borrowed exclusively. Both slices are
+        // passed with their lengths, and the library retains neither.
         let result = unsafe {
             libdeflate_deflate_decompress_ex(
                 self.0.as_ptr(),
@@ -65,7 +66,7 @@ impl Inflater {
 impl Drop for Inflater {
     #[allow(unsafe_code, reason = "a C library")]
     fn drop(&mut self) {
-        // SAFETY: it was made by the library, and is freed once.
+        // SAFETY: the library allocated the pointer, and it is freed only once.
         unsafe { libdeflate_free_decompressor(self.0.as_ptr()) }
     }
 }

@@ -1,8 +1,9 @@
-//! LZ4 frames: written with independent blocks of 64 KiB as Kafka does, read in every form of the format.
+//! LZ4 frames. The encoder writes independent 64 KiB blocks, as Kafka does, and the decoder reads every variant of the
+//! format.
 //!
-//! The frames are taken apart here rather than by lz4_flex because its reader allocates for the block size that a
-//! header names, up to 13 MiB for a few bytes of input. Blocks go straight into the output, whose tail serves as the
-//! window of linked blocks. Like Kafka this takes what follows a frame and does not begin another for the end.
+//! Frames are parsed here rather than by lz4_flex, whose reader allocates for the block size in the header: up to 13
+//! MiB for a few bytes of input. Blocks are decoded directly into the output, whose tail serves as the window for
+//! linked blocks. As in Kafka, trailing bytes that do not start a frame end the stream.
 
 use std::io::Write;
 
@@ -20,10 +21,10 @@ const WINDOW_BYTES: usize = 64 * 1024;
 /// Blocks that may yield more than this are decompressed in parts.
 const PIECE_BYTES: usize = 64 * 1024;
 
-/// The shortest that a sequence repeats.
+/// The minimum match length.
 const MIN_MATCH: usize = 4;
 
-/// No block yields more than this many bytes for each of its own.
+/// The maximum compression ratio of a block.
 const MAX_EXPANSION: usize = 255;
 
 /// Set in a block's size when it is stored uncompressed.
@@ -31,7 +32,7 @@ const STORED: u32 = 1 << 31;
 
 const CORRUPT: CodecError = CodecError::Corrupt(Codec::Lz4);
 
-/// The level of `compression.lz4.level` that stands for speed, and is the default.
+/// The default `compression.lz4.level`, which selects the fast compressor.
 pub(super) const FAST_LEVEL: i32 = 9;
 
 pub(super) fn compress(data: &[u8]) -> Vec<u8> {
@@ -49,20 +50,20 @@ pub(super) fn encoder(out: Vec<u8>) -> FrameEncoder<Vec<u8>> {
 /// A frame whose header checksum covers the magic number too, as the readers of Kafka 0.8 and 0.9 expect (KIP-57).
 pub(super) fn compress_with_old_checksum(data: &[u8]) -> Vec<u8> {
     let mut frame = compress(data);
-    // Magic number, flags and block descriptor: the header says nothing about its content's size.
+    // The checksum follows the magic number, flags and block descriptor, because the header has no content size.
     const CHECKSUM_AT: usize = 6;
     frame[CHECKSUM_AT] = (xxh32(&frame[..CHECKSUM_AT]) >> 8) as u8;
     frame
 }
 
-/// Frames that are being decompressed.
+/// A decoder of LZ4 frames.
 pub(super) struct Frames<'a> {
     input: Input<'a>,
     frame: Option<Frame>,
-    /// What is left of the current block, and the most that it may still yield.
+    /// The undecoded rest of the current block. `block_left` is the most output that it may still produce.
     block: &'a [u8],
     block_left: usize,
-    /// Output that the next sequence may refer to.
+    /// The number of output bytes that the next sequence may refer to.
     reach: usize,
     content: Xxh32,
     content_bytes: u64,
@@ -89,8 +90,8 @@ impl<'a> Frames<'a> {
         }
     }
 
-    /// Whether this is one frame of independent blocks and nothing else: Java clients read no more, and nobody's a header with
-    /// the checksum of old, unless it stands in a message of magic 0.
+    /// Whether the input is exactly one frame of independent blocks with a standard header checksum. Java clients read
+    /// nothing else, and no client accepts the legacy checksum outside a magic 0 message.
     pub(super) fn is_single(&self) -> bool {
         self.count == 1 && !self.has_leftovers && !self.is_linked && !self.has_old_checksum
     }
@@ -100,7 +101,7 @@ impl<'a> Frames<'a> {
         if self.is_linked || !self.block.is_empty() { WINDOW_BYTES } else { 0 }
     }
 
-    /// Appends what comes next. False at the end.
+    /// Appends the next piece of output. Returns false at the end.
     pub(super) fn more(&mut self, out: &mut Output) -> Result<bool, CodecError> {
         let Some(frame) = &self.frame else { return self.begin() };
         if !self.block.is_empty() {
@@ -124,7 +125,7 @@ impl<'a> Frames<'a> {
         }
         if size & STORED == 0 {
             (self.block, self.block_left) = (block, frame.max_block_bytes);
-            // An empty one yields nothing, and is none: it has no last sequence.
+            // An empty compressed block is invalid, because it lacks a final sequence.
             return if block.is_empty() { Err(CORRUPT) } else { Ok(true) };
         }
         out.room_behind(block.len(), 0)?.0[..block.len()].copy_from_slice(block);
@@ -174,7 +175,7 @@ impl<'a> Frames<'a> {
     }
 }
 
-/// What a frame's header says about its blocks.
+/// A parsed frame header.
 struct Frame {
     is_linked: bool,
     has_old_checksum: bool,
@@ -201,7 +202,7 @@ impl Frame {
         let content_bytes = if has(3) { Some(u64::from_le_bytes(input.array()?)) } else { None };
         let length = descriptor.len() - input.rest.len();
         let [stated] = input.array()?;
-        // Kafka's own writers of the old message format hashed the magic number too.
+        // Kafka's writers of the old message format included the magic number in the checksum.
         let of = |bytes: &[u8]| (xxh32(bytes) >> 8) as u8;
         let has_old_checksum = stated != of(&descriptor[..length]);
         if has_old_checksum && stated != of(&with_magic[..4 + length]) {
@@ -218,11 +219,11 @@ impl Frame {
     }
 }
 
-/// Decompresses the next part of a block behind `out`, which may refer to `reach` bytes of what is there, and takes it off
-/// the block. Answers how much was written, which is still to be noted.
+/// Decompresses the next part of `block` into `out` and advances `block`. Matches may refer to `reach` bytes of
+/// earlier output. Returns the number of bytes written, which the caller must still commit.
 ///
-/// Some clients write blocks of 4 MiB, of which only a part is ever in memory: it ends with a sequence, whose length shows
-/// without decompressing.
+/// Some clients write 4 MiB blocks, so only part of a block is held in memory at a time. Parts end at sequence
+/// boundaries, which can be found without decompressing.
 fn append_part(block: &mut &[u8], most: usize, reach: usize, out: &mut Output) -> Result<usize, CodecError> {
     let possible = block.len().saturating_mul(MAX_EXPANSION).min(most);
     let part = match out.room_behind(possible, reach) {
@@ -240,8 +241,8 @@ fn append_part(block: &mut &[u8], most: usize, reach: usize, out: &mut Output) -
     if is_last == part.is_last && written <= part.output_bytes { Ok(written) } else { Err(CORRUPT) }
 }
 
-/// Where the output of these sequences ends, and whether the last is one that a block can end with. None when they are not
-/// sound.
+/// Decodes sequences. Returns the end position of the output and whether the last sequence is a valid end of a block,
+/// or `None` if the input is invalid.
 fn decompress(mut input: &[u8], mut out: Sequences<'_>) -> Option<(usize, bool)> {
     loop {
         let token;
@@ -261,7 +262,7 @@ fn decompress(mut input: &[u8], mut out: Sequences<'_>) -> Option<(usize, bool)>
     }
 }
 
-/// The length that half a token and the bytes after it say.
+/// Decodes a length from a token's nibble and its extension bytes.
 #[inline(always)]
 fn length(input: &mut &[u8], half: u8) -> Option<usize> {
     let mut length = usize::from(half);
@@ -278,16 +279,16 @@ fn length(input: &mut &[u8], half: u8) -> Option<usize> {
     Some(length)
 }
 
-/// The first sequences of a block.
+/// A prefix of a block that consists of whole sequences.
 struct Part {
     input_bytes: usize,
     output_bytes: usize,
-    /// Whether they are all there are.
+    /// Whether the part reaches the end of the block.
     is_last: bool,
 }
 
 impl Part {
-    /// As many as it takes to yield a piece.
+    /// Finds the shortest prefix that yields at least `PIECE_BYTES`, or else the whole block.
     fn find(block: &[u8]) -> Result<Part, CodecError> {
         let mut input = Input { rest: block };
         let mut output_bytes = 0;

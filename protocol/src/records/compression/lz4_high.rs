@@ -1,27 +1,29 @@
-//! LZ4 that takes its time: every `compression.lz4.level` but the default, which is the fast way, as in Kafka.
+//! High-compression LZ4. As in Kafka, it is used for every `compression.lz4.level` except the default, which selects
+//! the fast compressor.
 //!
-//! The frames are those of `lz4.rs`. Within a block every place is chained to the last one that began alike, and a higher
-//! level follows the chain further for the longest repetition.
+//! The frame format is that of `lz4.rs`. Within a block, hash chains link each position to the previous position with
+//! the same prefix. A higher level follows the chains further to find the longest match.
 
 use std::mem::{replace, take};
 
 use super::lz4::MAGIC;
 use super::xxh32::xxh32;
 
-/// Version 1, independent blocks, no checksums but the header's; blocks of 64 KiB.
+/// Version 1, independent 64 KiB blocks, and only the header checksum.
 const DESCRIPTOR: [u8; 2] = [0x60, 0x40];
 const BLOCK_BYTES: usize = 64 * 1024;
 /// Set in a block's size when it is stored uncompressed.
 const STORED: u32 = 1 << 31;
 
-/// The shortest that a sequence repeats.
+/// The minimum match length.
 const MIN_MATCH: usize = 4;
-/// A block ends with so many literals at the least, and the last repetition begins so far before its end.
+/// A block must end with at least `LAST_LITERALS` literals, and its last match must start at least `LAST_MATCH` bytes
+/// before the end.
 const LAST_LITERALS: usize = 5;
 const LAST_MATCH: usize = 12;
 
 const LEVELS: std::ops::RangeInclusive<i32> = 1..=17;
-/// From here on a level finds nothing more.
+/// Higher levels find no better matches.
 const HIGHEST: i32 = 11;
 
 const HASH_BITS: u32 = 15;
@@ -29,7 +31,7 @@ const HASH_BITS: u32 = 15;
 /// Writes a frame, block by block.
 pub(in super::super) struct Encoder {
     out: Vec<u8>,
-    /// Less than a block.
+    /// Buffered input, less than one block.
     pending: Vec<u8>,
     chains: Chains,
 }
@@ -55,7 +57,7 @@ impl Encoder {
         }
     }
 
-    /// What was written so far, without what waits for its block to fill.
+    /// Returns the output so far, excluding the buffered partial block.
     pub(super) fn written(&self) -> &Vec<u8> {
         &self.out
     }
@@ -86,22 +88,22 @@ impl Encoder {
     }
 }
 
-/// A repetition: so many bytes stood so far before.
+/// A back-reference to `length` bytes that start `distance` bytes earlier.
 #[derive(Clone, Copy)]
 struct Match {
     length: usize,
     distance: usize,
 }
 
-/// Where in a block something began like what comes now.
+/// Hash chains for finding matches within a block.
 struct Chains {
-    /// By the hash of four bytes, one more than the last place that has it; 0 when there is none.
+    /// For each hash of four bytes, the latest position with that hash plus one, or 0 for none.
     last: Vec<u32>,
-    /// From each place back to the one before it with the same hash; 0 when there is none.
+    /// For each position, the distance to the previous position with the same hash, or 0 for none.
     back: Vec<u16>,
-    /// How many places are in the chains, the first ones.
+    /// The number of leading positions that have been inserted.
     known: usize,
-    /// How many are looked at for one repetition.
+    /// The maximum number of candidates to try per match.
     attempts: usize,
 }
 
@@ -120,7 +122,7 @@ impl Chains {
                 at += 1;
                 continue;
             };
-            // One byte further a longer one may begin.
+            // Lazy matching: a longer match may start one byte later.
             while let Some(next) = self.longest(block, at + 1).filter(|next| next.length > found.length) {
                 (at, found) = (at + 1, next);
             }
@@ -144,7 +146,7 @@ impl Chains {
                 break;
             }
             place -= back;
-            // Only what goes on beyond the best can be better.
+            // A candidate can be longer only if it also matches the byte after the best match.
             if block[place + best.length] == block[at + best.length] {
                 let length = common_length(&block[place..], &block[at..end]);
                 if length > best.length {
@@ -155,7 +157,7 @@ impl Chains {
         (best.distance > 0).then_some(best)
     }
 
-    /// Puts all places up to `at` into the chains.
+    /// Inserts all positions up to `at` into the chains.
     fn learn(&mut self, block: &[u8], at: usize) {
         for place in self.known..=at {
             let four = u32::from_le_bytes([block[place], block[place + 1], block[place + 2], block[place + 3]]);
@@ -174,7 +176,7 @@ fn common_length(earlier: &[u8], later: &[u8]) -> usize {
     equal + later[equal..].iter().zip(&earlier[equal..]).take_while(|(a, b)| a == b).count()
 }
 
-/// Literals and the repetition after them, which only the last sequence lacks.
+/// Writes literals and the following match. Only the last sequence has no match.
 fn write_sequence(out: &mut Vec<u8>, literals: &[u8], repeated: Option<Match>) {
     let more = repeated.map_or(0, |repeated| repeated.length - MIN_MATCH);
     out.push((literals.len().min(15) << 4 | more.min(15)) as u8);
@@ -186,7 +188,7 @@ fn write_sequence(out: &mut Vec<u8>, literals: &[u8], repeated: Option<Match>) {
     }
 }
 
-/// What of a length has no room in its half of the token.
+/// Writes the extension bytes for a length that does not fit into its token nibble.
 fn write_length(out: &mut Vec<u8>, length: usize) {
     if let Some(rest) = length.checked_sub(15) {
         out.resize(out.len() + rest / 255, 255);

@@ -1,7 +1,7 @@
-//! Compressing and decompressing the records of a batch.
+//! Compression and decompression of a batch's records.
 //!
-//! Decompressing is bounded: the output never takes more than the caller allows, and the memory for it grows with
-//! what has been produced, never with what a header promises. [`Stream`] shows it piece by piece and keeps none.
+//! Decompression is bounded: the output never exceeds the caller's limit, and memory grows with the actual output,
+//! never with sizes that a header declares. [`Stream`] yields the output in pieces without retaining it.
 
 mod encoder;
 mod gzip;
@@ -25,10 +25,9 @@ pub(super) use stream::Stream;
 
 use super::Codec;
 
-/// Compresses `data` as Kafka's Java clients would read it.
+/// Compresses `data` in a form that Kafka's Java clients can read.
 ///
-/// `level` is that of `compression.<codec>.level` (KIP-390); levels outside a codec's range are taken as the nearest
-/// one inside. Snappy has no levels.
+/// `level` is `compression.<codec>.level` (KIP-390), and is clamped to the codec's range. Snappy has no levels.
 pub fn compress(codec: Codec, level: Option<i32>, data: &[u8]) -> Vec<u8> {
     match codec {
         Codec::None => data.to_vec(),
@@ -43,16 +42,16 @@ pub fn compress(codec: Codec, level: Option<i32>, data: &[u8]) -> Vec<u8> {
     }
 }
 
-/// Compresses `data` as LZ4 in messages of magic 0, which [`decompress`] reads as well.
+/// Compresses `data` with the LZ4 variant of magic 0 messages, which [`decompress`] also reads.
 pub(super) fn lz4_with_old_checksum(data: &[u8]) -> Vec<u8> {
     lz4::compress_with_old_checksum(data)
 }
 
-/// Decompresses all of `data`, into at most `max_bytes`.
+/// Decompresses all of `data` into at most `max_bytes`.
 ///
 /// # Errors
-/// [`CodecError::TooLarge`] when there is more output than that, [`CodecError::Corrupt`] when the input is not what
-/// `codec` writes, ends early or has a wrong checksum.
+/// [`CodecError::TooLarge`] if the output exceeds `max_bytes`. [`CodecError::Corrupt`] if the input is malformed,
+/// truncated or has a wrong checksum.
 pub fn decompress(codec: Codec, data: &[u8], max_bytes: usize) -> Result<Vec<u8>, CodecError> {
     let Some(mut decoder) = Decoder::new(codec, data) else {
         return if data.len() > max_bytes { Err(CodecError::TooLarge { max_bytes }) } else { Ok(data.to_vec()) };
@@ -62,7 +61,7 @@ pub fn decompress(codec: Codec, data: &[u8], max_bytes: usize) -> Result<Vec<u8>
     Ok(out.into_vec())
 }
 
-/// A stream that is being decompressed.
+/// An incremental decoder for any codec.
 enum Decoder<'a> {
     Gzip(gzip::Members<'a>),
     Snappy(snappy::Blocks<'a>),
@@ -71,7 +70,7 @@ enum Decoder<'a> {
 }
 
 impl<'a> Decoder<'a> {
-    /// None for data that is not compressed.
+    /// Returns `None` for uncompressed data.
     fn new(codec: Codec, data: &'a [u8]) -> Option<Decoder<'a>> {
         match codec {
             Codec::None => None,
@@ -82,7 +81,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Appends a piece to `out`, perhaps an empty one. False when there is no more.
+    /// Appends a possibly empty piece to `out`. Returns false at the end.
     fn more(&mut self, out: &mut Output) -> Result<bool, CodecError> {
         match self {
             Decoder::Gzip(members) => members.more(out),
@@ -92,7 +91,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// How much of the output has to stay where it is, for what comes next to refer to.
+    /// Returns how many trailing output bytes must be retained for back-references.
     fn history(&self) -> usize {
         match self {
             Decoder::Lz4(frames) => frames.history(),
@@ -100,7 +99,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// What the decoder holds besides, once there was so much output.
+    /// Returns the decoder's own window memory after `written_bytes` of output.
     fn window_bytes(&self, written_bytes: usize) -> usize {
         match self {
             Decoder::Zstd(frames) => frames.window_bytes(written_bytes),
@@ -108,7 +107,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Whether what was read is what the decoders of all clients read.
+    /// Whether every client's decoder can read the input so far.
     fn is_common(&self) -> bool {
         match self {
             Decoder::Gzip(members) => members.is_single(),
@@ -124,10 +123,10 @@ impl<'a> Decoder<'a> {
 pub enum CodecError {
     /// The output would be larger than the caller allows.
     TooLarge {
-        /// What it allows, in bytes.
+        /// The limit in bytes.
         max_bytes: usize,
     },
-    /// The input is not whole and sound.
+    /// The input is truncated or malformed.
     Corrupt(Codec),
 }
 

@@ -1,29 +1,28 @@
-//! Where decoders write.
+//! The output buffer of the decoders.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::CodecError;
 use super::sequences::AHEAD_BYTES;
 
-/// Once there is more than this, a look moves what it keeps to the front, bytes.
+/// When streaming, the retained history is moved to the front once the buffer exceeds this size.
 const MOVED_FROM_BYTES: usize = 192 * 1024;
 
-/// Threads that look at streams and hold more than this do so one after the other, bytes. Batches as clients make them
-/// take less.
+/// Only one thread at a time may hold more than this for a stream. Typical client batches need less.
 const LARGE_BYTES: usize = 2 << 20;
 
-/// What the one that does may hold, bytes.
+/// The maximum that this one thread may hold.
 const LARGEST_BYTES: usize = 32 << 20;
 
 static LARGE: Mutex<()> = Mutex::new(());
 
-/// The output of a stream. It grows with what is produced, never with what a header promises, up to what the caller
-/// allows. Who only looks forgets what it has seen, so that it stays small.
+/// A decoder's output. It grows with the actual output up to the caller's limit, never with sizes that a header
+/// declares. In streaming mode, consumed output is discarded.
 pub(super) struct Output {
-    /// All are initialised; the first `filled` of them are output.
+    /// Fully initialized. The first `filled` bytes are output.
     bytes: Vec<u8>,
     filled: usize,
-    /// Bytes of output ever, with what was forgotten.
+    /// The total output, including discarded bytes.
     total_bytes: usize,
     max_bytes: usize,
     is_piecemeal: bool,
@@ -31,28 +30,28 @@ pub(super) struct Output {
 }
 
 impl Output {
-    /// Keeps everything.
+    /// Creates a buffer that retains all output.
     pub(super) fn whole(max_bytes: usize) -> Output {
         Output { bytes: Vec::new(), filled: 0, total_bytes: 0, max_bytes, is_piecemeal: false, turn: None }
     }
 
-    /// Is looked at piece by piece, in `memory` as far as that goes.
+    /// Creates a streaming buffer that reuses `memory`.
     pub(super) fn piecemeal(memory: Vec<u8>, max_bytes: usize) -> Output {
         Output { bytes: memory, is_piecemeal: true, ..Output::whole(max_bytes) }
     }
 
-    /// What there is and was not forgotten.
+    /// Returns the retained output.
     pub(super) fn as_slice(&self) -> &[u8] {
         &self.bytes[..self.filled]
     }
 
-    /// The output as a vector of its own.
+    /// Returns the output as a vector.
     pub(super) fn into_vec(mut self) -> Vec<u8> {
         self.bytes.truncate(self.filled);
         self.bytes
     }
 
-    /// The memory, for the next stream.
+    /// Takes the buffer, for reuse by the next stream.
     pub(super) fn take_memory(&mut self) -> Vec<u8> {
         self.filled = 0;
         std::mem::take(&mut self.bytes)
@@ -62,19 +61,19 @@ impl Output {
         self.total_bytes
     }
 
-    /// Room for up to `wanted` bytes: fewer if no more are allowed, yet always one, which tells a stream that ends at the
-    /// limit from one that goes on.
+    /// Returns space for up to `wanted` bytes, capped by the limit. It is always at least one byte, to distinguish a
+    /// stream that ends at the limit from one that exceeds it.
     pub(super) fn room(&mut self, wanted: usize) -> &mut [u8] {
         let length = wanted.min(self.left()).max(1);
         self.grow(length);
         &mut self.bytes[self.filled..self.filled + length]
     }
 
-    /// Room for all of `length` bytes and `AHEAD_BYTES` more, behind up to `history` bytes of what there is, and where it
-    /// begins.
+    /// Returns a slice with up to `history` bytes of earlier output, followed by space for `length` plus `AHEAD_BYTES`
+    /// bytes. Also returns the position at which that space starts.
     ///
     /// # Errors
-    /// When no more are allowed.
+    /// If `length` more bytes would exceed the limit.
     pub(super) fn room_behind(&mut self, length: usize, history: usize) -> Result<(&mut [u8], usize), CodecError> {
         if length > self.left() {
             return Err(self.too_large());
@@ -85,10 +84,10 @@ impl Output {
         Ok((&mut self.bytes[self.filled - history..self.filled + length + AHEAD_BYTES], history))
     }
 
-    /// Notes that the first `length` bytes of the last room were written.
+    /// Commits `length` bytes that were written into the last returned space.
     ///
     /// # Errors
-    /// When those are more than is allowed.
+    /// If they exceed the limit.
     pub(super) fn written(&mut self, length: usize) -> Result<(), CodecError> {
         if length > self.left() {
             return Err(self.too_large());
@@ -98,7 +97,7 @@ impl Output {
         Ok(())
     }
 
-    /// Forgets all but the last `history` bytes, or a few more.
+    /// Discards consumed output, keeping at least the last `history` bytes.
     pub(super) fn forget(&mut self, history: usize) {
         if history == 0 {
             self.filled = 0;
@@ -108,10 +107,10 @@ impl Output {
         }
     }
 
-    /// Waits until so much memory at a time may be held to look at a stream.
+    /// Waits until this thread may hold `bytes` of memory for a stream.
     ///
     /// # Errors
-    /// When it never may.
+    /// If `bytes` exceeds `LARGEST_BYTES`.
     pub(super) fn hold(&mut self, bytes: usize) -> Result<(), CodecError> {
         if !self.is_piecemeal || bytes <= LARGE_BYTES {
             return Ok(());

@@ -1,35 +1,36 @@
-//! What LZ4 and Snappy make output of: bytes as they are, and repetitions of what stands before.
+//! Literal and match copying, shared by the LZ4 and Snappy decoders.
 //!
-//! The codecs' libraries repeat short patterns a byte at a time, and records are full of them: here that takes a third of the
-//! time, and all else as long as there.
+//! The codecs' libraries copy short repeating patterns byte by byte, and records contain many of them. This code takes
+//! a third of the time for those, and is equally fast otherwise.
 
-/// A copy of a constant length needs no call, and most are no longer.
+/// The fixed copy size. A constant-length copy needs no function call, and most copies are no longer than this.
 const STEP: usize = 16;
 
-/// From this on, a call costs little beside what it copies.
+/// Above this length, a function call is cheap relative to the copy.
 const LONG: usize = 8 * STEP;
 
-/// Room behind the output, in which steps may end.
+/// Slack after the output, into which fixed-size copies may overrun.
 pub(super) const AHEAD_BYTES: usize = LONG + STEP;
 
-/// Output in a slice of which the beginning is there.
+/// An output slice whose first `at` bytes are already written.
 pub(super) struct Sequences<'a> {
     out: &'a mut [u8],
     at: usize,
 }
 
 impl<'a> Sequences<'a> {
-    /// Goes on behind the first `at` bytes of `out`.
+    /// Continues after the first `at` bytes of `out`.
     pub(super) fn new(out: &'a mut [u8], at: usize) -> Sequences<'a> {
         Sequences { out, at }
     }
 
-    /// Where the output ends.
+    /// Returns the end position of the output.
     pub(super) fn at(&self) -> usize {
         self.at
     }
 
-    /// Takes `length` bytes off `input`. None when that or the room is too short.
+    /// Copies `length` literal bytes from `input` and advances it. Returns `None` if the input or the output space is
+    /// too short.
     #[inline(always)]
     pub(super) fn literals(&mut self, input: &mut &[u8], length: usize) -> Option<()> {
         let (from, to) = (*input, &mut self.out[self.at..]);
@@ -37,7 +38,7 @@ impl<'a> Sequences<'a> {
             && let Some(from) = from.first_chunk::<STEP>()
             && let Some(to) = to.first_chunk_mut()
         {
-            // What is copied too much is written over by what comes next.
+            // Later output overwrites the excess bytes.
             *to = *from;
         } else {
             to.get_mut(..length)?.copy_from_slice(from.get(..length)?);
@@ -47,8 +48,8 @@ impl<'a> Sequences<'a> {
         Some(())
     }
 
-    /// Repeats `length` bytes from `distance` before the end, perhaps with what they become. None when there is nothing there,
-    /// or no room.
+    /// Copies a match of `length` bytes from `distance` bytes back; source and destination may overlap. Returns `None`
+    /// if the distance is invalid or the output space is too short.
     #[inline(always)]
     pub(super) fn repeat(&mut self, distance: usize, length: usize) -> Option<()> {
         let from = self.at.checked_sub(distance)?;
@@ -73,7 +74,7 @@ impl<'a> Sequences<'a> {
             self.at = end;
         }
         while self.at < end {
-            // The pattern is twice as long after each round.
+            // The copied pattern doubles in length with each iteration.
             let count = (self.at - from).min(end - self.at);
             self.out.copy_within(from..from + count, self.at);
             self.at += count;

@@ -1,12 +1,12 @@
 //! Snappy: a raw block, or the framing of the Java library (xerial) that JVM clients send.
 //!
-//! Framed: a 16-byte header, then blocks of at most 32 KiB before compression, each after its length in four bytes,
-//! big endian. Streams may be concatenated, so a header can stand where a length is expected.
+//! The framed format is a 16-byte header followed by blocks of at most 32 KiB uncompressed, each prefixed with a
+//! four-byte big-endian length. Streams may be concatenated, so a header can appear in place of a length.
 
 use super::sequences::Sequences;
 use super::{Codec, CodecError, Output};
 
-/// What a framed stream starts with, before its version and the oldest version that can read it.
+/// The magic of a framed stream. The version and the minimum compatible version follow.
 const MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 const HEADER_LEN: usize = 16;
 const VERSION: u32 = 1;
@@ -14,10 +14,10 @@ const VERSION: u32 = 1;
 /// The Java library's block size.
 const BLOCK_BYTES: usize = 32 * 1024;
 
-/// From this on, an element's first byte says in how many bytes the number of its literals follows.
+/// From this value on, a literal's tag gives the size of a length field that follows.
 const LONG_LITERALS: usize = 60;
 
-/// No element of a block yields more: 64 bytes for a copy of three, so 21.4 for each byte.
+/// The maximum compression ratio: a three-byte copy element yields 64 bytes, or 21.4 per input byte.
 const MAX_EXPANSION: usize = 22;
 
 pub(super) fn compress(data: &[u8]) -> Vec<u8> {
@@ -29,7 +29,7 @@ pub(super) fn compress(data: &[u8]) -> Vec<u8> {
 /// Writes the framing, block by block.
 pub(in super::super) struct Encoder {
     out: Vec<u8>,
-    /// Less than a block.
+    /// Buffered input, less than one block.
     pending: Vec<u8>,
     encoder: snap::raw::Encoder,
 }
@@ -59,7 +59,7 @@ impl Encoder {
         self.pending.extend_from_slice(data);
     }
 
-    /// What was written so far, without what waits for its block to fill.
+    /// Returns the output so far, excluding the buffered partial block.
     pub(super) fn written(&self) -> &Vec<u8> {
         &self.out
     }
@@ -89,7 +89,7 @@ impl Encoder {
     }
 }
 
-/// Blocks that are being decompressed.
+/// A decoder of Snappy blocks.
 pub(super) struct Blocks<'a> {
     rest: &'a [u8],
     is_framed: bool,
@@ -101,12 +101,12 @@ impl<'a> Blocks<'a> {
         Blocks { rest: data, is_framed: data.starts_with(&MAGIC), headers: 0 }
     }
 
-    /// Whether this is one stream: some clients take the header of a second for a block.
+    /// Whether the input is a single stream. Some clients mistake a second header for a block.
     pub(super) fn is_single(&self) -> bool {
         self.headers <= 1
     }
 
-    /// Appends what comes next. False at the end.
+    /// Appends the next piece of output. Returns false at the end.
     pub(super) fn more(&mut self, out: &mut Output) -> Result<bool, CodecError> {
         if !self.is_framed {
             let block = std::mem::take(&mut self.rest);
@@ -138,7 +138,8 @@ fn append_block(out: &mut Output, block: &[u8]) -> Result<(), CodecError> {
     out.written(end - begin)
 }
 
-/// Where the output of a block ends, whatever length it states. None when it is not sound.
+/// Decodes a block, ignoring its declared length. Returns the end position of the output, or `None` if the block is
+/// invalid.
 fn decompress(block: &[u8], mut out: Sequences<'_>) -> Option<usize> {
     let stated = block.iter().position(|byte| byte & 0x80 == 0)? + 1;
     let mut input = &block[stated..];
@@ -159,7 +160,7 @@ fn decompress(block: &[u8], mut out: Sequences<'_>) -> Option<usize> {
     Some(out.at())
 }
 
-/// One to four bytes, little endian. All four are read where they are there: that needs no branch for each length.
+/// Reads a little-endian number of one to four bytes. Loads four bytes when available, to avoid a branch per length.
 #[inline(always)]
 fn number(input: &mut &[u8], bytes: usize) -> Option<usize> {
     let mut four = [0; 4];

@@ -44,7 +44,7 @@ fn higher_levels_of_lz4_take_less_room() {
 fn others_read_what_higher_levels_of_lz4_write() {
     let mut random = fastrand::Rng::with_seed(11);
     for length in (0..40).chain([65_535, 65_536, 65_537, 140_000]) {
-        // Few letters, so that repetitions of every length and distance come up, and overlap.
+        // A small alphabet produces overlapping matches of every length and distance.
         let data: Vec<u8> = (0..length).map(|_| b'a' + random.u8(..) / 100).collect();
         for level in [1, 4, 12] {
             let mut read = Vec::new();
@@ -76,7 +76,7 @@ fn streams_that_end_early_are_corrupt() {
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
         let packed = compress(codec, None, &samples()[3][..5_000]);
         for length in 1..packed.len() {
-            // Nothing marks the end of framed Snappy, so that its header alone is a whole, empty stream.
+            // Framed Snappy has no end marker, so its header alone is a valid empty stream.
             if codec == Codec::Snappy && length == 16 {
                 continue;
             }
@@ -170,7 +170,7 @@ fn zstd_is_read_without_a_content_size() {
     }
 }
 
-/// What the codecs' own libraries read is read here, and comes out the same, whatever was done to it.
+/// For arbitrarily corrupted blocks, these decoders agree with the codecs' own libraries.
 #[test]
 fn damaged_blocks_are_what_they_are_to_others() {
     let mut random = fastrand::Rng::with_seed(5);
@@ -194,7 +194,7 @@ fn damaged_blocks_are_what_they_are_to_others() {
         let ours = decompress(Codec::Snappy, &snappy, ROOM).ok().filter(|data| !data.is_empty());
         assert!(ours == theirs, "snappy, round {round}");
 
-        // A frame around the block: one that is independent, without any checksum but the header's.
+        // Wrap the block in a frame with independent blocks and only the header checksum.
         let mut frame = compress(Codec::Lz4, None, b"")[..7].to_vec();
         frame.extend((lz4.len() as u32).to_le_bytes());
         frame.extend(&lz4);

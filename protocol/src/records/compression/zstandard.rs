@@ -1,7 +1,8 @@
-//! Zstandard: any number of frames, one after the other.
+//! Zstandard: any number of concatenated frames.
 //!
-//! The library takes memory for the window that a frame's header asks for, up to 128 MiB for a frame of a few bytes, and the
-//! system lends it page by page as it is written to. Small batches need none: they are decoded at once, into the output.
+//! The library allocates the window that a frame header requests, up to 128 MiB for a tiny frame, although the kernel
+//! commits the pages only as they are written. Small batches need no window, because they are decoded in one shot
+//! directly into the output.
 
 use std::cell::Cell;
 
@@ -12,31 +13,31 @@ use zstd::zstd_safe::{
 
 use super::{Codec, CodecError, Output};
 
-/// How much output is made room for at a time.
+/// The output buffer size for one streaming step.
 const PIECE_BYTES: usize = 64 * 1024;
 
-/// The most output that is decoded at once.
+/// The maximum output size for one-shot decoding.
 const AT_ONCE_BYTES: usize = 256 * 1024;
 
-/// Java clients do not say how much there is: the first guess is this many times the input.
+/// Java clients omit the content size, so it is first estimated as this multiple of the input size.
 const USUAL_EXPANSION: usize = 16;
 const LEAST_GUESS_BYTES: usize = 16 * 1024;
 
-/// What the C library answers when the output does not fit (`ZSTD_error_dstSize_tooSmall`, a stable number).
+/// The C library's error code for a too small output buffer (`ZSTD_error_dstSize_tooSmall`, a stable value).
 const DESTINATION_TOO_SMALL: usize = 70;
 
 const MAGIC_LEN: usize = 4;
 
-/// The largest window that decoders accept unless told otherwise, as a power of two.
+/// The base-2 logarithm of the largest window that decoders accept by default.
 const MAX_WINDOW_LOG: u32 = 27;
 
-/// A context that has taken more for its windows is not kept, bytes.
+/// A context that has grown beyond this size is not reused.
 const KEPT_CONTEXT_BYTES: usize = 1 << 20;
 
 const CORRUPT: CodecError = CodecError::Corrupt(Codec::Zstd);
 
 thread_local! {
-    // A context takes 160 KiB, and making one takes as long as decoding a small batch.
+    // Reused, because a context takes 160 KiB and creating it costs as much as decoding a small batch.
     static CONTEXT: Cell<Option<DCtx<'static>>> = const { Cell::new(None) };
 }
 
@@ -49,19 +50,20 @@ fn in_range(level: Option<i32>) -> i32 {
     level.map_or(zstd::DEFAULT_COMPRESSION_LEVEL, |level| level.clamp(*range.start(), *range.end()))
 }
 
-/// Compresses into `out` what takes `size_bytes`: without knowing it, high levels take hundreds of MiB for a few bytes.
+/// Creates an encoder for exactly `size_bytes` of input. Without the size, high levels allocate hundreds of MiB even
+/// for tiny inputs.
 pub(super) fn encoder(level: Option<i32>, size_bytes: usize, out: Vec<u8>) -> Encoder<'static, Vec<u8>> {
     let mut encoder = Encoder::new(out, in_range(level)).expect("the level is in range");
     encoder.set_pledged_src_size(Some(size_bytes as u64)).expect("nothing was written yet");
     encoder
 }
 
-/// Frames that are being decompressed.
+/// A decoder of Zstandard frames.
 pub(super) struct Frames<'a> {
     data: &'a [u8],
     at: usize,
     is_inside: bool,
-    /// Some until this is dropped.
+    /// `Some` until the decoder is dropped.
     context: Option<DCtx<'static>>,
 }
 
@@ -71,17 +73,17 @@ impl<'a> Frames<'a> {
         Frames { data, at: 0, is_inside: false, context: Some(kept.unwrap_or_else(DCtx::create)) }
     }
 
-    /// Whether this is one frame and nothing else: some clients read no more.
+    /// Whether the input is exactly one frame. Some clients cannot read anything else.
     pub(super) fn is_single(&self) -> bool {
         find_frame_compressed_size(self.data) == Ok(self.data.len())
     }
 
-    /// What the library holds for its windows, as far as `written_bytes` of output can have filled them.
+    /// Returns the library's window memory, to the extent that `written_bytes` of output can have touched it.
     pub(super) fn window_bytes(&self, written_bytes: usize) -> usize {
         self.context.as_ref().map_or(0, DCtx::sizeof).min(written_bytes)
     }
 
-    /// Appends what comes next. False at the end.
+    /// Appends the next piece of output. Returns false at the end.
     pub(super) fn more(&mut self, out: &mut Output) -> Result<bool, CodecError> {
         let Some(context) = &mut self.context else { return Ok(false) };
         if self.at == 0 && !self.is_inside && decode_at_once(context, self.data, out)? {
@@ -95,7 +97,7 @@ impl<'a> Frames<'a> {
         let mut input = InBuffer { src: self.data, pos: self.at };
         let expected = context.decompress_stream(&mut output, &mut input).map_err(|_| CORRUPT)?;
         let written = output.pos();
-        // There is room, so it waits for input that does not come.
+        // No progress despite free output space means that the input is truncated.
         if expected != 0 && written == 0 && input.pos == self.at {
             return Err(CORRUPT);
         }
@@ -109,12 +111,12 @@ impl Drop for Frames<'_> {
     fn drop(&mut self) {
         let context = self.context.take().filter(|context| context.sizeof() <= KEPT_CONTEXT_BYTES);
         let context = context.and_then(|mut context| context.reset(ResetDirective::SessionOnly).ok().map(|_| context));
-        // A thread that ends keeps nothing.
+        // The thread-local is unavailable while the thread exits.
         let _ = CONTEXT.try_with(|kept| kept.set(context));
     }
 }
 
-/// Decodes all of `data` if that yields little. False if it may yield more, and nothing is written then.
+/// Decodes all of `data` in one shot if the output is small. Otherwise returns false and writes nothing.
 fn decode_at_once(context: &mut DCtx<'static>, data: &[u8], out: &mut Output) -> Result<bool, CodecError> {
     let guess = match get_frame_content_size(data) {
         Ok(Some(bytes)) => usize::try_from(bytes).unwrap_or(usize::MAX),

@@ -1,4 +1,4 @@
-//! From what a log stores to what an old consumer can read.
+//! Down-conversion of record batches to message sets for old consumers.
 
 use std::fmt;
 
@@ -7,40 +7,40 @@ use super::super::{Batch, BatchError, Codec, CodecError, Record, TimestampType, 
 use super::message::Fields;
 use super::{LOG_APPEND_TIME, MessageFormat, NO_TIMESTAMP};
 
-/// What to make of batches, and how much of it.
+/// The target format and limits of a down-conversion.
 #[derive(Clone, Copy, Debug)]
 pub struct DownConversion {
-    /// What the consumer reads.
+    /// The format that the consumer supports.
     pub format: MessageFormat,
-    /// Where it reads from. Single messages before that are left out, because some consumers count on it; a wrapper is
-    /// whole, and consumers skip in it.
+    /// The fetch offset. Uncompressed messages before it are omitted, because some consumers rely on that. A wrapper
+    /// message is returned whole, and consumers skip within it.
     pub first_offset: i64,
-    /// Bytes that the set may have in all.
+    /// The maximum size of the message set.
     pub max_bytes: usize,
-    /// Whether the first message may be larger than that.
+    /// Whether the first message may exceed `max_bytes`.
     pub at_least_one: bool,
-    /// Bytes that the records of one batch may take decompressed.
+    /// The maximum uncompressed size of one batch's records.
     pub max_uncompressed_bytes: usize,
 }
 
-/// How far a conversion came.
+/// The result of a down-conversion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DownConverted {
-    /// Records that were written.
+    /// The number of records written.
     pub record_count: usize,
-    /// The offset after the last batch that was looked at; none if there was none.
+    /// The offset after the last fully converted batch, if any.
     pub next_offset: Option<i64>,
-    /// Whether something was left out for want of room, or because it cannot be converted: nothing may follow.
+    /// Whether a batch was omitted because of the size limit or a conversion error. Nothing more may be appended then.
     pub is_full: bool,
 }
 
-/// Appends to `set` what an old consumer is given for `batches`, one after the other: whole messages, each wrapper of
-/// the codec of its batch. Headers, producers and transactions are forgotten, control batches left out; data of
-/// transactions is there whether they were committed or not, as those consumers know of none.
+/// Converts the batches in `bytes` and appends the messages to `set`. A compressed batch becomes a wrapper message
+/// with the same codec. Headers, producer fields and control batches are dropped. Transactional records are included
+/// whether committed or not, because old consumers do not know transactions.
 ///
 /// # Errors
-/// When the very first thing to write cannot be converted. What cannot be after something was written ends the set, so
-/// that the consumer comes back and is told.
+/// Only if the first message cannot be converted. A later failure ends the set, so the consumer gets the error on its
+/// next fetch.
 pub fn down_convert(bytes: &[u8], conversion: &DownConversion, set: &mut Vec<u8>) -> Result<DownConverted, DownError> {
     let mut converted = DownConverted { record_count: 0, next_offset: None, is_full: false };
     for batch in batches(bytes) {
@@ -64,7 +64,7 @@ pub fn down_convert(bytes: &[u8], conversion: &DownConversion, set: &mut Vec<u8>
     Ok(converted)
 }
 
-/// How many records were written, or none when not all had room.
+/// Returns the number of records written, or `None` if not all of them fit.
 fn convert_batch(
     batch: &Batch<'_>,
     conversion: &DownConversion,
@@ -80,7 +80,7 @@ fn convert_batch(
     }
 }
 
-/// A message for each record.
+/// Writes one message per record.
 fn convert_single(
     batch: &Batch<'_>,
     conversion: &DownConversion,
@@ -103,14 +103,14 @@ fn convert_single(
     Ok(Some(count))
 }
 
-/// A wrapper with all records inside.
+/// Writes one wrapper message that contains all records.
 fn convert_wrapped(
     batch: &Batch<'_>,
     codec: Codec,
     conversion: &DownConversion,
     set: &mut Vec<u8>,
 ) -> Result<Option<usize>, DownError> {
-    // Not worth looking into when only one byte would be left.
+    // Skip the decompression if the set is already full.
     if !conversion.has_room(set, 1) {
         return Ok(None);
     }
@@ -128,7 +128,7 @@ fn convert_wrapped(
             MessageFormat::V1 => record.offset.saturating_sub(first),
         };
         let message = fields(&record, offset, attributes);
-        // Old messages are larger than records, small ones several times.
+        // Legacy messages are larger than records, by several times for small records.
         let max_bytes = conversion.max_uncompressed_bytes;
         if inner.len() + message.size_bytes(conversion.format) > max_bytes {
             return Err(BatchError::Compression(CodecError::TooLarge { max_bytes }).into());
@@ -173,12 +173,12 @@ fn attributes(batch: &Batch<'_>, format: MessageFormat) -> u8 {
     }
 }
 
-/// Why nothing can be given to an old consumer.
+/// Why a batch cannot be down-converted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DownError {
-    /// The batch is compressed with zstd, which no old consumer knows.
+    /// The batch is compressed with zstd, which old consumers do not support.
     Zstd,
-    /// The batch is not what it claims to be, or takes too much memory.
+    /// The batch is malformed or exceeds the size limit.
     Batch(BatchError),
 }
 

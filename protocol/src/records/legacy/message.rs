@@ -1,24 +1,24 @@
-//! One message, seen where it lies, and written.
+//! Zero-copy parsing and writing of a single legacy message.
 
 use super::super::{LOG_OVERHEAD, varint::Cursor};
 use super::{CODEC_MASK, LOG_APPEND_TIME, MessageError, MessageFormat, NO_TIMESTAMP};
 
-/// Where the magic byte stands, counted from the offset of the message.
+/// The position of the magic byte from the start of the message.
 const MAGIC_AT: usize = LOG_OVERHEAD + CRC_LEN;
 const CRC_LEN: usize = 4;
 
 /// A borrowed view of one whole message.
 ///
-/// Its shape has been checked, its checksum has not: ask [`Message::is_crc_valid`] before believing the rest.
+/// Parsing checks the structure but not the checksum. Call [`Message::is_crc_valid`] before trusting the contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Message<'a> {
-    /// As stated: a producer's are without a meaning, and inside a wrapper they may be relative.
+    /// The stored offset. It is meaningless in produced messages, and may be relative inside a wrapper.
     pub offset: i64,
-    /// Its format.
+    /// The message format version.
     pub format: MessageFormat,
     /// The raw attribute bits.
     pub attributes: u8,
-    /// In ms, or -1 for none, as always in magic 0.
+    /// The timestamp in ms, or -1 for none. Always -1 in magic 0.
     pub timestamp: i64,
     /// `None` is null.
     pub key: Option<&'a [u8]>,
@@ -29,10 +29,10 @@ pub struct Message<'a> {
 }
 
 impl<'a> Message<'a> {
-    /// The first message in `bytes`. What follows it is not looked at.
+    /// Parses the first message in `bytes`, ignoring any bytes after it.
     ///
     /// # Errors
-    /// When it does not end within `bytes`, or its size, magic or fields make no sense.
+    /// If the message is incomplete, or its size, magic or fields are invalid.
     pub fn parse(bytes: &'a [u8]) -> Result<Message<'a>, MessageError> {
         let (offset, rest) = split::<8>(bytes).ok_or(MessageError::Truncated)?;
         let (size, rest) = split::<4>(rest).ok_or(MessageError::Truncated)?;
@@ -69,12 +69,12 @@ impl<'a> Message<'a> {
         self.bytes.len()
     }
 
-    /// Whether the stated checksum is that of the bytes after it.
+    /// Whether the stored checksum matches the bytes after it.
     pub fn is_crc_valid(&self) -> bool {
         self.crc == crc32fast::hash(&self.bytes[MAGIC_AT..])
     }
 
-    /// The number of the codec; 0 unless the message is a wrapper.
+    /// The codec ID; 0 unless the message is a wrapper.
     pub fn codec_id(&self) -> u8 {
         self.attributes & CODEC_MASK
     }
@@ -85,7 +85,7 @@ impl<'a> Message<'a> {
     }
 }
 
-/// The messages in `bytes`, one after the other, wrappers as they are. The first error is the last item.
+/// Iterates over the messages in `bytes`, without unpacking wrappers. Iteration ends after the first error.
 pub fn messages(bytes: &[u8]) -> Messages<'_> {
     Messages { rest: bytes }
 }
@@ -111,7 +111,7 @@ impl<'a> Iterator for Messages<'a> {
 
 impl std::iter::FusedIterator for Messages<'_> {}
 
-/// What a message is made of.
+/// The fields of a message to write.
 pub(super) struct Fields<'a> {
     pub(super) offset: i64,
     pub(super) attributes: u8,
@@ -146,7 +146,7 @@ impl Fields<'_> {
     }
 }
 
-/// Bytes that the size field counts besides key and value.
+/// Returns the bytes that the size field counts in addition to key and value.
 const fn overhead(format: MessageFormat) -> usize {
     match format {
         MessageFormat::V0 => CRC_LEN + 1 + 1 + 4 + 4,
@@ -166,7 +166,7 @@ fn array<const N: usize>(cursor: &mut Cursor<'_>) -> Option<[u8; N]> {
     cursor.take(N)?.first_chunk().copied()
 }
 
-/// Any negative length is null, as for Kafka.
+/// As in Kafka, any negative length means null.
 fn nullable<'a>(cursor: &mut Cursor<'a>) -> Option<Option<&'a [u8]>> {
     match usize::try_from(i32::from_be_bytes(array(cursor)?)) {
         Ok(length) => cursor.take(length).map(Some),

@@ -1,10 +1,10 @@
-//! The formats before record batches, which clients of Kafka 0.8 to 0.10 write and read: sets of single messages, magic
-//! 0, and 1 with timestamps (KIP-31, KIP-32).
+//! The legacy message set formats of Kafka 0.8 to 0.10 clients: magic 0, and magic 1 with timestamps (KIP-31, KIP-32).
 //!
-//! A message that says it is compressed is a wrapper: its value is another set. The offset of a wrapper is that of its
-//! last message; the offsets inside are absolute in magic 0, and in magic 1 count from the first. Logs hold none of
-//! this: [`up_convert`] makes a batch of what an old producer sends, [`down_convert`] makes a set of what an old
-//! consumer asks for.
+//! A compressed message is a wrapper whose value is another message set. A wrapper has the offset of its last inner
+//! message. Inner offsets are absolute in magic 0, and relative to the first in magic 1.
+//!
+//! Logs never store these formats. [`up_convert`] turns an old producer's message set into a batch, and
+//! [`down_convert`] turns batches into a message set for an old consumer.
 
 mod down;
 mod message;
@@ -18,12 +18,12 @@ pub use up::{UpConverted, UpLimits, up_convert};
 
 use super::CodecError;
 
-/// Which of the two old formats, by their magic byte.
+/// A legacy format version. The discriminant is the magic byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MessageFormat {
-    /// Of Kafka 0.8 and 0.9: no timestamps, and LZ4 frames whose header checksum is wrong (KIP-57).
+    /// Kafka 0.8 and 0.9: no timestamps, and LZ4 frames with an incorrect header checksum (KIP-57).
     V0 = 0,
-    /// Of Kafka 0.10.
+    /// Kafka 0.10.
     V1 = 1,
 }
 
@@ -34,29 +34,29 @@ impl MessageFormat {
     }
 }
 
-/// Why bytes are no message set, or none that becomes a batch.
+/// Why a message set is invalid or cannot be converted to a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MessageError {
-    /// A message does not end within the bytes.
+    /// A message is incomplete.
     Truncated,
-    /// A size field holds a number that no message has.
+    /// A size field is invalid.
     InvalidSize(i32),
-    /// Neither of the old formats.
+    /// The magic is neither 0 nor 1.
     UnsupportedMagic(i8),
     /// The checksum of a message is wrong.
     Checksum,
     /// A message is larger than allowed.
     TooLarge {
-        /// Its size in bytes.
+        /// The message's size in bytes.
         size_bytes: usize,
-        /// What is allowed.
+        /// The limit in bytes.
         max_bytes: usize,
     },
-    /// The value of a wrapper does not decompress, or takes too much memory.
+    /// A wrapper's value fails to decompress, or exceeds the size limit.
     Compression(CodecError),
-    /// The message has a time that a producer cannot set.
+    /// The timestamp or timestamp type is not allowed from a producer.
     InvalidTimestamp(&'static str),
-    /// The message breaks a rule, in words for a person.
+    /// The message is invalid, with a human-readable reason.
     Invalid(&'static str),
 }
 

@@ -1,4 +1,4 @@
-//! From what an old producer sends to what a log stores.
+//! Up-conversion of an old producer's message set to a record batch.
 
 use bytes::BytesMut;
 
@@ -6,33 +6,34 @@ use super::super::{BatchBuilder, Codec, CodecError, decompress};
 use super::message::{Message, messages};
 use super::{MessageError, NO_TIMESTAMP};
 
-/// What a message set may take.
+/// Size limits for an up-conversion.
 #[derive(Clone, Copy, Debug)]
 pub struct UpLimits {
-    /// Bytes of each message as it was sent, wrappers as they are.
+    /// The maximum size of each message as sent, with wrappers still compressed.
     pub max_message_bytes: usize,
-    /// Bytes of all messages together once decompressed, and of the batch before it is compressed.
+    /// The maximum total size of the decompressed messages, and of the uncompressed batch.
     pub max_uncompressed_bytes: usize,
 }
 
-/// A batch made of a message set.
+/// The result of an up-conversion.
 #[derive(Clone, Debug)]
 pub struct UpConverted {
-    /// The batch: offsets count from 0, without a producer id.
+    /// The batch, with base offset 0 and no producer ID.
     pub batch: BytesMut,
-    /// How many records it has, at least one.
+    /// The number of records, at least one.
     pub record_count: usize,
 }
 
-/// Makes one batch of a whole message set, with the codec of `target` (and its level) or else that of the first wrapper.
-/// `None` is a set without messages.
+/// Converts a whole message set into one batch, using the codec and level of `target`, or else the first wrapper's
+/// codec. Returns `None` for an empty set.
 ///
-/// Like Kafka from 0.11 to 3.9 this ignores the offsets that the producer wrote, inside wrappers too, because some
-/// clients get them wrong, and the keys of wrappers. A set may mix wrappers and single messages, which Kafka took until 2.3.
+/// Like Kafka 0.11 to 3.9, this ignores the keys of wrappers and all offsets that the producer wrote, including inside
+/// wrappers, because some clients get them wrong. A set may mix wrappers and uncompressed messages, which Kafka
+/// accepted until 2.3.
 ///
 /// # Errors
-/// The first thing that is wrong with the set. A cut off message is an error and not the end: whoever is told that
-/// a set was stored believes that of all of it.
+/// The first problem in the set. A truncated message is an error rather than the end of the set, because the producer
+/// takes an acknowledgment to cover the whole set.
 pub fn up_convert(
     set: &[u8],
     target: Option<(Codec, Option<i32>)>,

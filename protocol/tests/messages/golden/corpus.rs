@@ -1,16 +1,16 @@
-//! The corpus as inputs: what a fuzzer or a mutating test starts from.
+//! The golden files as seed inputs for fuzzers and mutation tests.
 
 use super::{Golden, from_hex};
 
 const BATCHES: &str = include_str!("../golden_batches/batches.txt");
 const MESSAGES: &str = include_str!("../golden_messages/messages.txt");
 
-/// Frames without their length, of every request in every version.
+/// Returns a frame, without its length prefix, for every version of every request.
 pub(crate) fn requests() -> Vec<Vec<u8>> {
     framed("request", "request_header", |_, _| Vec::new())
 }
 
-/// The same of every answer, behind the API key and the version.
+/// Returns a frame for every version of every response, prefixed with the API key and version.
 pub(crate) fn responses() -> Vec<Vec<u8>> {
     framed("response", "response_header", |key, version| [key.to_be_bytes(), version.to_be_bytes()].concat())
 }
@@ -30,7 +30,7 @@ fn framed(kind: &str, header_kind: &str, prefix: fn(i16, i16) -> Vec<u8>) -> Vec
     inputs
 }
 
-/// Every batch, and all of them as one run.
+/// Returns every batch, and the concatenation of all batches.
 pub(crate) fn batches() -> Vec<Vec<u8>> {
     let mut inputs: Vec<Vec<u8>> = Vec::new();
     for line in BATCHES.lines() {
@@ -44,7 +44,7 @@ pub(crate) fn batches() -> Vec<Vec<u8>> {
     inputs
 }
 
-/// Every set of messages of the formats before record batches that a producer may send.
+/// Returns every legacy message set that a producer may send.
 pub(crate) fn message_sets() -> Vec<Vec<u8>> {
     let may_send = |golden: &&str| !golden.contains("log_append_time") && !golden.contains("stamped");
     let golden = MESSAGES.split("\n\n").filter(may_send);

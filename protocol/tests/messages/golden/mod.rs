@@ -1,4 +1,4 @@
-//! The corpus: what the files of frames say.
+//! Parses the golden frame files.
 
 pub(crate) mod corpus;
 

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-/// A file: a request, a response, or something else with versions.
+/// One schema file: a request, a response or another versioned message.
 #[derive(Clone)]
 pub(crate) struct Schema {
     pub(crate) name: String,
@@ -69,7 +69,7 @@ impl Versions {
 }
 
 impl Schema {
-    /// The versions that a release serves without being told to.
+    /// Returns the versions that a release serves by default.
     pub(crate) fn stable_versions(&self) -> RangeInclusive<i16> {
         self.valid.first..=self.valid.last - i16::from(self.newest_is_unstable)
     }
@@ -91,11 +91,11 @@ impl SchemaField {
     /// The default as Rust prints it; `None` for structs, whose fields have their own.
     pub(crate) fn default_in_rust(&self, optional: bool) -> Option<String> {
         let default = self.default.as_deref();
-        // A text that may be null is null unless Kafka says otherwise: our one exception.
+        // A nullable string defaults to null unless the schema has a default. This is the one deviation from Kafka.
         if default == Some("null") || (optional && default.is_none() && self.kind.is("string")) {
             return Some("None".to_owned());
         }
-        // Kafka's own rule: records are null until there are some.
+        // In Kafka, a nullable records field defaults to null.
         if self.kind.is("records") {
             return Some(if optional { "None" } else { "Records(0 bytes)" }.to_owned());
         }
@@ -168,7 +168,7 @@ fn read_fields(fields: &Value, structs: &BTreeMap<&str, &Value>) -> Vec<SchemaFi
         .map(|field| SchemaField {
             name: text_of(field, "name").expect("fields have names").to_owned(),
             kind: read_type(text_of(field, "type").expect("fields have types"), field, structs),
-            // A field may say only where it is tagged.
+            // A field may specify only its tagged versions.
             versions: versions(field, if field.get("versions").is_some() { "versions" } else { "taggedVersions" }),
             nullable: versions(field, "nullableVersions"),
             tagged: versions(field, "taggedVersions"),
@@ -200,7 +200,7 @@ fn text_of<'a>(value: &'a Value, key: &str) -> Option<&'a str> {
     value.get(key).and_then(Value::as_str)
 }
 
-/// Kafka's name for a field, as ours.
+/// Converts a Kafka field name to snake case.
 pub(crate) fn snake_case(name: &str) -> String {
     let letters: Vec<char> = name.chars().collect();
     let mut snake = String::new();
