@@ -1,4 +1,4 @@
-//! Makes certificates: an authority, and what it signs for brokers and clients.
+//! Certificate generation: a CA, and the broker and client certificates that it signs.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ use crate::tls::PrivateKey;
 use crate::{Secret, base64};
 
 const SECONDS_A_DAY: i64 = 86_400;
-/// Clocks differ; a certificate must not be from the future.
+/// Certificates are backdated by this much to tolerate clock skew.
 const HEAD_START_SECONDS: i64 = 3600;
 
-/// What authorities sign with, and how certificates name it.
+/// The supported CA signature schemes and their DER algorithm identifiers.
 const SCHEMES: [(SignatureScheme, &[u8]); 4] = [
     (SignatureScheme::ECDSA_NISTP256_SHA256, &[0x06, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 4, 3, 2]),
     (SignatureScheme::ECDSA_NISTP384_SHA384, &[0x06, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 4, 3, 3]),
@@ -30,7 +30,7 @@ const SCHEMES: [(SignatureScheme, &[u8]); 4] = [
     (SignatureScheme::RSA_PKCS1_SHA256, &[0x06, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 11, 5, 0]),
 ];
 
-/// An authority that signs certificates, made here or elsewhere.
+/// A certificate authority, either generated or loaded.
 pub struct Authority {
     certificate_pem: String,
     key_pem: Secret,
@@ -38,23 +38,20 @@ pub struct Authority {
     key: Arc<dyn SigningKey>,
 }
 
-/// A certificate and its key.
+/// An issued certificate and its private key.
 pub struct Issued {
-    /// The certificate, then the authority's.
+    /// The leaf certificate followed by the CA certificate.
     pub certificate_pem: String,
-    /// PKCS#8, without a password.
+    /// The private key as unencrypted PKCS#8.
     pub key_pem: Secret,
 }
 
 impl Authority {
-    /// Makes an authority that lasts for `days`.
-    ///
-    /// # Errors
-    /// A sentence, if the system has no random numbers.
+    /// Creates a self-signed CA that is valid for `days`. Fails if the system's random number generator fails.
     pub fn create(name: &str, days: u32) -> Result<Authority, String> {
         let key = new_key()?;
         let name = of_common_name(name);
-        // It signs certificates and revocation lists.
+        // Basic constraints CA:TRUE; key usage keyCertSign and cRLSign.
         let extensions = [
             extension(&[0x55, 0x1d, 19], true, &sequence(&[&[0x01, 1, 0xff]])),
             extension(&[0x55, 0x1d, 15], true, &[BIT_STRING, 2, 1, 0b0000_0110]),
@@ -67,10 +64,10 @@ impl Authority {
         Ok(Authority { certificate_pem, key_pem: key.pem, certificate, key: key.signer })
     }
 
-    /// An authority that there is already. The key may be of any kind that TLS signs with.
+    /// Loads an existing CA. The key may be of any type that TLS can sign with.
     ///
     /// # Errors
-    /// A sentence that says which of the two is wrong, and how.
+    /// If the certificate or the key is invalid, or they do not match.
     pub fn load(certificate_pem: &str, key_pem: &Secret) -> Result<Authority, String> {
         let certificates = read(certificate_pem, "certificate")?.certificates;
         let certificate = certificates.into_iter().next().ok_or("the CA certificate is missing")?;
@@ -84,20 +81,21 @@ impl Authority {
         Ok(Authority { certificate_pem: certificate_pem.into(), key_pem: key_pem.clone(), certificate, key })
     }
 
-    /// What others need to trust everything that this authority signs.
+    /// The CA certificate, for the trust stores of peers.
     pub fn certificate_pem(&self) -> &str {
         &self.certificate_pem
     }
 
-    /// With this anybody can sign in the authority's name.
+    /// The CA's private key. Anyone who has it can issue certificates.
     pub fn key_pem(&self) -> &Secret {
         &self.key_pem
     }
 
-    /// A certificate for a broker or a client, with a key of its own. `names` are the hosts and addresses that it is for.
+    /// Issues a broker or client certificate with a new key. `names` are its subject alternative names: host names or
+    /// IP addresses.
     ///
     /// # Errors
-    /// A sentence with the name that no certificate can have.
+    /// If a name is not valid in a certificate.
     pub fn issue(&self, common_name: &str, names: &[String], days: u32) -> Result<Issued, String> {
         let own = Certificate::read(&self.certificate).ok_or("the CA certificate is corrupt")?;
         let key = new_key()?;
@@ -106,7 +104,7 @@ impl Authority {
         let mut extensions = [
             extension(&[0x55, 0x1d, 19], true, &sequence(&[])),
             extension(&[0x55, 0x1d, 15], true, &[BIT_STRING, 2, 7, 0b1000_0000]),
-            // For both ends: brokers are each other's clients.
+            // Extended key usage serverAuth and clientAuth, because brokers are also clients of each other.
             extension(
                 &[0x55, 0x1d, 37],
                 false,
@@ -130,10 +128,8 @@ impl Authority {
 }
 
 impl Issued {
-    /// The same as a PKCS12 store, for Java and whoever wants one file with a password.
-    ///
-    /// # Errors
-    /// A sentence, if the system has no random numbers.
+    /// Exports the key and chain as a password-protected PKCS12 store, for example for Java clients. Fails if the
+    /// system's random number generator fails.
     pub fn pkcs12(&self, password: &Secret) -> Result<Vec<u8>, String> {
         let chain = read(&self.certificate_pem, "certificate")?.certificates;
         let key = read(self.key_pem.reveal(), "key")?.keys.into_iter().next().and_then(|key| key.der.ok());
@@ -141,15 +137,15 @@ impl Issued {
     }
 }
 
-/// A key that was made here.
+/// A newly generated key pair.
 struct NewKey {
     pem: Secret,
     signer: Arc<dyn SigningKey>,
-    /// As certificates have it.
+    /// The public key as a DER `SubjectPublicKeyInfo`.
     public: Vec<u8>,
 }
 
-/// What a certificate says, besides who signs it.
+/// The fields of a certificate, apart from its issuer.
 struct Contents<'a> {
     subject: &'a [u8],
     key: &'a [u8],
@@ -182,7 +178,7 @@ fn sign(key: &dyn SigningKey, issuer: &[u8], contents: &Contents<'_>) -> Result<
     let mut serial = [0; 16];
     SystemRandom::new().fill(&mut serial).map_err(|_| "the system's random number generator failed")?;
     serial[0] = serial[0] & 0x7f | 0x40; // never negative, always as long
-    // The clock of TLS itself, which will judge what is made here.
+    // Use the same clock that rustls validates certificates with.
     let now = i64::try_from(UnixTime::now().as_secs()).unwrap_or(i64::MAX);
     let until = now.saturating_add(i64::from(contents.days) * SECONDS_A_DAY);
     let signed = sequence(&[
@@ -228,7 +224,7 @@ fn alternative_name(name: &str) -> Result<Vec<u8>, String> {
     Ok(element(0x82, &[name.as_bytes()]))
 }
 
-/// A text that has it, as files do.
+/// Encodes DER as a PEM block.
 pub(crate) fn pem(label: &str, der: &[u8]) -> String {
     let text = base64::encode(der);
     let mut pem = format!("-----BEGIN {label}-----\n");

@@ -1,24 +1,24 @@
-//! The two forms of base64 that SCRAM, tokens and certificates use. Decoding rejects non-zero trailing bits.
+//! Standard and URL-safe base64, as used by SCRAM, tokens and certificates. Decoding rejects non-zero trailing bits.
 
 use ::base64::Engine;
 use ::base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 
-/// With `+`, `/` and padding.
+/// Encodes with the standard alphabet and padding.
 pub fn encode(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
 }
 
-/// What [`encode`] writes, and nothing else.
+/// Decodes only the canonical output of [`encode`].
 pub fn decode(text: &str) -> Option<Vec<u8>> {
     STANDARD.decode(text).ok()
 }
 
-/// With `-` and `_`, and without padding.
+/// Encodes with the URL-safe alphabet and no padding.
 pub fn encode_url(bytes: &[u8]) -> String {
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// What [`encode_url`] writes, with or without padding.
+/// Decodes the output of [`encode_url`], with or without padding.
 pub fn decode_url(text: &str) -> Option<Vec<u8>> {
     URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok()
 }
@@ -29,7 +29,7 @@ mod tests {
 
     #[test]
     fn bytes_have_one_text() {
-        // RFC 4648, chapter 10.
+        // RFC 4648, section 10.
         for (bytes, text) in
             [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foob", "Zm9vYg=="), ("foobar", "Zm9vYmFy")]
         {

@@ -1,4 +1,4 @@
-//! What a certificate says: whose it is, for which names, until when.
+//! X.509 certificate parsing: subject, host names, validity and extensions.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -11,51 +11,48 @@ use crate::distinguished_name;
 const SUBJECT_ALTERNATIVE_NAMES: &[u8] = &[0x55, 0x1d, 17];
 const KEY_IDENTIFIER: &[u8] = &[0x55, 0x1d, 14];
 const KEY_USAGE: &[u8] = &[0x55, 0x1d, 15];
-/// Inside that, in the first byte of the bits: it signs certificates.
+/// The keyCertSign bit in the first byte of the key usage extension.
 const SIGNS_CERTIFICATES: u8 = 0b0000_0100;
 const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 19];
 const NAME_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 30];
 const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 37];
-/// Inside that: it is for whatever one likes.
+/// The anyExtendedKeyUsage purpose.
 const ANY_PURPOSE: &[u8] = &[0x55, 0x1d, 37, 0];
 pub(crate) const FOR_SERVERS: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
 pub(crate) const FOR_CLIENTS: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 2];
 const AUTHORITY_INFORMATION: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 1, 1];
-/// Inside that: where the issuer's own certificate can be had.
+/// The caIssuers access method, which gives the URL of the issuer's certificate.
 const ISSUERS_ADDRESS: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 0x30, 2];
 
-/// A certificate in words.
+/// The human-readable fields of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateFacts {
-    /// Whose it is, in Java's words: `CN=alice,O=acme`. The principal of a client is made of it.
+    /// The subject in Java's format, such as `CN=alice,O=acme`. A client's principal is derived from it.
     pub subject: String,
-    /// Who signed it.
+    /// The issuer, in the same format.
     pub issuer: String,
-    /// The hosts and addresses that it is for.
+    /// The subject alternative names: host names and IP addresses.
     pub names: Vec<String>,
-    /// In seconds since 1970.
+    /// The start of validity, in seconds since 1970.
     pub not_before: i64,
-    /// In seconds since 1970.
+    /// The end of validity, in seconds since 1970.
     pub not_after: i64,
-    /// 3, or 1 for those that `openssl x509 -req` makes without extensions.
+    /// The X.509 version: 3, or 1 for certificates that `openssl x509 -req` creates without extensions.
     pub version: u8,
-    /// SHA-256, as `openssl x509 -fingerprint -sha256` prints it.
+    /// The SHA-256 fingerprint, as `openssl x509 -fingerprint -sha256` prints it.
     pub fingerprint: String,
     common_name: Option<String>,
 }
 
 impl CertificateFacts {
-    /// Reads a certificate.
-    ///
-    /// # Errors
-    /// A sentence, if it is none.
+    /// Parses a DER certificate.
     pub fn read(der: &[u8]) -> Result<CertificateFacts, String> {
         let certificate = Certificate::read(der).ok_or("the data is not a valid X.509 certificate")?;
         Ok(certificate.facts())
     }
 
-    /// Whether a client that connects to `host` takes this certificate for it. The common name counts only where there
-    /// are no host names, and Go's clients do not even then look at it.
+    /// Whether the certificate passes host name verification for `host`. The common name is used only if there are no
+    /// DNS names; Go clients ignore it even then.
     pub fn fits(&self, host: &str) -> bool {
         let host = host.trim_start_matches('[').trim_end_matches(']');
         if let Ok(address) = host.parse::<IpAddr>() {
@@ -72,7 +69,7 @@ impl CertificateFacts {
     }
 }
 
-/// Whether `pattern`, in which a star stands for the first label, means `host`.
+/// Whether `host` matches `pattern`, in which a leading `*` matches exactly one label.
 fn is_named(pattern: &str, host: &str) -> bool {
     let host = host.strip_suffix('.').unwrap_or(host);
     match pattern.strip_prefix("*.") {
@@ -83,37 +80,38 @@ fn is_named(pattern: &str, host: &str) -> bool {
     }
 }
 
-/// The parts of a certificate, in place.
+/// A parsed certificate that borrows from its DER encoding.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Certificate<'a> {
     pub(crate) whole: &'a [u8],
-    /// What is signed.
+    /// The signed part (`tbsCertificate`).
     pub(crate) signed: &'a [u8],
     pub(crate) version: u8,
-    /// The elements inside a `Name`.
+    /// The contents of the issuer's `Name` sequence.
     pub(crate) issuer: &'a [u8],
     pub(crate) not_before: i64,
     pub(crate) not_after: i64,
     pub(crate) subject: &'a [u8],
     pub(crate) key: PublicKey<'a>,
     extensions: Reader<'a>,
-    /// Object identifier and parameters.
+    /// The algorithm's object identifier and parameters.
     pub(crate) signature_algorithm: &'a [u8],
     pub(crate) signature: &'a [u8],
 }
 
-/// A public key as certificates hold it.
+/// A `SubjectPublicKeyInfo`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PublicKey<'a> {
-    /// With its tag.
+    /// The complete element, including tag and length.
     pub(crate) whole: &'a [u8],
-    /// Object identifier and parameters.
+    /// The algorithm's object identifier and parameters.
     pub(crate) algorithm: &'a [u8],
     pub(crate) bits: &'a [u8],
 }
 
 impl<'a> Certificate<'a> {
-    /// The certificate at the start of `der`; OpenSSL's "trusted" ones have more behind it.
+    /// Parses the certificate at the start of `der`. Trailing data is ignored, because OpenSSL's "trusted
+    /// certificates" have some.
     pub(crate) fn read(der: &'a [u8]) -> Option<Certificate<'a>> {
         let Element { tag: SEQUENCE, content, whole } = Reader::new(der).any()? else { return None };
         let mut outer = Reader::new(content);
@@ -176,25 +174,27 @@ impl<'a> Certificate<'a> {
         self.subject == self.issuer
     }
 
-    /// Whether it may vouch for others, as Java sees it. Those of version 1 do not say, and may.
+    /// Whether the certificate may sign other certificates, by Java's rules. Version 1 certificates have no extensions
+    /// and are allowed to.
     pub(crate) fn is_authority(&self) -> bool {
         let usage = self.extension(KEY_USAGE).map(|value| Reader::new(value).take(BIT_STRING).unwrap_or_default());
         let signs = |usage: &[u8]| usage.get(1).is_some_and(|bits| bits & SIGNS_CERTIFICATES != 0);
         self.version < 3 || self.says_it_is_an_authority() && usage.is_none_or(signs)
     }
 
-    /// `openssl req -x509` has every certificate say so, whoever signs it.
+    /// Whether basic constraints has CA:TRUE. `openssl req -x509` sets this on every certificate, regardless of its
+    /// signer.
     pub(crate) fn says_it_is_an_authority(&self) -> bool {
         let constraints = self.extension(BASIC_CONSTRAINTS).and_then(|value| Reader::new(value).enter(SEQUENCE));
         constraints.and_then(|mut inside| inside.take(0x01)).is_some_and(|is_one| is_one != [0])
     }
 
-    /// Whether it may be shown for `purpose`: any, unless it names some.
+    /// Whether the extended key usage permits `purpose`. Without the extension, every purpose is permitted.
     pub(crate) fn is_for(&self, purpose: &[u8]) -> bool {
         self.extension(EXTENDED_KEY_USAGE).is_none() || self.names(purpose) || self.names(ANY_PURPOSE)
     }
 
-    /// Whether it may be shown for `purpose` only because it is for any.
+    /// Whether `purpose` is permitted only through anyExtendedKeyUsage.
     pub(crate) fn is_for_any_but(&self, purpose: &[u8]) -> bool {
         self.names(ANY_PURPOSE) && !self.names(purpose)
     }
@@ -205,7 +205,7 @@ impl<'a> Certificate<'a> {
         std::iter::from_fn(|| purposes.take(OID)).any(|named| named == purpose)
     }
 
-    /// Whether all that it wants understood is.
+    /// Whether all critical extensions are recognized.
     pub(crate) fn is_understood(&self) -> bool {
         const KNOWN: [&[u8]; 4] = [SUBJECT_ALTERNATIVE_NAMES, KEY_USAGE, BASIC_CONSTRAINTS, EXTENDED_KEY_USAGE];
         let mut extensions = self.extensions;
@@ -223,12 +223,13 @@ impl<'a> Certificate<'a> {
         self.extension(NAME_CONSTRAINTS).is_some()
     }
 
-    /// How the certificate calls its key, and those that it signs name it.
+    /// The subject key identifier, by which issued certificates refer to this key.
     pub(crate) fn key_identifier(&self) -> Option<&'a [u8]> {
         Reader::new(self.extension(KEY_IDENTIFIER)?).take(OCTET_STRING)
     }
 
-    /// Public authorities say where their own certificate is; they hardly ever sign with the root itself.
+    /// Whether the certificate has a caIssuers URL. Public CAs include one, because they almost always sign with an
+    /// intermediate.
     pub(crate) fn tells_issuers_address(&self) -> bool {
         let value = self.extension(AUTHORITY_INFORMATION);
         value.is_some_and(|value| value.windows(ISSUERS_ADDRESS.len()).any(|part| part == ISSUERS_ADDRESS))
@@ -272,7 +273,7 @@ impl<'a> PublicKey<'a> {
     }
 }
 
-/// The bytes of a bit string that is a whole number of them.
+/// Returns the bytes of a BIT STRING, or `None` if it has unused bits.
 pub(crate) fn bits(content: &[u8]) -> Option<&[u8]> {
     content.split_first().and_then(|(unused, bits)| (*unused == 0).then_some(bits))
 }

@@ -1,8 +1,8 @@
-//! One login as the client sees it: who it is, and what it says until the server believes it.
+//! The client side of SASL authentication.
 
 use crate::{Get, JaasModule, Mechanism, Secret, oauth, parse_jaas, plain, scram};
 
-/// With what a client logs in, on each of its connections anew.
+/// A client's SASL mechanism and credentials, used on each of its connections.
 #[derive(Debug)]
 pub struct ClientLogin {
     mechanism: Mechanism,
@@ -11,7 +11,7 @@ pub struct ClientLogin {
 
 #[derive(Debug)]
 enum Identity {
-    /// A user, or a delegation token's id and hmac.
+    /// A user name and password, or a delegation token's id and HMAC.
     Password {
         user: String,
         password: Secret,
@@ -21,17 +21,17 @@ enum Identity {
 }
 
 impl ClientLogin {
-    /// A name and a password, which the server gets to see.
+    /// PLAIN credentials. The password is sent to the server.
     pub fn plain(user: impl Into<String>, password: Secret) -> ClientLogin {
         ClientLogin::password(Mechanism::Plain, user.into(), password, false)
     }
 
-    /// A name and a password, which the server does not get to see.
+    /// SCRAM credentials. The password is not sent to the server.
     pub fn scram(mechanism: Mechanism, user: impl Into<String>, password: Secret) -> ClientLogin {
         ClientLogin::password(mechanism, user.into(), password, false)
     }
 
-    /// A delegation token: its id, and its hmac in base64. By SCRAM only.
+    /// A delegation token's id and base64 HMAC. Requires a SCRAM mechanism.
     pub fn token(mechanism: Mechanism, id: impl Into<String>, hmac: Secret) -> ClientLogin {
         ClientLogin::password(mechanism, id.into(), hmac, true)
     }
@@ -39,7 +39,7 @@ impl ClientLogin {
     /// Reads `sasl.mechanism` and `sasl.jaas.config`, or librdkafka's `sasl.username` and `sasl.password`.
     ///
     /// # Errors
-    /// One sentence with the missing or wrong setting, and the cure.
+    /// A message that names the missing or invalid setting and the remedy.
     pub(crate) fn read(get: Get<'_>) -> Result<ClientLogin, String> {
         let value = |key: &str| get(key).filter(|value| !value.trim().is_empty());
         let name = value("sasl.mechanism").or_else(|| value("sasl.mechanisms")).ok_or(
@@ -75,12 +75,12 @@ impl ClientLogin {
         ClientLogin { mechanism, identity: Identity::Password { user, password, is_token } }
     }
 
-    /// What SaslHandshake has to ask for.
+    /// The mechanism to request in SaslHandshake.
     pub fn mechanism(&self) -> Mechanism {
         self.mechanism
     }
 
-    /// As whom, where that is known before.
+    /// The user name, if it is known before authentication.
     pub fn user(&self) -> Option<&str> {
         match &self.identity {
             Identity::Password { user, is_token: false, .. } => Some(user),
@@ -88,11 +88,11 @@ impl ClientLogin {
         }
     }
 
-    /// Begins a login, with what to say first. It may ask for a token over the network, and so belongs on a thread that
-    /// may block; so does [`ClientExchange::next`], which takes milliseconds.
+    /// Starts an exchange and returns the first message. Call it from a thread that may block, because it may fetch a
+    /// token over the network. The same applies to [`ClientExchange::next`], which takes milliseconds of CPU time.
     ///
     /// # Errors
-    /// Why there is nothing to say.
+    /// If the first message cannot be built, for example because no token is available.
     pub fn begin(&self, now_unix_ms: i64) -> Result<(ClientExchange, Vec<u8>), String> {
         match &self.identity {
             Identity::Password { user, password, .. } if self.mechanism == Mechanism::Plain => {
@@ -110,21 +110,21 @@ impl ClientLogin {
     }
 }
 
-/// A login that has begun.
+/// A client's SASL exchange in progress.
 pub struct ClientExchange(State);
 
 enum State {
-    /// Everything is said; the server has to agree.
+    /// The client has sent its last message and awaits the server's acceptance.
     LastWord,
     Scram(Box<scram::Client>),
     Bearer(oauth::Client),
 }
 
 impl ClientExchange {
-    /// Takes what the server answered without an error. `None`: there is nothing more to say, and the login is done.
+    /// Processes a successful server response. Returns the next message, or `None` when authentication is complete.
     ///
     /// # Errors
-    /// What is wrong with the server. The connection must not be used.
+    /// If the server's message is invalid. The connection must then not be used.
     pub fn next(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, String> {
         match &mut self.0 {
             State::LastWord if challenge.is_empty() => Ok(None),

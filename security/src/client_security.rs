@@ -1,9 +1,9 @@
-//! How a client keeps its connections safe, out of the properties that Java's clients and librdkafka's have.
+//! Client TLS and SASL settings, read from Java or librdkafka client properties.
 
 use crate::{ClientLogin, ClientTls, Get, TlsSettings};
 use std::sync::Arc;
 
-/// TLS and a login for each connection, or neither.
+/// The optional TLS and SASL settings of a client's connections.
 #[derive(Default)]
 pub struct ClientSecurity {
     /// For `SSL` and `SASL_SSL`.
@@ -13,15 +13,15 @@ pub struct ClientSecurity {
 }
 
 impl ClientSecurity {
-    /// Neither.
+    /// Returns settings without TLS or SASL.
     pub fn plaintext() -> Arc<ClientSecurity> {
         Arc::default()
     }
 
-    /// Reads `security.protocol`, and what it calls for: `ssl.*`, `sasl.*`. Files are read here, once.
+    /// Reads `security.protocol` and the `ssl.*` and `sasl.*` settings that it requires. Files are read once, here.
     ///
     /// # Errors
-    /// One sentence with the missing or wrong setting, and the cure.
+    /// A message that names the missing or invalid setting and the remedy.
     pub fn read(get: Get<'_>) -> Result<Arc<ClientSecurity>, String> {
         let protocol =
             get("security.protocol").map(|protocol| protocol.trim().to_ascii_uppercase()).unwrap_or_default();

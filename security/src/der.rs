@@ -1,4 +1,4 @@
-//! DER, in which certificates and keys are written: read in place, and written.
+//! A zero-copy DER reader and a DER writer for certificates and keys.
 
 pub(crate) const INTEGER: u8 = 0x02;
 pub(crate) const BIT_STRING: u8 = 0x03;
@@ -8,22 +8,22 @@ pub(crate) const OID: u8 = 0x06;
 pub(crate) const UTF8_STRING: u8 = 0x0c;
 pub(crate) const SEQUENCE: u8 = 0x30;
 pub(crate) const SET: u8 = 0x31;
-/// `[0]` around something.
+/// The explicit context-specific tag `[0]`.
 pub(crate) const EXPLICIT_0: u8 = 0xa0;
 
-/// How deep BER may be nested; a PKCS12 store needs about ten.
+/// The maximum BER nesting depth; a PKCS12 store needs about ten levels.
 const MAX_DEPTH: usize = 24;
 
-/// One element.
+/// A DER element.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Element<'a> {
     pub(crate) tag: u8,
     pub(crate) content: &'a [u8],
-    /// With tag and length.
+    /// The complete encoding, including tag and length.
     pub(crate) whole: &'a [u8],
 }
 
-/// Walks over elements that stand one after the other. `None` is whatever does not fit.
+/// Reads consecutive elements. Methods return `None` on malformed or unexpected input.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reader<'a>(&'a [u8]);
 
@@ -48,7 +48,7 @@ impl<'a> Reader<'a> {
         Some(Element { tag, content: &whole[head..], whole })
     }
 
-    /// The content of the next element, which must have this tag. Otherwise the reader stays where it is.
+    /// Returns the content of the next element if it has this tag. Otherwise the reader does not advance.
     pub(crate) fn take(&mut self, tag: u8) -> Option<&'a [u8]> {
         if self.next_tag() != Some(tag) {
             return None;
@@ -56,12 +56,12 @@ impl<'a> Reader<'a> {
         self.any().map(|element| element.content)
     }
 
-    /// The elements inside the next one, which must have this tag.
+    /// Returns a reader over the content of the next element, which must have this tag.
     pub(crate) fn enter(&mut self, tag: u8) -> Option<Reader<'a>> {
         self.take(tag).map(Reader)
     }
 
-    /// An integer that is not negative and fits.
+    /// Reads a non-negative INTEGER of at most eight bytes.
     pub(crate) fn small_integer(&mut self) -> Option<u64> {
         let content = self.take(INTEGER)?;
         if content.is_empty() || content[0] & 0x80 != 0 || content.len() > 8 {
@@ -71,7 +71,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Tag, length of tag and length, and the length of what follows, unless an end mark tells it.
+/// Returns the tag, the header length and the content length, which is `None` for an indefinite length.
 fn head(bytes: &[u8]) -> Option<(u8, usize, Option<usize>)> {
     let tag = *bytes.first()?;
     if tag & 0x1f == 0x1f {
@@ -89,14 +89,15 @@ fn head(bytes: &[u8]) -> Option<(u8, usize, Option<usize>)> {
     }
 }
 
-/// The first element of `bytes` with definite lengths and strings in one piece, as some programs write PKCS12 without.
+/// Converts the first BER element of `bytes` to definite lengths and primitive strings. Some programs write PKCS12 in
+/// BER.
 pub(crate) fn from_ber(bytes: &[u8]) -> Option<Vec<u8>> {
     let mut out = Vec::with_capacity(bytes.len());
     convert(bytes, 0, &mut out)?;
     Some(out)
 }
 
-/// Writes the first element of `bytes` to `out` and says how long it was.
+/// Converts the first element of `bytes` into `out`. Returns the number of input bytes consumed.
 fn convert(bytes: &[u8], depth: usize, out: &mut Vec<u8>) -> Option<usize> {
     let (tag, start, length) = head(bytes)?;
     let is_constructed = tag & 0x20 != 0;
@@ -126,7 +127,7 @@ fn convert(bytes: &[u8], depth: usize, out: &mut Vec<u8>) -> Option<usize> {
     Some(at)
 }
 
-/// A string that comes as several.
+/// Concatenates the segments of a constructed OCTET STRING.
 pub(crate) fn pieces(content: &[u8]) -> Option<Vec<u8>> {
     let (mut reader, mut whole) = (Reader::new(content), Vec::with_capacity(content.len()));
     while !reader.is_empty() {
@@ -135,7 +136,7 @@ pub(crate) fn pieces(content: &[u8]) -> Option<Vec<u8>> {
     Some(whole)
 }
 
-/// An element that holds `parts`, one after the other.
+/// Encodes an element whose content is the concatenation of `parts`.
 pub(crate) fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let mut out = Vec::new();
     element_to(&mut out, tag, parts);
@@ -146,7 +147,7 @@ pub(crate) fn sequence(parts: &[&[u8]]) -> Vec<u8> {
     element(SEQUENCE, parts)
 }
 
-/// An integer from its bytes, which are not negative.
+/// Encodes unsigned big-endian bytes as an INTEGER.
 pub(crate) fn integer(bytes: &[u8]) -> Vec<u8> {
     let zeros = bytes.iter().take_while(|byte| **byte == 0).count().min(bytes.len().saturating_sub(1));
     let bytes = &bytes[zeros..];

@@ -1,13 +1,13 @@
-//! Points in time as certificates write them.
+//! The UTCTime and GeneralizedTime encodings used in certificates.
 
 use chrono::{DateTime, Datelike, NaiveDate, Timelike};
 
 use crate::der::{Element, element};
 
-/// The last second of the year 9999, which also means "never".
+/// The last second of the year 9999, which in a certificate means no expiry.
 const LAST: i64 = 253_402_300_799;
 
-/// `YYMMDDhhmmssZ`, or the same with the century, as seconds since 1970.
+/// Parses `YYMMDDhhmmssZ` or `YYYYMMDDhhmmssZ` into seconds since 1970.
 pub(crate) fn time(element: Element<'_>) -> Option<i64> {
     let text = std::str::from_utf8(element.content).ok()?.strip_suffix('Z')?;
     let (year_digits, century) = match element.tag {
@@ -30,7 +30,7 @@ pub(crate) fn time(element: Element<'_>) -> Option<i64> {
     Some(minute.and_utc().timestamp() + i64::from(pair(4)?))
 }
 
-/// Seconds since 1970, until 2049 with two digits for the year, as certificates must have it.
+/// Encodes seconds since 1970, with a two-digit year through 2049 as X.509 requires.
 pub(crate) fn write_time(seconds: i64) -> Vec<u8> {
     let time = DateTime::from_timestamp(seconds.min(LAST), 0).unwrap_or_default();
     let (year, month, day) = (time.year(), time.month(), time.day());

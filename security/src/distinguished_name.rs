@@ -1,10 +1,10 @@
-//! The name of a certificate's owner as Java writes it, which is what ACLs and `super.users` hold.
+//! Formats distinguished names as Java does, because ACLs and `super.users` use that format.
 
 use std::fmt::Write;
 
 use crate::der::{self, OID, Reader, SEQUENCE, SET, element};
 
-/// The types that RFC 2253 has names for. Java writes all others as numbers.
+/// The attribute types that have RFC 2253 keywords. Java writes all others as dotted OIDs.
 const KEYWORDS: [(&[u8], &str); 9] = [
     (&[0x55, 4, 3], "CN"),
     (&[0x55, 4, 6], "C"),
@@ -18,7 +18,7 @@ const KEYWORDS: [(&[u8], &str); 9] = [
 ];
 const COMMON_NAME: &[u8] = KEYWORDS[0].0;
 
-/// `CN=a,OU=b,O=c`: the most specific part first, from the elements inside a `Name`.
+/// Formats the contents of a `Name` as `CN=a,OU=b,O=c`, most specific part first.
 pub(crate) fn text(name: &[u8]) -> Option<String> {
     let mut parts = Vec::new();
     let mut names = Reader::new(name);
@@ -38,7 +38,7 @@ pub(crate) fn text(name: &[u8]) -> Option<String> {
     Some(parts.join(","))
 }
 
-/// The last common name, without escapes.
+/// Returns the last common name, unescaped.
 pub(crate) fn common_name(name: &[u8]) -> Option<String> {
     let (mut names, mut found) = (Reader::new(name), None);
     while let Some(mut assertions) = names.enter(SET) {
@@ -51,15 +51,15 @@ pub(crate) fn common_name(name: &[u8]) -> Option<String> {
     found
 }
 
-/// A `Name` that has only a common name.
+/// Encodes a `Name` that has only a common name.
 pub(crate) fn of_common_name(name: &str) -> Vec<u8> {
     let assertion = der::sequence(&[&element(OID, &[COMMON_NAME]), &element(der::UTF8_STRING, &[name.as_bytes()])]);
     der::sequence(&[&element(SET, &[&assertion])])
 }
 
 fn write_assertion(out: &mut String, kind: &[u8], value: der::Element<'_>) {
-    // The strings that Java knows: UTF-8, printable, Teletex, IA5, general, and those of two bytes a character. It reads
-    // them all as UTF-8, so this does too.
+    // The string types that Java recognizes: UTF8, Printable, Teletex, IA5, General and BMP. Java decodes them all as
+    // UTF-8, so this code does too.
     let is_text = matches!(value.tag, 0x0c | 0x13 | 0x14 | 0x16 | 0x1b | 0x1e);
     match KEYWORDS.iter().find(|(known, _)| *known == kind) {
         Some((_, keyword)) if is_text => {
@@ -91,7 +91,7 @@ fn write_escaped(out: &mut String, value: &str) {
     }
 }
 
-/// `1.2.840.113549.1.9.1`, from the bytes of an object identifier.
+/// Formats an object identifier in dotted form, such as `1.2.840.113549.1.9.1`.
 pub(crate) fn dotted(oid: &[u8]) -> String {
     let mut text = String::new();
     let mut number = 0u64;
@@ -128,7 +128,7 @@ mod tests {
         parts.iter().map(part).collect::<Vec<_>>().concat()
     }
 
-    /// The right sides are what `new X500Principal(der).getName()` says.
+    /// The expected values come from `new X500Principal(der).getName()`.
     #[test]
     fn names_are_written_as_java_writes_them() {
         const CN: &[u8] = COMMON_NAME;

@@ -1,83 +1,83 @@
-//! One login as the server sees it: messages in, challenges or a verdict out.
+//! The server side of SASL authentication: turns each client message into a challenge or a result.
 
 use crate::oauth;
 use crate::{Mechanism, ScramCredential, ScramParameters, Secret, plain, scram};
 use std::fmt;
 
-/// What the server looks up while somebody logs in.
+/// The credential lookups that the server needs during authentication.
 pub trait Accounts: Send + Sync {
-    /// Whether the password is the user's. It may take milliseconds, when only a SCRAM credential is known.
+    /// Verifies a PLAIN password. May take milliseconds if only a SCRAM credential is stored.
     fn plain(&self, user: &str, password: &Secret) -> Verdict;
-    /// What is stored of the user's password for this mechanism.
+    /// Returns the user's stored credential for this mechanism.
     fn scram(&self, mechanism: Mechanism, user: &str) -> Option<ScramCredential>;
-    /// A delegation token that is still good.
+    /// Returns the delegation token with this id, if it is still valid.
     fn token(&self, mechanism: Mechanism, id: &str) -> Option<TokenAccount>;
-    /// Whose token this is.
+    /// Verifies an OAuth bearer token and returns its subject.
     ///
     /// # Errors
-    /// Why it is refused. Only the log says it.
+    /// The reason for rejection, which is logged but not sent to the client.
     fn bearer(&self, token: &str) -> Result<Bearer, String>;
     /// The salt and iteration count for a user who does not exist: stable for the name, and unpredictable to clients.
     fn decoy(&self, mechanism: Mechanism, user: &str) -> ScramParameters;
 }
 
-/// What a password is worth.
+/// The result of a password check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is the user's.
+    /// The password is correct.
     Right,
-    /// It is not.
+    /// The password is wrong.
     Wrong,
     /// There is no such user.
     Unknown,
 }
 
-/// A delegation token, with which one logs in as its owner.
+/// A delegation token, which authenticates a client as the token's owner.
 #[derive(Clone, Debug)]
 pub struct TokenAccount {
-    /// Of the token's hmac, which is its password.
+    /// The SCRAM credential derived from the token's HMAC, which serves as its password.
     pub credential: ScramCredential,
-    /// Who the client will be.
+    /// The user that the client authenticates as.
     pub owner: String,
-    /// When the session has to end.
+    /// The token's expiry, which also ends the session.
     pub expires_unix_ms: i64,
 }
 
-/// Whom a signed token names.
+/// The identity in a verified bearer token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bearer {
-    /// Who the client will be.
+    /// The user that the client authenticates as.
     pub user: String,
-    /// When the session has to end.
+    /// The token's expiry, which also ends the session.
     pub expires_unix_ms: i64,
 }
 
-/// What comes of a message.
+/// The result of processing a client message.
 pub enum Step {
-    /// To be sent; the client has more to say.
+    /// Send this challenge and wait for the client's next message.
     Challenge(Vec<u8>),
-    /// The client is who it says.
+    /// Authentication succeeded.
     Done {
-        /// To be sent, even when it is empty.
+        /// The final server message, which must be sent even if it is empty.
         answer: Vec<u8>,
         /// The name of the principal.
         user: String,
-        /// By a delegation token.
+        /// Whether a delegation token was used.
         by_token: bool,
-        /// When what was shown runs out.
+        /// The expiry of the presented credential, if it has one.
         expires_unix_ms: Option<i64>,
     },
-    /// It is not, and the connection ends.
+    /// Authentication failed, and the connection must be closed.
     Failed {
-        /// Kafka's text for the client. It does not say which part was wrong.
+        /// Kafka's error message for the client. It does not reveal which part of the credentials was wrong.
         told: String,
-        /// The whole truth, for the log.
+        /// The detailed reason, for the log.
         reason: String,
     },
 }
 
 impl fmt::Debug for Step {
-    /// Without what is sent.
+    /// Omits the SASL message bytes.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Step::Challenge(_) => f.write_str("Challenge"),
@@ -89,10 +89,10 @@ impl fmt::Debug for Step {
     }
 }
 
-/// One login.
+/// The server's state for one SASL exchange.
 pub struct Exchange {
     mechanism: Mechanism,
-    /// As Kafka calls it to the client.
+    /// "authentication" or "re-authentication", as in Kafka's error message.
     occasion: &'static str,
     state: State,
 }
@@ -105,7 +105,7 @@ enum State {
 }
 
 impl Exchange {
-    /// For a connection that nobody has logged in on.
+    /// Starts the initial authentication of a connection.
     pub fn new(mechanism: Mechanism) -> Exchange {
         let state = match mechanism {
             Mechanism::Plain => State::Plain,
@@ -115,12 +115,12 @@ impl Exchange {
         Exchange { mechanism, occasion: "authentication", state }
     }
 
-    /// For a client that renews its session. Only a text differs.
+    /// Starts a re-authentication. Only the error message differs.
     pub fn renewal(mechanism: Mechanism) -> Exchange {
         Exchange { occasion: "re-authentication", ..Exchange::new(mechanism) }
     }
 
-    /// Takes the client's next message. After anything but a challenge there is no other.
+    /// Processes the client's next message. Any result other than a challenge ends the exchange.
     pub fn next(&mut self, message: &[u8], accounts: &dyn Accounts) -> Step {
         let step = match &mut self.state {
             State::Plain => plain::log_in(message, accounts),
@@ -135,7 +135,7 @@ impl Exchange {
         step
     }
 
-    /// Why the login fails, if the client has been sent the refusal and has yet to acknowledge it.
+    /// Returns the failure reason if the client has been sent a rejection and has not acknowledged it yet.
     pub fn pending_refusal(&self) -> Option<&str> {
         match &self.state {
             State::Bearer(server) => server.refusal(),
@@ -154,7 +154,7 @@ impl Exchange {
     }
 }
 
-/// `User:*` is everybody to an ACL, so it can be nobody.
+/// Rejects the user name `*`, because `User:*` is the wildcard in ACLs.
 fn refuse_wildcard(step: Step) -> Result<Step, Refusal> {
     match step {
         Step::Done { user, .. } if user == "*" => Err("* is not a valid user name".to_owned().into()),
@@ -162,9 +162,9 @@ fn refuse_wildcard(step: Step) -> Result<Step, Refusal> {
     }
 }
 
-/// Why a login fails.
+/// An authentication failure.
 pub(crate) struct Refusal {
-    /// What Kafka tells the client, if it is not its general text.
+    /// Kafka's specific message for the client; `None` selects the generic one.
     told: Option<String>,
     reason: String,
 }
@@ -174,7 +174,7 @@ impl Refusal {
         Refusal { told: Some(told.to_owned()), reason }
     }
 
-    /// The client shows one name and wants to be another.
+    /// The client requested an authorization id other than its user name.
     pub(crate) fn other_identity(user: &str) -> Refusal {
         let told = "Authentication failed: Client requested an authorization id that is different from username";
         Refusal::new(
@@ -194,7 +194,7 @@ impl From<String> for Refusal {
     }
 }
 
-/// A name that a stranger sent, so that it fits into a line of the log.
+/// Escapes and truncates an untrusted name for logging.
 pub(crate) fn shown(name: &str) -> String {
     const CHARACTERS_MAX: usize = 100;
     let end = name.char_indices().nth(CHARACTERS_MAX).map(|(end, _)| end);

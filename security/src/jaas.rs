@@ -1,7 +1,7 @@
-//! Java's texts about who logs in how: the value of `sasl.jaas.config`, and files of several such entries.
+//! Parses JAAS configuration: `sasl.jaas.config` values and JAAS files.
 //!
-//! They are data here. A class is a name that stands for a mechanism; nothing is loaded, and nothing is filled in from
-//! the environment.
+//! The text is treated purely as data. A class name only identifies a mechanism; no class is loaded, and no variable
+//! is expanded from the environment.
 
 use crate::{Mechanism, Secret};
 use std::collections::BTreeMap;
@@ -13,12 +13,12 @@ use std::str::Chars;
 pub struct JaasModule {
     /// Such as `org.apache.kafka.common.security.plain.PlainLoginModule`.
     pub class: String,
-    /// Such as `username`. All are kept secret, since nobody can tell which are.
+    /// The options, such as `username`. All are treated as secrets, because any of them may be one.
     pub options: BTreeMap<String, Secret>,
 }
 
 impl JaasModule {
-    /// An option, unless it is empty.
+    /// Returns an option's value, unless it is missing or empty.
     pub fn option(&self, key: &str) -> Option<&Secret> {
         self.options.get(key).filter(|value| !value.reveal().is_empty())
     }
@@ -29,7 +29,7 @@ impl JaasModule {
         accounts.map(|(user, password)| (user.to_owned(), password.clone())).collect()
     }
 
-    /// What Kafka calls the class for a mechanism.
+    /// Returns Kafka's login module class for a mechanism.
     pub fn class_of(mechanism: Mechanism) -> &'static str {
         match mechanism {
             Mechanism::Plain => "org.apache.kafka.common.security.plain.PlainLoginModule",
@@ -40,13 +40,10 @@ impl JaasModule {
         }
     }
 
-    /// Whether the class is the one of `mechanism`.
-    ///
-    /// # Errors
-    /// A sentence that names the class to write.
+    /// Checks that the class is the login module for `mechanism`. The error names the correct class.
     pub fn check(&self, mechanism: Mechanism) -> Result<(), String> {
         let class = JaasModule::class_of(mechanism);
-        // Products that carry Kafka's client inside put a name of their own before it.
+        // Products that shade Kafka's client prefix the class with their own package.
         if self.class == class || self.class.ends_with(&format!(".{class}")) {
             return Ok(());
         }
@@ -54,10 +51,10 @@ impl JaasModule {
     }
 }
 
-/// Reads the value of `sasl.jaas.config`: one module.
+/// Parses a `sasl.jaas.config` value, which must contain exactly one module.
 ///
 /// # Errors
-/// Line, column, and what was expected there. No value is repeated.
+/// The line, the column and what was expected there. Option values are never included.
 pub fn parse_jaas(text: &str) -> Result<JaasModule, String> {
     let mut parser = Parser::new(text);
     if let Some((entry, _)) = text.split_once('{')
@@ -78,10 +75,10 @@ pub fn parse_jaas(text: &str) -> Result<JaasModule, String> {
     }
 }
 
-/// Reads a file as `java.security.auth.login.config` names it: entries such as `KafkaServer { … };`.
+/// Parses a JAAS file (`java.security.auth.login.config`) with entries such as `KafkaServer { … };`.
 ///
 /// # Errors
-/// Line, column, and what was expected there. No value is repeated.
+/// The line, the column and what was expected there. Option values are never included.
 pub fn parse_jaas_file(text: &str) -> Result<BTreeMap<String, Vec<JaasModule>>, String> {
     let mut parser = Parser::new(text);
     let mut entries = BTreeMap::new();
@@ -134,7 +131,7 @@ impl<'a> Parser<'a> {
         Parser { characters: text.chars().peekable(), line: 1, column: 1 }
     }
 
-    /// A module to its semicolon.
+    /// Parses one module, including its semicolon.
     fn module(&mut self) -> Result<JaasModule, String> {
         let place = self.skip()?;
         let class = match self.next()? {
@@ -150,7 +147,7 @@ impl<'a> Parser<'a> {
             return Err(format!("{place}: expected 'required' after the class"));
         }
         let mut options = BTreeMap::new();
-        // What was read last, for the cure: a value that ends too early is the usual mistake.
+        // The last item parsed, for error messages. The usual mistake is a value that ends too early.
         let mut last = String::from("the class and 'required'");
         loop {
             let place = self.skip()?;
@@ -177,7 +174,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Somebody put quotes around all of it, as a shell or YAML wanted them.
+    /// Rejects a value that is entirely in quotes, typically left over from shell or YAML syntax.
     fn refuse_quoted_whole(&mut self) -> Result<(), String> {
         let place = self.skip()?;
         let mut ahead = self.characters.clone();
@@ -197,7 +194,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Past white space and comments. Says where that is.
+    /// Skips white space and comments, and returns the resulting position.
     fn skip(&mut self) -> Result<String, String> {
         while let Some(character) = self.characters.peek().copied() {
             match character {
@@ -209,7 +206,7 @@ impl<'a> Parser<'a> {
         Ok(self.place())
     }
 
-    /// One slash is enough for Java to begin a comment.
+    /// Skips a comment. In Java's parser, a single slash starts a line comment.
     fn comment(&mut self) -> Result<(), String> {
         let place = self.place();
         self.take();
@@ -261,7 +258,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// What stands behind a backslash, as in Java's source.
+    /// Parses a backslash escape, as in Java.
     fn escaped(&mut self) -> Option<char> {
         let character = self.take()?;
         Some(match character {
@@ -277,7 +274,7 @@ impl<'a> Parser<'a> {
         })
     }
 
-    /// Up to three digits, or two when the first is above 3: a character ends at 255.
+    /// Parses up to three octal digits, or two if the first is above 3, so that the value is at most 255.
     fn octal(&mut self, first: char) -> char {
         let mut value = first.to_digit(8).unwrap_or_default();
         for _ in 0..if first <= '3' { 2 } else { 1 } {
@@ -299,7 +296,7 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// A word that begins like a number is one to Java, and no text.
+/// Java parses a token that starts with a digit as a number, not as a word.
 fn is_first_of_word(character: char) -> bool {
     character.is_ascii_alphabetic() || matches!(character, '_' | '$') || character >= '\u{a0}'
 }

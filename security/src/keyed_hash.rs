@@ -1,25 +1,25 @@
-//! Hashes that only those can make who know a key.
+//! HMAC computation and verification.
 
 use ring::hmac;
 
 use crate::Secret;
 
-/// How long a hash is, in bits.
+/// An HMAC algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyedHash {
-    /// HMAC-SHA-256. Nodes of a cluster prove with it that they know its secret.
+    /// HMAC-SHA-256, with which nodes prove knowledge of the cluster secret.
     Sha256,
-    /// HMAC-SHA-512. A delegation token's password is that of its id, under `delegation.token.secret.key`.
+    /// HMAC-SHA-512. A delegation token's password is the HMAC of its id, keyed by `delegation.token.secret.key`.
     Sha512,
 }
 
 impl KeyedHash {
-    /// The hash of a message.
+    /// Computes the HMAC of a message.
     pub fn of(self, key: &Secret, message: &[u8]) -> Vec<u8> {
         hmac::sign(&self.ready(key), message).as_ref().to_vec()
     }
 
-    /// Whether somebody shows the right one, in a time that says nothing about where it differs.
+    /// Verifies the HMAC `shown` in constant time.
     pub fn is_right(self, key: &Secret, message: &[u8], shown: &[u8]) -> bool {
         hmac::verify(&self.ready(key), message, shown).is_ok()
     }

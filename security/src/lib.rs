@@ -1,9 +1,10 @@
-//! What keeps strangers out, as both ends of a connection know it: TLS, and the mechanisms of SASL.
+//! TLS and the SASL mechanisms, for both clients and servers.
 //!
-//! Everything here is bytes in, bytes or a verdict out. Sockets belong to whoever calls, and so does the clock. Settings
-//! come under Kafka's names through a [`Get`], so that a client's properties and a broker's listener are read alike.
+//! The protocol code is sans-I/O: it maps input bytes to output bytes or a result, and the caller owns the sockets and
+//! the clock. Settings are read under Kafka's names through a [`Get`], so client properties and broker listener
+//! settings share the same code.
 //!
-//! Start at `tls/` for certificates and keys, at `exchange.rs` for how a client logs in.
+//! Start at `tls/` for certificates and keys, and at `exchange.rs` for SASL authentication.
 
 mod authority;
 pub mod base64;
@@ -49,5 +50,5 @@ pub use tls::{
     TlsSettings, explain_tls, record_bytes,
 };
 
-/// A setting by Kafka's name for it, such as `ssl.keystore.location`, if it is set.
+/// Looks up a setting by its Kafka name, such as `ssl.keystore.location`.
 pub type Get<'a> = &'a dyn Fn(&str) -> Option<String>;

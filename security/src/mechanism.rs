@@ -1,27 +1,27 @@
-//! The ways to log in that there are.
+//! The supported SASL mechanisms.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// A mechanism of SASL.
+/// A SASL mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Mechanism {
-    /// A name and a password, as they are.
+    /// A user name and a cleartext password.
     Plain,
-    /// A proof of the password (RFC 5802, RFC 7677).
+    /// SCRAM with SHA-256 (RFC 5802, RFC 7677).
     ScramSha256,
-    /// The same with a longer hash.
+    /// SCRAM with SHA-512.
     ScramSha512,
     /// A signed token (RFC 7628).
     OAuthBearer,
 }
 
 impl Mechanism {
-    /// All of them, the safest for passwords first.
+    /// All mechanisms, with the safest password mechanism first.
     pub const ALL: [Mechanism; 4] =
         [Mechanism::ScramSha512, Mechanism::ScramSha256, Mechanism::Plain, Mechanism::OAuthBearer];
 
-    /// As the protocol and the settings call it.
+    /// The name used in the protocol and in settings.
     pub fn name(self) -> &'static str {
         match self {
             Mechanism::Plain => "PLAIN",
@@ -41,8 +41,7 @@ impl fmt::Display for Mechanism {
 impl FromStr for Mechanism {
     type Err = String;
 
-    /// # Errors
-    /// A sentence that says which there are.
+    /// Parses a mechanism name. The error lists the supported mechanisms.
     fn from_str(text: &str) -> Result<Mechanism, String> {
         let text = text.trim();
         Mechanism::ALL.into_iter().find(|mechanism| mechanism.name() == text).ok_or_else(|| match text {

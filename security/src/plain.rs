@@ -6,7 +6,7 @@ use crate::exchange::{Accounts, Refusal, Step, Verdict, shown};
 pub(crate) fn log_in(message: &[u8], accounts: &dyn Accounts) -> Result<Step, Refusal> {
     let wrong = |reason| Refusal::new("Authentication failed: Invalid username or password", reason);
     let text = std::str::from_utf8(message).map_err(|_| wrong("the message is not valid UTF-8".to_owned()))?;
-    // Kafka counts no further.
+    // Kafka also splits into at most four tokens.
     let parts: Vec<&str> = text.splitn(4, '\0').collect();
     let [authorization, user, password] = parts[..] else {
         let told = format!("Invalid SASL/PLAIN response: expected 3 tokens, got {}", parts.len());
@@ -30,7 +30,7 @@ pub(crate) fn log_in(message: &[u8], accounts: &dyn Accounts) -> Result<Step, Re
     Ok(Step::Done { answer: Vec::new(), user: user.to_owned(), by_token: false, expires_unix_ms: None })
 }
 
-/// What a client says.
+/// Builds the client's message.
 pub(crate) fn message(user: &str, password: &Secret) -> Vec<u8> {
     format!("\0{user}\0{}", password.reveal()).into_bytes()
 }

@@ -1,14 +1,14 @@
-//! `ssl.principal.mapping.rules`: which user a client certificate stands for.
+//! `ssl.principal.mapping.rules`: maps a client certificate's subject to a user name.
 
 use regex_lite::Regex;
 
 const KEY: &str = "ssl.principal.mapping.rules";
-/// How a rule has to look, for whoever wrote another one.
+/// The rule syntax, for error messages.
 const FORM: &str = "\
     use a comma-separated list of DEFAULT or RULE:pattern/replacement/, with an optional L or U after the last \
     slash for lower or upper case, as in RULE:^CN=([^,]*),.*$/$1/L";
 
-/// The rules of a listener, in order. Without any, the user is the certificate's subject as it is.
+/// A listener's rules, in order. By default, the user name is the unmodified subject.
 #[derive(Clone, Debug)]
 pub struct PrincipalRules {
     text: String,
@@ -49,10 +49,7 @@ impl PartialEq for PrincipalRules {
 impl Eq for PrincipalRules {}
 
 impl PrincipalRules {
-    /// Reads the setting's value.
-    ///
-    /// # Errors
-    /// A sentence that names the rule and what is wrong with it.
+    /// Parses the setting's value. The error names the invalid rule and the problem.
     pub fn parse(text: &str) -> Result<PrincipalRules, String> {
         let (mut rest, mut rules) = (text.trim(), Vec::new());
         while !rest.is_empty() {
@@ -74,16 +71,16 @@ impl PrincipalRules {
         Ok(PrincipalRules { text: text.trim().into(), rules })
     }
 
-    /// The user that `subject` stands for, in Java's words for it: see [`crate::CertificateFacts::subject`]. `None` when
-    /// no rule fits: such a client may not connect.
+    /// Maps `subject`, in the format of [`crate::CertificateFacts::subject`], to a user name. Returns `None` if no
+    /// rule matches, in which case the client must be rejected.
     pub fn apply(&self, subject: &str) -> Option<String> {
-        // `User:*` is everybody to an ACL, so it can be nobody.
+        // `User:*` is the wildcard in ACLs, so `*` is not a valid user name.
         self.rules.iter().filter_map(|rule| rule.apply(subject)).find(|name| name != "*")
     }
 }
 
 impl Rule {
-    /// Reads what stands behind `RULE:` and says what follows it.
+    /// Parses the text after `RULE:`. Also returns the remaining input.
     fn parse(text: &str) -> Result<(Option<Rule>, &str), String> {
         let wrong = |why: &str| format!("{KEY} has the rule RULE:{text}, {why}: {FORM}");
         let (pattern, rest) = until_slash(text).ok_or_else(|| wrong("which has no replacement"))?;
@@ -122,9 +119,9 @@ impl Rule {
     }
 }
 
-/// As Java does it: the whole name has to fit, but each part of it that fits is replaced. That is not the same for patterns
-/// that end in a lazy part, nor for those that fit the nothing behind what they fitted, as `.*` does. ACLs were written for
-/// what comes out.
+/// Replaces every match, like Java's `replaceAll`. A rule must match the whole subject, but this can still find
+/// several matches: with a pattern that ends in a lazy quantifier, or one such as `.*` that also matches the empty
+/// string at the end. Existing ACLs depend on the exact result.
 fn replace_all(pattern: &Regex, subject: &str, replacement: &[Piece]) -> String {
     let (mut name, mut copied, mut from) = (String::new(), 0, 0);
     while let Some(found) = pattern.captures_at(subject, from)
@@ -147,7 +144,7 @@ fn replace_all(pattern: &Regex, subject: &str, replacement: &[Piece]) -> String 
     name + &subject[copied..]
 }
 
-/// What stands before the next slash that no backslash escapes, and what stands behind it.
+/// Splits at the first unescaped slash.
 fn until_slash(text: &str) -> Option<(&str, &str)> {
     let mut is_escaped = false;
     for (at, byte) in text.bytes().enumerate() {
@@ -159,8 +156,9 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
     None
 }
 
-/// `$1` and `${name}` are groups, as far as there are such; a backslash takes the next character as it is. `None`: there are
-/// no groups at all, and Java fails at the first client.
+/// Parses a replacement. `$1` and `${name}` refer to groups if those exist, and a backslash escapes the next
+/// character. Returns `None` for a group reference in a pattern without groups, on which Java fails at the first
+/// client.
 fn pieces(replacement: &str, pattern: &Regex) -> Option<Vec<Piece>> {
     let groups = pattern.captures_len();
     let (mut pieces, mut text, mut rest) = (Vec::new(), String::new(), replacement);
@@ -184,7 +182,7 @@ fn pieces(replacement: &str, pattern: &Regex) -> Option<Vec<Piece>> {
     Some(pieces)
 }
 
-/// As many digits as name a group: `$12` is the first and a 2 where there are fewer than twelve.
+/// Parses the longest number that is a valid group. With fewer than twelve groups, `$12` is group 1 followed by `2`.
 fn numbered(text: &str, groups: usize) -> Option<(usize, &str)> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count().min(3);
     (1..=digits).rev().find_map(|length| {
@@ -202,7 +200,7 @@ fn named<'a>(text: &'a str, pattern: &Regex) -> Option<(usize, &'a str)> {
 mod tests {
     use super::*;
 
-    /// What Kafka 4's own mapper says to the same rules and names, except where noted.
+    /// The expected values come from Kafka 4's mapper, except where noted.
     #[test]
     fn rules_name_the_users_that_kafkas_name() {
         let documented = "RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/, \
@@ -217,14 +215,14 @@ mod tests {
             (documented, "OU=JavaSoft,O=Sun", Some("OU=JavaSoft,O=Sun")),
             ("RULE:^CN=(.*?),.*$/$1/U", "CN=alice,O=b", Some("ALICE")),
             ("RULE:^CN=(.*?),.*$/$1/U", "CN=alice", None),
-            // Kafka's says `*`.
+            // Kafka returns `*` here.
             ("RULE:^CN=(.*)$/$1/", "CN=*", None),
             ("RULE:^CN=(.*)$/$1/,DEFAULT", "CN=*", Some("CN=*")),
             ("RULE:CN=(.*?),OU=(.*?)/$1/", "CN=a,OU=b", Some("ab")),
             ("RULE:^CN=(\\w+)$/$1@$4-$12-\\$1\\/x/", "CN=a", Some("a@$4-a2-$1/x")),
             ("RULE:^CN=(?<who>[^,]+)$/u-${who}/", "CN=a", Some("u-a")),
             (r"RULE:^CN=a\/b$/$0!/", "CN=a/b", Some("CN=a/b!")),
-            // Once for the name, and once for the nothing behind it.
+            // The pattern matches the subject, and then the empty string after it.
             ("RULE:.*/client/", "CN=a", Some("clientclient")),
             ("RULE:^.*$/client/", "CN=a", Some("client")),
             ("RULE:[^,]*(,[^,]*)*/ä-/U", "CN=ä,O=b", Some("Ä-Ä-")),

@@ -1,18 +1,18 @@
-//! Texts that no log may show.
+//! Strings that must never be logged.
 
 use std::fmt;
 
-/// A password or a key. It prints as `***`, and comparing it takes as long for a wrong one as for the right one.
+/// A password or a key. It prints as `***` and is compared in constant time.
 #[derive(Clone, Default)]
 pub struct Secret(String);
 
 impl Secret {
-    /// Keeps `text`.
+    /// Wraps `text`.
     pub fn new(text: impl Into<String>) -> Secret {
         Secret(text.into())
     }
 
-    /// The text itself, for whoever has to use it.
+    /// Returns the secret text.
     pub fn reveal(&self) -> &str {
         &self.0
     }
@@ -32,7 +32,7 @@ impl PartialEq for Secret {
 
 impl Eq for Secret {}
 
-/// Whether both are the same, in a time that says nothing about where they differ. Their length is no secret.
+/// Compares in constant time. The lengths are not treated as secret.
 pub(crate) fn is_equal(one: &[u8], other: &[u8]) -> bool {
     let differences = one.iter().zip(other).fold(0, |all, (a, b)| all | (a ^ b));
     one.len() == other.len() && std::hint::black_box(differences) == 0

@@ -1,4 +1,4 @@
-//! What is in a file with keys and certificates, for whoever wants to look.
+//! Summarizes a key or certificate file for display.
 
 use crate::certificate::{Certificate, CertificateFacts};
 use crate::stores::{self, Budget};
@@ -9,17 +9,14 @@ use crate::tls::PrivateKey;
 pub struct StoreFacts {
     /// `PKCS12 store`, `JKS store`, `JCEKS store`, `PEM file` or `DER file`.
     pub format: &'static str,
-    /// How many private keys the password opens.
+    /// The number of private keys that can be read with the password.
     pub keys: usize,
-    /// All certificates, in their order.
+    /// All certificates, in file order.
     pub certificates: Vec<CertificateFacts>,
 }
 
 impl StoreFacts {
-    /// Reads a file's bytes.
-    ///
-    /// # Errors
-    /// A sentence that says what was found, and the cure.
+    /// Parses a file's bytes. The error describes the problem and the remedy.
     pub fn read(bytes: &[u8], password: Option<&crate::Secret>) -> Result<StoreFacts, String> {
         let passwords: Vec<&str> = password.iter().map(|password| password.reveal()).collect();
         let store = stores::read(bytes, &passwords).map_err(|fault| fault.about("the file"))?;

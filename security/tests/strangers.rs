@@ -1,4 +1,4 @@
-//! What the fuzzer checks of logins, a bounded number of times: messages and texts as they are written, changed at random.
+//! Runs the SASL fuzz target's checks a bounded number of times, on random mutations of valid messages and settings.
 
 #[allow(unreachable_pub, reason = "the fuzzer's seeds are written elsewhere")]
 #[path = "../../fuzz/src/login.rs"]

@@ -1,9 +1,9 @@
-//! What a server says to clients of all kinds, bad ones above all.
+//! Tests the server's responses to valid and, above all, invalid clients.
 
 use super::*;
 use std::collections::BTreeMap;
 
-/// Accounts in memory: alice has a password for everything, bob for SCRAM-SHA-256 only.
+/// In-memory accounts: alice has credentials for every mechanism, bob only for SCRAM-SHA-256.
 #[derive(Default)]
 pub(crate) struct Known {
     scram: BTreeMap<(Mechanism, String), ScramCredential>,
@@ -58,7 +58,7 @@ impl Accounts for Known {
     }
 }
 
-/// What the client is told of a login that ends at once.
+/// Returns the client-facing error of an exchange that fails on the first message.
 fn told(mechanism: Mechanism, message: &str) -> String {
     match Exchange::new(mechanism).next(message.as_bytes(), &Known::new()) {
         Step::Failed { told, .. } => told,
@@ -102,7 +102,7 @@ fn a_refused_token_takes_two_steps_and_a_good_one_has_an_end() {
         Step::Challenge(answer) => assert_eq!(answer, br#"{"status":"invalid_token"}"#),
         other => panic!("{other:?}"),
     }
-    // Not even a good token helps.
+    // After a rejection, even a valid token fails.
     match exchange.next(b"n,,\x01auth=Bearer token.of.alice\x01\x01", &known) {
         Step::Failed { told, reason } => {
             assert_eq!((told.as_str(), reason.as_str()), (r#"{"status":"invalid_token"}"#, "it is signed by nobody"));

@@ -111,7 +111,7 @@ impl Wake for Woken {
 #[derive(Default)]
 struct Shared {
     may_read: Cell<bool>,
-    /// The stream's own error, which says more than hyper's wrapper does.
+    /// The stream's original error, which is more specific than hyper's wrapper.
     error: Cell<Option<io::Error>>,
 }
 
@@ -122,7 +122,7 @@ struct Transport<'a> {
 }
 
 impl Transport<'_> {
-    /// Repeats an interrupted call, and records an error.
+    /// Retries an interrupted call, and records any other error.
     fn call<T>(&mut self, mut operation: impl FnMut(&mut Self) -> io::Result<T>) -> Poll<io::Result<T>> {
         loop {
             match operation(self) {

@@ -1,7 +1,7 @@
-//! A blocking HTTP/1.1 client for JWKS and token endpoints, Schema Registries and Kafka Connect. It makes one connection per
-//! request, and bounds the size of the response and the total time.
+//! A blocking HTTP/1.1 client for JWKS and token endpoints, Schema Registries and Kafka Connect. It makes one
+//! connection per request, and bounds the size of the response and the total time.
 //!
-//! This is the only file of the crate that opens sockets and reads a clock. Call it from a thread that may block.
+//! This is the only module of the crate that opens sockets. Call it from a thread that may block.
 
 mod blocking;
 mod place;
@@ -25,49 +25,49 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const REDIRECTS_MAX: usize = 3;
-/// A name may stand for hosts that are gone.
+/// The number of resolved addresses to try, since some may be unreachable.
 const ADDRESSES_MAX: usize = 4;
 /// Limit for a proxy's response to CONNECT.
 const TUNNEL_RESPONSE_MAX_BYTES: u64 = 64 << 10;
 
-/// What is asked.
+/// An HTTP request.
 #[derive(Clone, Copy, Debug)]
 pub struct HttpRequest<'a> {
     /// `GET`, `POST`, `PUT`, `DELETE`
     pub method: &'a str,
     /// Path and query, percent-encoded.
     pub target: &'a str,
-    /// The header Authorization.
+    /// The value of the `Authorization` header.
     pub authorization: Option<&'a Secret>,
-    /// A media type, and text of it.
+    /// The media type and the body.
     pub body: Option<(&'a str, &'a str)>,
 }
 
-/// What somebody has answered.
+/// An HTTP response.
 #[derive(Clone, Debug)]
 pub struct HttpAnswer {
-    /// Such as 200.
+    /// The status code.
     pub status: u16,
-    /// Without its framing.
+    /// The body, with any chunked encoding removed.
     pub body: Vec<u8>,
 }
 
-/// The header Authorization for a name and a password, written `name:password`.
+/// Builds a Basic `Authorization` header value from `name:password`.
 pub fn basic_authorization(user_info: &str) -> Secret {
     Secret::new(format!("Basic {}", base64::encode(user_info.as_bytes())))
 }
 
-/// How long an answer may take, and be.
+/// The time and size limits of a request.
 #[derive(Clone, Copy, Debug)]
 pub struct HttpLimits {
-    /// For all of it.
+    /// The total timeout, including redirects.
     pub timeout: Duration,
-    /// With its headers.
+    /// The maximum response size, including headers.
     pub answer_max_bytes: u64,
 }
 
 impl HttpLimits {
-    /// For keys and tokens, which are a few kilobytes.
+    /// The limits for key sets and tokens, which are a few kilobytes.
     pub(crate) const SMALL: HttpLimits = HttpLimits { timeout: Duration::from_secs(10), answer_max_bytes: 1 << 20 };
 }
 
@@ -77,7 +77,7 @@ impl HttpLimits {
 /// `Authorization` header. Other methods are repeated after 307 and 308, and become GET after 303.
 ///
 /// # Errors
-/// One sentence that begins with the URL.
+/// A message that starts with the URL.
 pub fn ask(
     place: &HttpPlace,
     tls: Option<Arc<ClientConfig>>,
@@ -87,11 +87,8 @@ pub fn ask(
     follow(place, tls, request, limits, &|_| true)
 }
 
-/// Like [`ask`], but follows only redirects to URLs below `place`. For requests that a broker makes on behalf of its users,
-/// which must not reach anything that the operator has not configured.
-///
-/// # Errors
-/// As those of [`ask`].
+/// Like [`ask`], but follows only redirects to URLs below `place`. For requests that a broker makes on behalf of its
+/// users, which must not reach anything that the operator has not configured.
 pub fn ask_within(
     place: &HttpPlace,
     tls: Option<Arc<ClientConfig>>,
@@ -138,10 +135,7 @@ fn follow(
     }
 }
 
-/// Gets the URL of `place` without credentials.
-///
-/// # Errors
-/// As those of [`ask`].
+/// Sends a GET request for `place` without credentials. Errors are as for [`ask`].
 pub(crate) fn get_public(
     place: &HttpPlace,
     tls: Option<&Arc<ClientConfig>>,
@@ -151,7 +145,7 @@ pub(crate) fn get_public(
     ask(place, tls.cloned(), request, limits)
 }
 
-/// What a request shares with its redirects.
+/// The state shared by a request and its redirects.
 struct Client {
     tls: Option<Arc<ClientConfig>>,
     deadline: Instant,
@@ -159,7 +153,7 @@ struct Client {
 }
 
 impl Client {
-    /// One request on a new connection. The target is that of `place`.
+    /// Sends one request for the target of `place`, on a new connection.
     fn send(&self, place: &HttpPlace, request: HttpRequest<'_>) -> Result<Response<Vec<u8>>, String> {
         let proxy = HttpProxy::of(place, &|name| std::env::var(name).ok());
         let proxy = proxy.map_err(|problem| format!("{}: {problem}", place.url))?;
@@ -191,10 +185,10 @@ impl Client {
     }
 }
 
-/// What TLS refuses comes as an error of the socket.
+/// Describes an I/O error, explaining any TLS error that it wraps.
 fn explained(error: &io::Error) -> String {
     let refused = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
-    // Who speaks HTTP is no broker.
+    // The peer here is an HTTP server, not a broker.
     let told = |refused| explain_tls(refused).replace("the broker's certificate", "its certificate");
     refused.map_or_else(|| error.to_string(), told)
 }
@@ -253,7 +247,7 @@ fn left(deadline: Instant) -> io::Result<Duration> {
     if left.is_zero() { Err(io::Error::new(io::ErrorKind::TimedOut, "the request timed out")) } else { Ok(left) }
 }
 
-/// A socket on which everything together has one deadline.
+/// A socket with one deadline for all its reads and writes.
 struct Timed {
     socket: TcpStream,
     deadline: Instant,
@@ -277,7 +271,7 @@ impl Write for Timed {
     }
 }
 
-/// The system calls a time that is over "would block".
+/// Converts `WouldBlock`, which is how the OS reports a socket timeout, to `TimedOut`.
 fn late(error: io::Error) -> io::Error {
     if error.kind() != io::ErrorKind::WouldBlock {
         return error;

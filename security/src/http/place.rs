@@ -1,29 +1,29 @@
-//! A URL of http or https, taken apart once.
+//! Parsing and resolution of http and https URLs.
 
 use super::proxy::HttpProxy;
 
-/// Whom to ask, and what he is asked for.
+/// A parsed http or https URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpPlace {
-    /// Whether it is https.
+    /// Whether the scheme is https.
     pub is_tls: bool,
-    /// A name or an address, without the brackets of one.
+    /// The host name or IP address, without IPv6 brackets.
     pub host: String,
-    /// The usual one if none was written.
+    /// The port, or the scheme's default.
     pub port: u16,
     /// Path and query.
     pub target: String,
-    /// As it was written, for messages.
+    /// The original URL, for messages.
     pub url: String,
     /// A configured proxy, which takes precedence over the proxy environment variables.
     pub proxy: Option<Box<HttpProxy>>,
 }
 
 impl HttpPlace {
-    /// The value of `key`, which errors name.
+    /// Parses `url`, the value of the setting `key`.
     ///
     /// # Errors
-    /// One sentence with what is wrong, and the cure.
+    /// A message that names `key`, the problem and the remedy.
     pub fn parse(key: &str, url: &str) -> Result<HttpPlace, String> {
         let url = url.trim();
         let wrong = |what: &str| format!("{key}: {what}; use https://HOST/PATH");
@@ -54,7 +54,7 @@ impl HttpPlace {
         Ok(HttpPlace { is_tls, host, port, target, url: url.to_owned(), proxy: None })
     }
 
-    /// What is asked for below its own path.
+    /// Appends `target` to this URL's path.
     pub fn below(&self, target: &str) -> String {
         format!("{}{target}", self.target.trim_end_matches('/'))
     }
@@ -94,12 +94,12 @@ impl HttpPlace {
         if self.is_tls { "https" } else { "http" }
     }
 
-    /// The host as URLs write it, with brackets around an IPv6 address.
+    /// The host in URL form, with brackets around an IPv6 address.
     pub(super) fn url_host(&self) -> String {
         if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() }
     }
 
-    /// The value of the header Host.
+    /// The value of the `Host` header.
     pub(crate) fn authority(&self) -> String {
         let host = self.url_host();
         let is_usual = self.port == if self.is_tls { 443 } else { 80 };
@@ -107,7 +107,7 @@ impl HttpPlace {
     }
 }
 
-/// Applies the `.` and `..` segments of an absolute path. The query stays as it is.
+/// Removes the `.` and `..` segments of an absolute path. The query is unchanged.
 fn without_dot_segments(target: &str) -> String {
     let (path, query) = target.split_at(target.find('?').unwrap_or(target.len()));
     let mut kept = Vec::new();
@@ -124,7 +124,7 @@ fn without_dot_segments(target: &str) -> String {
     format!("/{}{query}", kept.join("/"))
 }
 
-/// A name as a part of a path or a query.
+/// Percent-encodes a name for use in a path or a query.
 pub fn percent_encoded(name: &str) -> String {
     let mut text = String::with_capacity(name.len());
     for byte in name.bytes() {

@@ -13,7 +13,7 @@ pub struct HttpProxy {
     pub(super) port: u16,
     /// The value of `Proxy-Authorization`.
     pub(super) authorization: Option<Secret>,
-    /// The setting or variable that names it, for error messages.
+    /// The setting or variable that configured the proxy, for error messages.
     source: String,
 }
 

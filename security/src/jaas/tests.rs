@@ -1,5 +1,5 @@
-//! Texts as people have them, good and bad. What is refused here is refused by Kafka's own parser, and the other way round,
-//! but for quotes without an end.
+//! Tests with realistic valid and invalid JAAS text. Kafka's parser accepts and rejects the same inputs, except for
+//! unterminated quotes.
 
 use super::*;
 
@@ -48,7 +48,7 @@ fn lines_from_manuals_and_secrets_are_read() {
 
 #[test]
 fn values_are_escaped_as_in_java() {
-    // Kafka 4.3's parser gives the same for each.
+    // Kafka 4.3's parser gives the same results.
     for (text, value) in [
         (r#"C required x="a\"b";"#, "a\"b"),
         (r#"C required x='a"b';"#, "a\"b"),
@@ -110,7 +110,7 @@ fn files_have_entries_of_several_modules() {
         };
         sasl_ssl.KafkaServer { };
         \"KafkaClient\" { C optional a=b; };";
-    // An unquoted key takes dashes too.
+    // An unquoted key may contain dashes.
     let entries = parse_jaas_file(text).unwrap();
     assert_eq!(entries.keys().collect::<Vec<_>>(), ["KafkaClient", "KafkaServer", "sasl_ssl.KafkaServer"]);
     assert_eq!(entries["KafkaServer"].len(), 2);

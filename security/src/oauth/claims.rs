@@ -1,27 +1,27 @@
-//! What a token has to say before somebody may log in with it.
+//! Validation of JWT claims.
 
 use super::jwt::unix_ms;
 use crate::Bearer;
 use crate::exchange::shown;
 use serde_json::{Map, Value};
 
-/// By whom and for whom tokens are made, and where they say who the client is.
+/// The expected issuer, audience and scopes, and the names of the claims to read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ClaimRules {
-    /// `None`: of anybody who has the key.
+    /// `None` accepts any issuer.
     pub(super) issuer: Option<String>,
-    /// One of them is enough. None: for anybody.
+    /// The token must have at least one of these audiences. Empty accepts any.
     pub(super) audience: Vec<String>,
     pub(super) subject_claim: String,
     pub(super) scope_claim: String,
-    /// All of them are needed.
+    /// The token must have all of these scopes.
     pub(super) required_scope: Vec<String>,
-    /// By how much the clock of who makes tokens may be off.
+    /// The tolerated clock skew of the issuer.
     pub(super) skew_ms: i64,
 }
 
 impl ClaimRules {
-    /// Whom the claims name. Their signature is somebody else's business.
+    /// Validates the claims and returns the subject. The caller must verify the signature.
     pub(super) fn check(&self, claims: &Map<String, Value>, now_unix_ms: i64) -> Result<Bearer, String> {
         let expires_unix_ms = self.check_times(claims, now_unix_ms)?;
         if let Some(expected) = &self.issuer {
@@ -37,7 +37,7 @@ impl ClaimRules {
             let (found, expected) = (shown(&audience.join(", ")), self.audience.join(" or "));
             return Err(format!("its audience (aud) is [{found}], not {expected}"));
         }
-        // Whatever it is, as long as nobody wants to know.
+        // A malformed scope claim matters only if a scope is required.
         let scope = texts(claims.get(&self.scope_claim)).unwrap_or_default();
         let has = |wanted: &String| scope.iter().flat_map(|text| text.split_whitespace()).any(|one| one == wanted);
         if let Some(missing) = self.required_scope.iter().find(|wanted| !has(wanted)) {
@@ -64,7 +64,7 @@ impl ClaimRules {
         if late_ms >= self.skew_ms {
             return Err(format!("it expired {} s ago", late_ms / 1000));
         }
-        // Made later than now is no fault to Kafka: clocks differ.
+        // As in Kafka, an issue time in the future is accepted, because clocks differ.
         if issued > expires {
             return Err("its expiration time (exp) is before its issue time (iat)".into());
         }
@@ -76,7 +76,7 @@ impl ClaimRules {
     }
 }
 
-/// A text or a list of texts; nothing is an empty list.
+/// Reads a claim that is a string or a list of strings. A missing claim is an empty list.
 fn texts(value: Option<&Value>) -> Option<Vec<&str>> {
     match value {
         None => Some(Vec::new()),

@@ -1,26 +1,26 @@
-//! The client's side: it shows its token, and answers a refusal so that the server can end the login.
+//! The OAUTHBEARER client. It sends its token, and acknowledges a rejection so that the server can fail the exchange.
 
 use super::message::{SEPARATOR, write};
 use super::token_source::TokenSource;
 use crate::exchange::shown;
 use std::collections::BTreeMap;
 
-/// What a client shows.
+/// A client's token source and SASL extensions.
 #[derive(Debug)]
 pub(crate) struct Identity {
     pub(super) source: TokenSource,
-    /// Sent along, for servers that want to know more.
+    /// The SASL extensions sent with the token.
     pub(super) extensions: BTreeMap<String, String>,
 }
 
 #[derive(Default)]
 pub(crate) struct Client {
-    /// What the server answered, if that was no yes.
+    /// The server's error challenge, if it rejected the token.
     refused: Option<String>,
 }
 
 impl Client {
-    /// With the first message.
+    /// Starts an exchange and returns the first message.
     pub(crate) fn begin(identity: &Identity, now_unix_ms: i64) -> Result<(Client, Vec<u8>), String> {
         let token = identity.source.token(now_unix_ms)?;
         Ok((Client::default(), write(token.reveal(), &identity.extensions)?))

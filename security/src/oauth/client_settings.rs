@@ -1,4 +1,4 @@
-//! A client's settings for OAUTHBEARER: Java's, which are partly options of the JAAS entry, and librdkafka's.
+//! OAUTHBEARER client settings, in both Java's form (partly JAAS options) and librdkafka's.
 
 use super::client::Identity;
 use super::place::Place;
@@ -12,12 +12,11 @@ use std::sync::Mutex;
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 const UNSECURED_LIFE_SECONDS: i64 = 3600;
 
-/// A setting, or an option of the JAAS entry.
+/// Looks up a setting or a JAAS option.
 type Find<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 impl Identity {
-    /// # Errors
-    /// One sentence with the missing or wrong setting, and the cure.
+    /// Reads the settings. The error names the missing or invalid setting and the remedy.
     pub(crate) fn read(get: Get<'_>, module: Option<&JaasModule>) -> Result<Identity, String> {
         let value = |key: &str| get(key).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
         let option = |key: &str| Some(module?.option(key)?.reveal().to_owned());
@@ -29,7 +28,7 @@ impl Identity {
             Some(url) => match Place::parse(URL, &url)? {
                 Place::File(path) => TokenSource::File(path),
                 Place::Http(place) => {
-                    // The authorities of an issuer are seldom those of the brokers.
+                    // The token endpoint has its own TLS settings, because its CA is rarely the brokers' CA.
                     let of_tls = |key: &str| match key {
                         "ssl.ca.location" => option(key).or_else(|| value("https.ca.location")),
                         _ => option(key),
@@ -49,7 +48,7 @@ impl Identity {
     }
 }
 
-/// What would need a class of the JVM, or a way to ask for tokens that is not built.
+/// Rejects settings that require a JVM class or an unsupported grant type.
 fn refuse_unknown(value: Find<'_>) -> Result<(), String> {
     for (key, known) in [
         ("sasl.login.callback.handler.class", &["OAuthBearerLoginCallbackHandler"][..]),
@@ -92,7 +91,7 @@ fn form(scope: Option<String>) -> String {
     format!("grant_type=client_credentials{scope}")
 }
 
-/// A token that the client writes itself, for servers that believe anybody.
+/// Configures self-issued unsigned tokens, for servers that accept them.
 fn unsecured(value: Find<'_>, module: Option<&JaasModule>) -> Result<TokenSource, String> {
     let mut claims = Map::new();
     let mut life =
@@ -105,7 +104,7 @@ fn unsecured(value: Find<'_>, module: Option<&JaasModule>) -> Result<TokenSource
         claims.insert(claim, number);
     }
     for (claim, text) in options_of(module, "unsecuredLoginListClaim_") {
-        // The first character separates the others.
+        // The first character is the list separator.
         let separator = text.chars().next().unwrap_or(',');
         let items: Vec<&str> = text.split(separator).skip(1).collect();
         claims.insert(claim, items.into());
@@ -138,7 +137,7 @@ fn unsecured(value: Find<'_>, module: Option<&JaasModule>) -> Result<TokenSource
     Ok(TokenSource::Unsecured { claims, life_seconds })
 }
 
-/// Options whose names begin alike, by the rest of their names.
+/// Returns the options whose names start with `prefix`, with the prefix removed.
 fn options_of(module: Option<&JaasModule>, prefix: &str) -> BTreeMap<String, String> {
     let options = module.into_iter().flat_map(|module| &module.options);
     let options = options.filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value.reveal())));
@@ -150,7 +149,7 @@ fn pairs(text: &str, separator: char) -> impl Iterator<Item = (String, String)> 
     pairs.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned()))
 }
 
-/// As a form writes a value.
+/// Encodes a value as `application/x-www-form-urlencoded`.
 fn encoded(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {

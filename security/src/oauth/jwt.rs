@@ -1,15 +1,15 @@
-//! A token's three parts (RFC 7515, RFC 7519). Nothing in them is believed here.
+//! Parses a JWT (RFC 7515, RFC 7519) without verifying it.
 
 use crate::base64;
 use serde_json::{Map, Value};
 
 pub(super) struct Jwt<'a> {
-    /// How it is signed, in the token's own words.
+    /// The untrusted `alg` header.
     pub(super) algorithm: String,
-    /// Which key signed it.
+    /// The `kid` header, which identifies the signing key.
     pub(super) key_id: Option<String>,
     pub(super) claims: Map<String, Value>,
-    /// What the signature covers.
+    /// The text that the signature covers.
     pub(super) signed: &'a str,
     pub(super) signature: Vec<u8>,
 }
@@ -22,7 +22,7 @@ impl<'a> Jwt<'a> {
             signed.split_once('.').ok_or("it is not a valid JWT: it has two parts instead of three")?;
         let mut header = object(header).ok_or("it is not a valid JWT: its header cannot be parsed")?;
         let mut claims = object(claims).ok_or("it is not a valid JWT: its claims cannot be parsed")?;
-        // Some write what they do not say.
+        // Some issuers write absent claims as null.
         claims.retain(|_, value| !value.is_null());
         let signature =
             base64::decode_url(signature).ok_or("it is not a valid JWT: its signature is not valid base64")?;
@@ -36,19 +36,19 @@ impl<'a> Jwt<'a> {
         Ok(Jwt { algorithm, key_id, claims, signed, signature })
     }
 
-    /// When it runs out and when it was made, if it says so, for who only passes it on.
+    /// Returns the unverified issue and expiry times, for clients that only forward the token.
     pub(super) fn lifetime_unix_ms(&self) -> Option<(i64, i64)> {
         Some((unix_ms(self.claims.get("iat")?)?, unix_ms(self.claims.get("exp")?)?))
     }
 }
 
-/// A number of seconds, with or without a fraction, in milliseconds.
+/// Converts a possibly fractional number of seconds to milliseconds.
 pub(super) fn unix_ms(seconds: &Value) -> Option<i64> {
-    // What is out of range becomes the end of it.
+    // The cast saturates on overflow.
     seconds.as_f64().map(|seconds| (seconds * 1000.0) as i64)
 }
 
-/// A token that nobody signed.
+/// Encodes an unsigned token.
 pub(super) fn unsigned(claims: &Map<String, Value>) -> String {
     let part = |text: &str| base64::encode_url(text.as_bytes());
     format!("{}.{}.", part(r#"{"alg":"none"}"#), part(&Value::Object(claims.clone()).to_string()))

@@ -1,16 +1,16 @@
-//! Public keys as who makes tokens publishes them (JWKS, RFC 7517). A key's type says how it may be used; the token does not.
+//! JSON Web Key Sets (RFC 7517). The key's type, not the token, determines which algorithms are allowed.
 
 use crate::base64;
 use ring::signature::{self, EcdsaVerificationAlgorithm, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey};
 use serde_json::Value;
 
-/// More than anybody publishes; a token without the id of its key is tried with each.
+/// More keys than any issuer publishes. The limit matters because a token without a key id is tried against every key.
 const KEYS_MAX: usize = 100;
 
 #[derive(Debug)]
 pub(super) struct Key {
     pub(super) id: Option<String>,
-    /// The one algorithm that it is for, if it says so.
+    /// The only algorithm that the key may be used with, if specified.
     algorithm: Option<String>,
     public: Public,
 }
@@ -21,19 +21,19 @@ enum Public {
         modulus: Vec<u8>,
         exponent: Vec<u8>,
     },
-    /// A point, with its 4 for "uncompressed".
+    /// An uncompressed point, with its 0x04 prefix.
     P256(Vec<u8>),
     P384(Vec<u8>),
     Ed25519(Vec<u8>),
 }
 
-/// What issuers may sign by, for messages.
+/// The supported signature algorithms.
 pub(super) const ALGORITHMS: &[&str] =
     &["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA", "Ed25519"];
 
-/// Those that can check a signature; others are for other purposes. There may be none.
+/// Parses a JWKS and returns its usable signature verification keys, possibly none.
 pub(super) fn read_keys(text: &[u8]) -> Result<Vec<Key>, String> {
-    // Editors of Windows put a mark before the text.
+    // Windows editors may add a byte order mark.
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
     let document: Value = serde_json::from_slice(text).map_err(|_| "it is not valid JSON")?;
     let listed = document.get("keys").and_then(Value::as_array).ok_or("it has no list of keys")?;
@@ -64,7 +64,7 @@ impl Key {
         is_for_signatures.then_some(Key { id, algorithm, public })
     }
 
-    /// Whether the key made the signature in the way that the token claims, if that is a way of such keys.
+    /// Verifies a signature. Returns false if `algorithm` is not allowed for this key.
     pub(super) fn has_signed(&self, algorithm: &str, message: &[u8], signature: &[u8]) -> bool {
         if self.algorithm.as_ref().is_some_and(|only| only != algorithm) {
             return false;
@@ -98,13 +98,13 @@ impl Key {
     }
 }
 
-/// Some write a zero before a number whose first bit is set.
+/// Strips leading zeros, which some issuers add when the high bit is set.
 fn trimmed(number: Vec<u8>) -> Vec<u8> {
     let zeros = number.iter().take_while(|byte| **byte == 0).count();
     number[zeros..].to_vec()
 }
 
-/// Some leave zeros out that belong to a coordinate.
+/// Left-pads a coordinate, because some issuers omit leading zeros.
 fn padded(number: Vec<u8>, size: usize) -> Option<Vec<u8>> {
     let number = trimmed(number);
     let mut padded = vec![0; size.checked_sub(number.len())?];

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-/// What separates the parts. Alone, it is what a client answers to a refusal.
+/// The field separator. A client also sends it alone to acknowledge a rejection.
 pub(super) const SEPARATOR: char = '\u{1}';
 
 pub(super) struct ClientFirst<'a> {
-    /// Whom the client wants to be.
+    /// The requested authorization id.
     pub(super) authorization: Option<&'a str>,
     pub(super) token: &'a str,
 }
@@ -50,7 +50,7 @@ impl<'a> ClientFirst<'a> {
     }
 }
 
-/// What a client says; its extensions are letters, and printable characters.
+/// Builds the client's message. Extension names must be letters, and values printable characters.
 pub(super) fn write(token: &str, extensions: &BTreeMap<String, String>) -> Result<Vec<u8>, String> {
     if !is_token(token) {
         return Err("the token contains invalid characters".into());

@@ -1,7 +1,7 @@
-//! OAUTHBEARER (RFC 7628): a client shows a token that somebody else has signed.
+//! SASL/OAUTHBEARER (RFC 7628): the client presents a token signed by an issuer.
 //!
-//! The server's side is `server.rs` for what is said, `verifier.rs` for what is believed. The client's is `client.rs`, and
-//! `token_source.rs` for where it has its token from.
+//! On the server, `server.rs` runs the exchange and `verifier.rs` validates tokens. On the client, `client.rs` runs
+//! the exchange and `token_source.rs` obtains tokens.
 
 mod claims;
 mod client;

@@ -1,9 +1,9 @@
-//! Where keys and tokens come from: a URL of https, http or file.
+//! The location of a key set or a token: an https, http or file URL.
 
 use crate::http::{HttpPlace, percent_decoded};
 use std::path::PathBuf;
 
-/// A URL, taken apart once.
+/// A parsed URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Place {
     File(PathBuf),
@@ -11,7 +11,7 @@ pub(super) enum Place {
 }
 
 impl Place {
-    /// The value of `key`, which errors name.
+    /// Parses `url`, the value of the setting `key`, which error messages name.
     pub(super) fn parse(key: &str, url: &str) -> Result<Place, String> {
         let url = url.trim();
         let wrong = |what: &str| format!("{key}: {what}; use https://HOST/PATH or file:///PATH");
@@ -19,7 +19,7 @@ impl Place {
         let rest = rest.strip_prefix("//");
         match (scheme.to_ascii_lowercase().as_str(), rest) {
             ("https" | "http", Some(_)) => HttpPlace::parse(key, url).map(Place::Http),
-            // Java writes file:/path as well.
+            // Java also accepts the form file:/path.
             ("file", _) => {
                 let path = rest.unwrap_or(&url["file:".len()..]);
                 let path = path.strip_prefix("localhost").unwrap_or(path);
@@ -47,7 +47,7 @@ impl std::fmt::Display for Place {
     }
 }
 
-/// A path with its `%20` and others as what they stand for.
+/// Percent-decodes a path.
 fn decoded(path: &str) -> PathBuf {
     PathBuf::from(percent_decoded(path))
 }

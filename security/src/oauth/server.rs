@@ -1,4 +1,5 @@
-//! The server's side. A refusal takes two steps: the client is told, says that it has heard, and then the login fails.
+//! The OAUTHBEARER server. A rejection takes two steps: the server sends an error challenge, and fails the exchange
+//! after the client acknowledges it.
 
 use super::message::ClientFirst;
 use crate::exchange::{Accounts, Refusal, Step, shown};
@@ -12,7 +13,7 @@ pub fn bearer_token(message: &[u8]) -> Option<&str> {
 
 #[derive(Default)]
 pub(crate) struct Server {
-    /// Why the token was refused, while the client is told.
+    /// The rejection reason, kept until the client acknowledges the error challenge.
     refused: Option<String>,
 }
 
@@ -22,7 +23,7 @@ impl Server {
     }
 
     pub(crate) fn next(&mut self, message: &[u8], accounts: &dyn Accounts) -> Result<Step, Refusal> {
-        // Whatever else the client says to a refusal: it is one.
+        // Any message after the error challenge fails the exchange.
         if let Some(reason) = self.refused.take() {
             return Err(Refusal::new(REFUSED, reason));
         }

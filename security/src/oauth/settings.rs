@@ -1,4 +1,4 @@
-//! `sasl.oauthbearer.*` of a listener: which tokens it takes.
+//! A listener's `sasl.oauthbearer.*` settings, which determine the tokens that it accepts.
 
 use super::claims::ClaimRules;
 use super::place::Place;
@@ -7,22 +7,22 @@ use crate::{Get, TlsSettings, parse_jaas};
 pub(super) const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
 const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
-/// Takes tokens that anybody can write, for trying things out.
+/// Accepts unsigned tokens, which anyone can forge. For development only.
 const UNSECURED: &str = "ottla.oauthbearer.unsecured";
 
-/// What tokens are checked with.
+/// The token validation settings.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BearerSettings {
     pub(super) rules: ClaimRules,
-    /// `None`: nobody signs tokens here.
+    /// `None` if the listener accepts unsigned tokens.
     pub(super) keys: Option<KeySettings>,
 }
 
-/// Who publishes the keys, and how often they are asked for.
+/// The JWKS location and its refresh intervals.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct KeySettings {
     pub(super) place: Place,
-    /// For https.
+    /// The TLS settings for an https URL.
     pub(super) tls: Option<TlsSettings>,
     pub(super) refresh_ms: i64,
     pub(super) retry_ms: i64,
@@ -30,7 +30,7 @@ pub(super) struct KeySettings {
 }
 
 impl BearerSettings {
-    /// What was asked for, and is not safe, each in a sentence.
+    /// Returns a warning for each insecure setting.
     pub fn warnings(&self) -> Vec<String> {
         if self.keys.is_none() {
             return vec![format!("{UNSECURED}=true accepts unsigned tokens, so any client can impersonate any user")];
@@ -45,11 +45,11 @@ impl BearerSettings {
         warnings
     }
 
-    /// Reads them under Kafka's names. `sasl.jaas.config` may say which authorities an https URL is believed by, as
-    /// `ssl.truststore.location` and others of its options.
+    /// Reads the settings under Kafka's names. The trust store for an https URL is configured with options of
+    /// `sasl.jaas.config`, such as `ssl.truststore.location`.
     ///
     /// # Errors
-    /// One sentence with the missing or wrong setting, and the cure.
+    /// A message that names the missing or invalid setting and the remedy.
     pub fn read(get: Get<'_>) -> Result<BearerSettings, String> {
         let value = |key: &str| get(key).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
         let is_on = |key: &str| match value(key).as_deref() {
@@ -83,7 +83,7 @@ impl BearerSettings {
                     (ISSUER, "sasl.oauthbearer.allow.unverified.issuer", "the iss of your tokens"),
                     (AUDIENCE, "sasl.oauthbearer.allow.unverified.audience", "the aud of your tokens"),
                 ];
-                // Which key, its cure, and how to do without.
+                // For each missing setting: its key, the remedy, and the setting that skips the check.
                 let mut missing: Vec<[String; 3]> = Vec::new();
                 for (key, waiver, meaning) in expected {
                     if !is_on(waiver)? && value(key).is_none() {
@@ -120,7 +120,7 @@ impl BearerSettings {
     }
 }
 
-/// What Kafka's own checks of unsigned tokens can be told, in the JAAS entry.
+/// Reads the JAAS options of Kafka's unsecured token validator.
 fn unsecured_rules(option: &dyn Fn(&str) -> Option<String>) -> Result<ClaimRules, String> {
     let scope = option("unsecuredValidatorRequiredScope").unwrap_or_default();
     Ok(ClaimRules {

@@ -1,4 +1,4 @@
-//! Where a client has its token from: a file, an endpoint that gives one for an id and a secret, or itself.
+//! A client's token sources: a file, an OAuth token endpoint, or self-issued unsigned tokens.
 
 use super::jwt::{Jwt, unsigned};
 use crate::exchange::shown;
@@ -8,24 +8,24 @@ use serde_json::{Map, Value};
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
-/// How much of a token's life passes before another is asked for, in percent, as in Java.
+/// The percentage of a token's lifetime after which it is refreshed, as in Java.
 const REFRESH_PERCENT: i64 = 80;
-/// Of a token that does not say how long it lives.
+/// The assumed lifetime of a token that does not specify one.
 const USUAL_LIFE_MS: i64 = 60_000;
 
 #[derive(Debug)]
 pub(crate) enum TokenSource {
-    /// Somebody else keeps it fresh, so it is read each time.
+    /// Read on every use, because an external process refreshes the file.
     File(PathBuf),
     Endpoint(Box<Endpoint>),
-    /// Only for servers that check nothing.
+    /// Only for servers that accept unsigned tokens.
     Unsecured {
         claims: Map<String, Value>,
         life_seconds: i64,
     },
 }
 
-/// Gives tokens by the grant "client credentials" (RFC 6749, chapter 4.4).
+/// A token endpoint that uses the client credentials grant (RFC 6749, section 4.4).
 #[derive(Debug)]
 pub(crate) struct Endpoint {
     pub(super) place: HttpPlace,
@@ -44,7 +44,7 @@ pub(super) struct Fetched {
 }
 
 impl TokenSource {
-    /// A token that is good for a while. It may wait for the network, for at most 10 seconds.
+    /// Returns a current token. May block on the network for up to 10 seconds.
     pub(super) fn token(&self, now_unix_ms: i64) -> Result<Secret, String> {
         match self {
             TokenSource::File(path) => {
@@ -68,8 +68,8 @@ impl TokenSource {
 }
 
 impl Endpoint {
-    /// The last token for most of its life, and to its end while there is no other. Who comes while one is asked for waits
-    /// for it.
+    /// Returns the cached token until its refresh time, or until its expiry if refreshing fails. Concurrent callers
+    /// wait for a fetch in progress.
     fn token(&self, now_unix_ms: i64) -> Result<Secret, String> {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let is_good = |fetched: &&Fetched, end: i64| (fetched.from_unix_ms..end).contains(&now_unix_ms);

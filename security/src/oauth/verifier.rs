@@ -1,4 +1,4 @@
-//! Checks tokens with the keys of whoever makes them, and knows when those have to be asked for again.
+//! Verifies tokens against the issuer's keys, and schedules key refreshes.
 
 use super::jwt::Jwt;
 use super::keys::{ALGORITHMS, Key, read_keys};
@@ -13,12 +13,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 const NO_KEYS: &str = "it has no RSA, P-256, P-384 or Ed25519 signing key";
 const FILE_BYTES_MAX: u64 = 1 << 20;
-/// Where Kafka has the trust store for this, too.
+/// An error hint. As in Kafka, the trust store for the JWKS endpoint is a JAAS option.
 const OF_JAAS: &str = "for the JWKS endpoint, set it as an option in \
      listener.name.LISTENER.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule \
      required ssl.truststore.location=\"FILE\";";
 
-/// Checks tokens. [`BearerVerifier::verify`] never waits; [`BearerVerifier::refresh`] does.
+/// Verifies bearer tokens. [`BearerVerifier::verify`] never blocks; [`BearerVerifier::refresh`] does.
 pub struct BearerVerifier {
     settings: BearerSettings,
     known: Mutex<Known>,
@@ -26,27 +26,27 @@ pub struct BearerVerifier {
 
 struct Known {
     keys: Arc<[Key]>,
-    /// Why there are no newer ones.
+    /// The error of the last refresh, if it failed.
     problem: Option<String>,
     failures: u32,
-    /// Of the last attempt.
+    /// The time of the last refresh attempt.
     asked_unix_ms: i64,
-    /// Of the next one.
+    /// The time of the next refresh attempt.
     due_unix_ms: i64,
 }
 
 impl BearerVerifier {
-    /// Has no keys until the first [`BearerVerifier::refresh`].
+    /// Creates a verifier, which has no keys until the first [`BearerVerifier::refresh`].
     pub fn new(settings: BearerSettings) -> BearerVerifier {
         let known =
             Known { keys: Arc::new([]), problem: None, failures: 0, asked_unix_ms: i64::MIN, due_unix_ms: i64::MIN };
         BearerVerifier { settings, known: Mutex::new(known) }
     }
 
-    /// Whose token this is.
+    /// Verifies a token and returns its subject.
     ///
     /// # Errors
-    /// Why it is refused, for the log.
+    /// The reason for rejection, for the log.
     pub fn verify(&self, token: &str, now_unix_ms: i64) -> Result<Bearer, String> {
         let jwt = Jwt::read(token)?;
         match &self.settings.keys {
@@ -62,8 +62,8 @@ impl BearerVerifier {
         self.settings.rules.check(&jwt.claims, now_unix_ms)
     }
 
-    /// Whether only its signature keeps the token from being accepted, so that a refresh could help. An issuer may reuse a key
-    /// id or set none, so a signature that does not match counts like an unknown id.
+    /// Whether the token fails only its signature check, so that a key refresh could help. An issuer may reuse a key
+    /// id or set none, so a signature mismatch is treated like an unknown key id.
     pub fn lacks_key_of(&self, token: &str, now_unix_ms: i64) -> bool {
         let (Some(settings), Ok(jwt)) = (&self.settings.keys, Jwt::read(token)) else { return false };
         ALGORITHMS.contains(&jwt.algorithm.as_str())
@@ -91,18 +91,18 @@ impl BearerVerifier {
         Err(format!("its {} signature does not match any key from {}", shown(&jwt.algorithm), settings.place))
     }
 
-    /// Whether [`BearerVerifier::refresh`] is due: at first, regularly, and soon after a failure.
+    /// Whether [`BearerVerifier::refresh`] is due: initially, periodically, and after a backoff following a failure.
     pub fn needs_refresh(&self, now_unix_ms: i64) -> bool {
         let known = self.known();
-        // A clock that was set back must not make the keys last forever.
+        // Also refresh if the clock was set back, so that the keys do not stay cached indefinitely.
         self.settings.keys.is_some() && (now_unix_ms >= known.due_unix_ms || now_unix_ms < known.asked_unix_ms)
     }
 
-    /// Asks for the keys. It waits for the network, for at most 10 seconds. The known keys stay if no key set can
-    /// be read. A key set without a usable key withdraws them.
+    /// Fetches the key set, blocking for up to 10 seconds. If it cannot be read, the current keys are kept. A key set
+    /// without a usable key revokes them.
     ///
     /// # Errors
-    /// Why there are no newer keys. It is tried again by itself when [`BearerVerifier::needs_refresh`] says so.
+    /// The reason that the refresh failed. [`BearerVerifier::needs_refresh`] reports when to retry.
     pub fn refresh(&self, now_unix_ms: i64) -> Result<(), String> {
         let Some(settings) = &self.settings.keys else { return Ok(()) };
         let fetched = fetch(settings);
@@ -138,10 +138,11 @@ impl BearerVerifier {
 }
 
 impl BearerSettings {
-    /// Whether the file with the keys has some. Who is asked over the network may answer later.
+    /// Checks that a JWKS file contains a usable key. HTTP endpoints are not checked, because they may become
+    /// available later.
     ///
     /// # Errors
-    /// A sentence with the setting, the file and the cure.
+    /// A message that names the setting, the file and the remedy.
     pub fn check_file(&self) -> Result<(), String> {
         let Some(settings) = self.keys.as_ref().filter(|keys| matches!(keys.place, Place::File(_))) else {
             return Ok(());
@@ -158,7 +159,7 @@ impl BearerSettings {
 }
 
 impl Known {
-    /// Why there is no key with this id.
+    /// Explains why there is no key with this id.
     fn miss(&self, id: &str, place: &Place) -> String {
         let id = shown(id);
         if let Some(problem) = &self.problem {

@@ -1,4 +1,4 @@
-//! The client's side. It believes no server that does not know the password, either.
+//! The SCRAM client. It also verifies that the server knows the credential.
 
 use super::credential::{client_key, salted_password, server_key};
 use super::messages::{ServerFirst, read_server_final, write_name};
@@ -6,9 +6,9 @@ use super::{Hash, ITERATIONS_MIN, nonce, xor};
 use crate::secret::is_equal;
 use crate::{Mechanism, Secret, base64};
 
-/// More would keep a client busy for as long as a server likes; Kafka stores at most 16384.
+/// Limits the CPU time that a server can make the client spend. Kafka stores at most 16384 iterations.
 const ITERATIONS_MAX: u32 = 1_000_000;
-/// No channel binding, and nobody else to be.
+/// The GS2 header: no channel binding and no authorization id.
 const HEADER: &str = "n,,";
 
 pub(crate) struct Client {
@@ -21,13 +21,13 @@ pub(crate) struct Client {
 
 enum State {
     First,
-    /// The signature that only who knows the credential can make.
+    /// Holds the expected server signature.
     Final(Vec<u8>),
     Over,
 }
 
 impl Client {
-    /// With the first message. `is_token` when the user is the id of a delegation token.
+    /// Starts an exchange and returns the first message. `is_token` means that `user` is a delegation token id.
     pub(crate) fn begin(
         mechanism: Mechanism,
         user: &str,
@@ -50,7 +50,7 @@ impl Client {
         (Client { mechanism, password, nonce, first_bare, state: State::First }, message)
     }
 
-    /// `None` when the server has proved itself, and all is said.
+    /// Returns the next message, or `None` once the server's signature is verified.
     pub(crate) fn next(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, String> {
         match std::mem::replace(&mut self.state, State::Over) {
             State::First => self.prove(challenge).map(Some),

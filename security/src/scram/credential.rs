@@ -1,4 +1,4 @@
-//! What a broker stores of a password: enough to check a proof, too little to make one.
+//! Stored SCRAM credentials, which can verify a client's proof but cannot produce one.
 
 use super::Hash;
 use crate::secret::is_equal;
@@ -6,34 +6,34 @@ use crate::{Mechanism, Secret};
 use std::fmt;
 use std::num::NonZeroU32;
 
-/// What is stored per user and mechanism.
+/// The credential stored per user and mechanism.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ScramCredential {
-    /// Makes the same password look different for each user.
+    /// The PBKDF2 salt.
     pub salt: Vec<u8>,
-    /// The hash of the key that proves the client.
+    /// The hash of the client key, used to verify the client's proof.
     pub stored_key: Vec<u8>,
-    /// The key that proves the server.
+    /// The key with which the server signs its final message.
     pub server_key: Vec<u8>,
-    /// How often the password went through the hash.
+    /// The PBKDF2 iteration count.
     pub iterations: u32,
 }
 
 impl ScramCredential {
-    /// Of a password in clear; takes milliseconds.
+    /// Derives a credential from a cleartext password. Takes milliseconds.
     pub fn of_password(mechanism: Mechanism, password: &Secret, salt: Vec<u8>, iterations: u32) -> ScramCredential {
         let salted = salted_password(mechanism, password, &salt, iterations);
         ScramCredential::of_salted_password(mechanism, &salted, salt, iterations)
     }
 
-    /// Of what AlterUserScramCredentials carries.
+    /// Derives a credential from the salted password in AlterUserScramCredentials.
     pub fn of_salted_password(mechanism: Mechanism, salted: &[u8], salt: Vec<u8>, iterations: u32) -> ScramCredential {
         let hash = Hash::of(mechanism);
         let stored_key = hash.digest(&client_key(hash, salted));
         ScramCredential { salt, stored_key, server_key: server_key(hash, salted), iterations }
     }
 
-    /// Whether it was made of this password, for who logs in by PLAIN; takes milliseconds.
+    /// Checks a cleartext password against this credential, for PLAIN authentication. Takes milliseconds.
     pub fn fits(&self, mechanism: Mechanism, password: &Secret) -> bool {
         let other = ScramCredential::of_password(mechanism, password, self.salt.clone(), self.iterations);
         is_equal(&self.stored_key, &other.stored_key)
@@ -46,7 +46,8 @@ impl fmt::Debug for ScramCredential {
     }
 }
 
-/// What AlterUserScramCredentials carries instead of the password. With it anybody can log in, so it is as secret.
+/// Computes the salted password that AlterUserScramCredentials carries. It is enough to authenticate, so it is as
+/// sensitive as the password.
 pub fn salted_password(mechanism: Mechanism, password: &Secret, salt: &[u8], iterations: u32) -> Vec<u8> {
     let hash = Hash::of(mechanism);
     let mut salted = vec![0; hash.digest.output_len()];

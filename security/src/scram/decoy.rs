@@ -9,7 +9,7 @@ use super::ITERATIONS_MIN;
 use crate::{KeyedHash, Mechanism, Secret};
 
 const BASE36: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyz";
-/// The encodings of salts that are text, narrowest first.
+/// The alphabets of textual salts, narrowest first.
 const ALPHABETS: [&[u8]; 7] = [
     b"0123456789",
     b"0123456789abcdef",
@@ -19,10 +19,10 @@ const ALPHABETS: [&[u8]; 7] = [
     b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ+/",
     b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_",
 ];
-/// What Ottla's own tools create, so that the first such user does not change the decoys.
+/// The form that Ottla's own tools create, so that adding the first such user does not change the decoys.
 const DEFAULT: Form = Form { salt: SaltForm::Binary { bytes: 24 }, iterations: ITERATIONS_MIN, is_shared: false };
 
-/// What the server's first message says of a credential.
+/// The credential parameters that the server's first message reveals.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScramParameters {
     /// The salt.
@@ -64,7 +64,8 @@ enum SaltForm {
 impl ScramDecoys {
     /// Adds the form of a stored credential. `other_salt` is the same user's salt for the other mechanism.
     pub fn observe(&mut self, salt: &[u8], iterations: u32, other_salt: Option<&[u8]>) {
-        // Accounts in the settings get these forms too, and clients refuse an empty salt or few iterations.
+        // Accounts defined in the settings get these forms too, and clients reject an empty salt or too few
+        // iterations.
         if salt.is_empty() || iterations < ITERATIONS_MIN {
             return;
         }
@@ -114,7 +115,7 @@ impl SaltForm {
         }
     }
 
-    /// `random` never ends.
+    /// Generates a salt of this form. `random` must be infinite.
     fn generate(self, random: impl Iterator<Item = u8>) -> Vec<u8> {
         match self {
             SaltForm::Binary { bytes } => random.take(bytes).collect(),
@@ -183,7 +184,7 @@ mod tests {
     fn java_decoys_vary_in_length_as_java_salts_do() {
         let mut stored = ScramDecoys::default();
         stored.observe(JAVA, 4096, None);
-        // 1 - 36^25 / 2^130 of them, which is 41%.
+        // The expected fraction with 26 characters is 1 - 36^25 / 2^130, or 41%.
         let long = decoys(&stored, Mechanism::ScramSha256).iter().filter(|decoy| decoy.salt.len() == 26).count();
         assert!((60..105).contains(&long), "{long}");
     }

@@ -1,18 +1,18 @@
-//! The four messages of SCRAM. Each keeps what was received beside what it means, because the signatures cover the bytes.
+//! The four SCRAM messages. Parsed messages keep the raw text where the signatures cover it.
 
 use crate::base64;
 
 /// `n,[a=…],n=<user>,r=<nonce>[,key=value…]`
 pub(super) struct ClientFirst<'a> {
-    /// The part before the user, which the last message repeats.
+    /// The GS2 header, which the client's final message repeats.
     pub(super) header: &'a str,
-    /// Everything behind it.
+    /// The message without the GS2 header.
     pub(super) bare: &'a str,
-    /// Whom the client wants to be.
+    /// The requested authorization id.
     pub(super) authorization: Option<String>,
     pub(super) user: String,
     pub(super) nonce: &'a str,
-    /// The user is the id of a delegation token.
+    /// Whether `user` is a delegation token id.
     pub(super) is_token: bool,
 }
 
@@ -21,7 +21,7 @@ impl<'a> ClientFirst<'a> {
         let text = text(message)?;
         let (flag, rest) = text.split_once(',').ok_or("it has no comma")?;
         match flag {
-            // "y" believes that we offer no channel binding, and is right.
+            // "y" means that the client assumes the server has no channel binding, which is true.
             "n" | "y" => {}
             _ if flag.starts_with("p=") => return Err("it requires channel binding, which is not supported"),
             _ => return Err("it does not start with n or y"),
@@ -86,7 +86,7 @@ impl<'a> ClientFinal<'a> {
     }
 }
 
-/// `v=<signature>`, or `e=<error>` from servers that say so
+/// Parses `v=<signature>`, or `e=<error>` from servers that report errors that way.
 pub(super) fn read_server_final(message: &[u8]) -> Result<Vec<u8>, String> {
     let text = text(message)?;
     let first = text.split(',').next().unwrap_or_default();
@@ -96,12 +96,12 @@ pub(super) fn read_server_final(message: &[u8]) -> Result<Vec<u8>, String> {
     first.strip_prefix("v=").and_then(base64::decode).ok_or_else(|| "it has no v=".into())
 }
 
-/// A name with its commas and equals signs written so that they end nothing.
+/// Escapes the commas and equals signs in a user name.
 pub(super) fn write_name(name: &str) -> String {
     name.replace('=', "=3D").replace(',', "=2C")
 }
 
-/// `None` if it is empty, or has an equals sign that stands for nothing.
+/// Unescapes a user name. Returns `None` if it is empty or has an invalid escape.
 fn read_name(escaped: &str) -> Option<String> {
     let mut parts = escaped.split('=');
     let mut name = parts.next()?.to_owned();

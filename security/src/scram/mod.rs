@@ -1,4 +1,4 @@
-//! SCRAM (RFC 5802, RFC 7677): both ends prove that they know a password, and neither says it.
+//! SCRAM (RFC 5802, RFC 7677): mutual authentication without sending the password.
 
 mod client;
 mod credential;
@@ -15,10 +15,10 @@ use crate::Mechanism;
 use ring::rand::{SecureRandom, SystemRandom};
 use ring::{digest, hmac, pbkdf2};
 
-/// Fewer than Kafka allows would make a stolen credential cheap to guess.
+/// Kafka's minimum. Fewer iterations would make a stolen credential cheap to brute-force.
 pub(crate) const ITERATIONS_MIN: u32 = 4096;
 
-/// The same functions over either hash.
+/// The digest, HMAC and PBKDF2 algorithms of one mechanism.
 #[derive(Clone, Copy)]
 pub(crate) struct Hash {
     digest: &'static digest::Algorithm,
@@ -27,7 +27,7 @@ pub(crate) struct Hash {
 }
 
 impl Hash {
-    /// The long hash for SCRAM-SHA-512, the short one for everything else.
+    /// Selects SHA-512 for SCRAM-SHA-512, and SHA-256 otherwise.
     pub(crate) fn of(mechanism: Mechanism) -> Hash {
         match mechanism {
             Mechanism::ScramSha512 => {
@@ -46,14 +46,14 @@ impl Hash {
     }
 }
 
-/// 24 characters that nobody has seen before.
+/// Generates a random 24-character nonce.
 fn nonce() -> Result<String, String> {
     let mut random = [0; 18];
     SystemRandom::new().fill(&mut random).map_err(|_| "the system's random number generator failed")?;
     Ok(crate::base64::encode(&random))
 }
 
-/// A key hidden by a signature, or found again.
+/// Computes the proof from the client key and signature, or recovers the key from the proof.
 fn xor(one: &[u8], other: &[u8]) -> Vec<u8> {
     one.iter().zip(other).map(|(one, other)| one ^ other).collect()
 }

@@ -1,4 +1,4 @@
-//! The server's side. A user who does not exist is led through the same steps as one with a wrong password.
+//! The SCRAM server. To prevent user enumeration, an unknown user goes through the same steps as a wrong password.
 
 use super::messages::{ClientFinal, ClientFirst};
 use super::{Hash, ScramCredential, ScramParameters, nonce, xor};
@@ -8,19 +8,19 @@ use crate::{Mechanism, base64};
 
 pub(crate) struct Server {
     mechanism: Mechanism,
-    /// What was said so far.
+    /// The state after the first round trip.
     begun: Option<Begun>,
 }
 
 struct Begun {
     header: String,
-    /// The client's first message without its header, a comma, and our answer.
+    /// The client's first message without its header, a comma, and the server's first message.
     messages: String,
     nonce: String,
-    /// How much of it is the client's.
+    /// The length of the client's part of the nonce.
     client_bytes: usize,
     credential: ScramCredential,
-    /// Who this will be, or why nobody.
+    /// The account being authenticated, or the reason that the lookup failed.
     account: Result<Account, String>,
 }
 
@@ -52,7 +52,7 @@ impl Server {
         if first.authorization.as_ref().is_some_and(|other| *other != first.user) {
             return Err(Refusal::other_identity(&first.user));
         }
-        // For existing users too, so that the response takes as long.
+        // Computed for existing users too, so that the response time is the same.
         let decoy = accounts.decoy(self.mechanism, &first.user);
         let (account, credential) = match self.look_up(&first, accounts) {
             Ok((account, credential)) => (Ok(account), credential),
@@ -86,7 +86,7 @@ impl Server {
         })
     }
 
-    /// What a user might have who does not exist. No proof fits it.
+    /// Builds a fake credential for an unknown user. No proof matches it.
     fn decoy(&self, ScramParameters { salt, iterations }: ScramParameters) -> ScramCredential {
         let key = vec![0; Hash::of(self.mechanism).digest.output_len()];
         ScramCredential { salt, stored_key: key.clone(), server_key: key, iterations }
@@ -97,8 +97,8 @@ impl Server {
         if last.header != begun.header.as_bytes() {
             return Err("the header of the final message (c=) does not match the first message".to_owned().into());
         }
-        // librdkafka before 2.6.1 puts its own part before that once more, and Debian and many images have it. It takes nothing
-        // from the proof, which is about the server's part, too.
+        // librdkafka before 2.6.1, still shipped by Debian and many images, prepends its own nonce a second time.
+        // Accepting that is safe, because the proof still covers the server's nonce.
         let before = last.nonce.strip_suffix(&begun.nonce);
         if !before.is_some_and(|before| before.is_empty() || before == &begun.nonce[..begun.client_bytes]) {
             return Err("the nonce of the final message (r=) does not match the negotiated nonce".to_owned().into());

@@ -1,4 +1,4 @@
-//! Both sides against published vectors, against each other, and against clients that cheat.
+//! Tests client and server against published vectors, each other, and malicious clients.
 
 use super::*;
 use crate::exchange::tests::Known;
@@ -7,8 +7,8 @@ use crate::{Exchange, Secret, Step, base64};
 const FAILED: &str =
     "Authentication failed during authentication due to invalid credentials with SASL mechanism SCRAM-SHA-256";
 
-/// What both sides say with known nonces. The first is of RFC 7677, chapter 3; the second was worked out with another
-/// program, from a name and a password with signs of their own.
+/// Checks both sides' messages with fixed nonces. The first vector is from RFC 7677, section 3. The second was
+/// computed with another implementation and has special characters in the name and password.
 #[test]
 fn both_sides_say_what_the_vectors_do() {
     let (short, long) = (Mechanism::ScramSha256, Mechanism::ScramSha512);
@@ -59,7 +59,7 @@ fn both_sides_say_what_the_vectors_do() {
     }
 }
 
-/// Runs a login in which `cheat` may change what the client says at last.
+/// Runs an exchange in which `cheat` may modify the client's final message.
 fn log_in(user: &str, password: &str, cheat: impl Fn(String) -> String) -> Result<String, (usize, String, String)> {
     let known = Known::new();
     let mut exchange = Exchange::new(Mechanism::ScramSha256);
@@ -89,7 +89,7 @@ fn a_wrong_password_and_an_unknown_user_look_alike() {
     ] {
         assert_eq!(log_in(user, "pencil", |proof| proof), Err((2, FAILED.into(), reason.into())));
     }
-    // The same salt each time, as a real user has.
+    // An unknown user gets the same salt every time, like a real user.
     let salt = |_| match Exchange::new(Mechanism::ScramSha256).next(b"n,,n=nobody,r=x", &Known::new()) {
         Step::Challenge(challenge) => String::from_utf8(challenge).unwrap().split_once(',').unwrap().1.to_owned(),
         other => panic!("{other:?}"),
@@ -211,7 +211,7 @@ fn a_delegation_token_logs_in_its_owner_until_it_runs_out() {
         Step::Done { user, by_token: true, expires_unix_ms: Some(99), .. } => assert_eq!(user, "alice"),
         other => panic!("{other:?}"),
     }
-    // The id of a token is no user, and a user is no token.
+    // A token id is not accepted as a user name, nor the reverse.
     assert!(matches!(run("id-of-token", false), Step::Failed { .. }));
     assert!(matches!(run("alice", true), Step::Failed { .. }));
 }

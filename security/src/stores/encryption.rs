@@ -1,5 +1,5 @@
-//! What passwords lock: PKCS#5 as it is written today, PKCS12's own of older years, and Java's own. What is older still is in
-//! `older_locks.rs`.
+//! Password-based encryption of keys and stores: PBES2 (PKCS#5 version 2), the older PKCS12 schemes, and the JKS
+//! scheme. Still older schemes are in `older_locks.rs`.
 
 use std::num::NonZeroU32;
 
@@ -17,21 +17,22 @@ use crate::secret::is_equal;
 /// `pkcs-5`: 1.2.840.113549.1.5.
 pub(super) const PBES2: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 13];
 pub(super) const PBKDF2: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 12];
-/// `rsadsi`: 1.2.840.113549. Its hashes are 2.7 to 2.11.
+/// `rsadsi`: 1.2.840.113549. The HMAC algorithms are under 2.7 to 2.11.
 pub(super) const RSADSI: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d];
 pub(super) const HMAC_SHA256: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 2, 9];
-/// 2.16.840.1.101.3.4.1, whose 2, 22 and 42 are AES-CBC.
+/// 2.16.840.1.101.3.4.1. Arcs 2, 22 and 42 are AES-CBC.
 const AES: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 1];
 pub(super) const AES_256: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 1, 42];
-/// 1.2.840.113549.1.12.1, whose 3 to 6 are PKCS12's own.
+/// 1.2.840.113549.1.12.1. Arcs 3 to 6 are the PKCS12 encryption schemes.
 const PKCS12_OWN: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 1];
-/// 1.3.6.1.4.1.42.2.17.1.1, the lock of keys in a JKS store.
+/// 1.3.6.1.4.1.42.2.17.1.1, the key encryption scheme of JKS stores.
 const JAVAS_OWN: &[u8] = &[0x2b, 6, 1, 4, 1, 0x2a, 2, 17, 1, 1];
 
-/// How often a store may have its passwords hashed, all in all: some seconds. Stores of today ask for ten thousand.
+/// The total number of password hash iterations allowed per store, which takes a few seconds. Current stores use ten
+/// thousand per operation.
 const MAX_ITERATIONS: u64 = 10_000_000;
 
-/// What is left of the work that one store may make.
+/// The remaining hash iterations for one store.
 #[derive(Debug)]
 pub(crate) struct Budget(u64);
 
@@ -56,21 +57,21 @@ impl Budget {
     }
 }
 
-/// Whether a password is needed for a private key.
+/// Whether a private key is encrypted.
 pub(crate) fn is_locked(der: &[u8]) -> bool {
     Reader::new(der).enter(SEQUENCE).is_some_and(|inside| inside.next_tag() == Some(SEQUENCE))
 }
 
-/// A private key without its lock. Each password is tried; one that has no lock needs none.
+/// Decrypts a private key, trying each password. An unencrypted key is returned unchanged.
 pub(crate) fn open_key(der: &[u8], passwords: &[&str], budget: &mut Budget) -> Result<Vec<u8>, Fault> {
     let sealed = Reader::new(der)
         .enter(SEQUENCE)
         .and_then(|mut inside| Some((inside.take(SEQUENCE)?, inside.take(OCTET_STRING)?)));
     let Some((algorithm, sealed)) = sealed else { return Ok(der.into()) };
-    // A wrong password may yield bytes by chance, but no key.
+    // A wrong password can yield valid padding by chance, so check the structure too.
     let is_key =
         |der: &Vec<u8>| Reader::new(der).enter(SEQUENCE).is_some_and(|inside| inside.next_tag() == Some(INTEGER));
-    // Some stores have an empty password, which settings cannot tell from none.
+    // Some stores have an empty password, which the settings cannot distinguish from an unset one.
     for password in if passwords.is_empty() { &[""] } else { passwords } {
         if let Some(der) = decrypt(algorithm, password, sealed, budget)?.filter(is_key) {
             return Ok(der);
@@ -79,7 +80,8 @@ pub(crate) fn open_key(der: &[u8], passwords: &[&str], budget: &mut Budget) -> R
     Err(Fault::Locked { format: "private key", what: Lock::Key })
 }
 
-/// What `algorithm`, an object identifier and its parameters, has hidden. `None`: the password is another one.
+/// Decrypts `sealed` with `algorithm`, an object identifier and its parameters. Returns `None` if the password is
+/// wrong.
 pub(super) fn decrypt(
     algorithm: &[u8],
     password: &str,
@@ -109,7 +111,7 @@ pub(super) fn decrypt(
     let mut parameters = reader.enter(SEQUENCE).ok_or_else(damaged)?;
     let salt = parameters.take(OCTET_STRING).ok_or_else(damaged)?;
     let iterations = parameters.small_integer().ok_or_else(damaged)?;
-    // "No password" is hashed as nothing by some, as an empty text by others.
+    // Implementations encode an empty password either as zero bytes or as a terminated empty string.
     let hashing = Hashing { algorithm: &SHA1_FOR_LEGACY_USE_ONLY, salt, iterations };
     for password in spellings(password) {
         let key = derive(&hashing, 1, &password, key_bytes, budget)?;
@@ -129,7 +131,7 @@ fn unknown(name: &[u8]) -> Fault {
     )
 }
 
-/// PKCS#5 version 2: a cipher, and PBKDF2 that makes its key.
+/// Decrypts with PBES2: a block cipher with a PBKDF2-derived key.
 fn pbes2(
     mut parameters: Reader<'_>,
     password: &str,
@@ -156,7 +158,7 @@ fn pbes2(
     Ok(cipher.decrypt(&key, vector, sealed))
 }
 
-/// The key that PBKDF2 makes with these parameters.
+/// Derives a key from DER-encoded PBKDF2 parameters.
 pub(super) fn pbkdf2_key(
     mut parameters: Reader<'_>,
     password: &str,
@@ -180,14 +182,15 @@ pub(super) fn pbkdf2_key(
     Ok(key)
 }
 
-/// A password as PKCS12 hashes it: two bytes a character, and two behind the last.
+/// Returns the PKCS12 encodings of a password: UTF-16BE with a two-byte terminator, and also zero bytes for an empty
+/// password.
 pub(super) fn spellings(password: &str) -> Vec<Vec<u8>> {
     let mut text = wide(password);
     text.extend([0, 0]);
     if password.is_empty() { vec![text, Vec::new()] } else { vec![text] }
 }
 
-/// How a PKCS12 store hashes its password.
+/// The parameters of the PKCS12 key derivation.
 #[derive(Clone, Copy)]
 pub(super) struct Hashing<'a> {
     pub(super) algorithm: &'static digest::Algorithm,
@@ -195,7 +198,7 @@ pub(super) struct Hashing<'a> {
     pub(super) iterations: u64,
 }
 
-/// PKCS12's own way from a password to a key (RFC 7292, appendix B.2).
+/// The PKCS12 key derivation function (RFC 7292, appendix B.2).
 pub(super) fn derive(
     hashing: &Hashing<'_>,
     id: u8,
@@ -229,7 +232,7 @@ pub(super) fn derive(
     Ok(key)
 }
 
-/// A stream of hashes over the key, between its salt and its checksum.
+/// Decrypts a JKS key. The data is a salt, the key XORed with a SHA-1 keystream, and a checksum.
 fn javas_own(password: &str, sealed: &[u8]) -> Option<Vec<u8>> {
     let (salt, rest) = sealed.split_first_chunk::<20>()?;
     let (hidden, checksum) = rest.split_last_chunk::<20>()?;
@@ -265,7 +268,7 @@ impl Cipher {
     }
 }
 
-/// Cipher block chaining, and the padding that says how long it is.
+/// Decrypts in CBC mode and removes the PKCS#7 padding.
 fn open_blocks<C: BlockCipherDecrypt + BlockSizeUser>(cipher: &C, vector: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
     let size = C::block_size();
     if vector.len() != size || sealed.is_empty() || !sealed.len().is_multiple_of(size) {
@@ -286,7 +289,7 @@ fn open_blocks<C: BlockCipherDecrypt + BlockSizeUser>(cipher: &C, vector: &[u8],
     is_padding.then_some(opened)
 }
 
-/// The reverse, with AES.
+/// Encrypts with AES-256-CBC and PKCS#7 padding.
 pub(super) fn seal_blocks(key: &[u8; 32], vector: &[u8; 16], plain: &[u8]) -> Vec<u8> {
     let cipher = aes::Aes256::new(&Array::from(*key));
     let padding = 16 - plain.len() % 16;

@@ -1,26 +1,27 @@
-//! What can be wrong with a key store, in words that a sentence is made of.
+//! Key store errors, as fragments of user-facing messages.
 
-/// Continues a sentence that begins with the setting and the file: `ssl.keystore.location=/etc/kafka.p12 {found}: {cure}`.
+/// A key store error. It completes a message that starts with the setting and the file:
+/// `ssl.keystore.location=/etc/kafka.p12 {found}: {cure}`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Fault {
-    /// No password that was given opens it.
+    /// None of the given passwords works.
     Locked { format: &'static str, what: Lock },
-    /// FILE in the cure stands for the file's name.
+    /// Any other problem. `FILE` in `cure` is a placeholder for the file's path.
     Other { found: String, cure: String },
 }
 
-/// What a password is for.
+/// The part of a store that a password protects.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Lock {
     Store,
     Key,
 }
 
-/// How to write any store that `keytool` reads as one that is read here.
+/// The remedy for an unsupported store that `keytool` can read.
 const CONVERT: &str =
     "convert it with `keytool -importkeystore -srckeystore FILE -destkeystore NEW.p12 -deststoretype PKCS12`";
 
-/// The same where keytool has to be told who wrote the store.
+/// The remedy for Bouncy Castle stores, for which `keytool` needs the provider.
 const CONVERT_BOUNCY_CASTLES: &str = "convert it with `keytool -importkeystore -srckeystore FILE -srcstoretype KIND \
                                       -providerclass org.bouncycastle.jce.provider.BouncyCastleProvider -providerpath \
                                       bcprov.jar -destkeystore NEW.p12 -deststoretype PKCS12`, where KIND is BKS, UBER or \
@@ -31,7 +32,7 @@ impl Fault {
         Fault::Other { found: found.into(), cure: cure.into() }
     }
 
-    /// Of a kind that is not read, though keytool reads it.
+    /// An error for an unsupported store that `keytool` can convert.
     pub(crate) fn foreign(found: impl Into<String>) -> Fault {
         Fault::other(found, CONVERT)
     }
@@ -47,7 +48,7 @@ impl Fault {
         )
     }
 
-    /// Where there are no settings to name.
+    /// Formats the error for a subject that is not a setting.
     pub(crate) fn about(&self, what: &str) -> String {
         match self {
             Fault::Other { found, cure } => format!("{what} {found}: {cure}"),

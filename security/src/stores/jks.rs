@@ -1,5 +1,6 @@
-//! Java's own key stores, JKS, which `keytool` wrote until Java 9, and JCEKS: big-endian, strings with two bytes of length.
-//! They differ in how keys are sealed, which each key says, and JCEKS may have secret keys besides.
+//! Java's JKS stores, the `keytool` default before Java 9, and JCEKS stores. Both are big-endian, and strings have a
+//! two-byte length. They differ in the key encryption, which each key identifies, and JCEKS may also contain secret
+//! keys.
 
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY};
 
@@ -7,7 +8,7 @@ use super::{Fault, Lock, Store, StoredKey};
 
 const FORMAT: &str = "JKS store";
 const FORMAT_OF_JCE: &str = "JCEKS store";
-/// Part of what is hashed, so that no other program's hash is the same.
+/// A fixed string that Java includes in the store's integrity hash.
 const WHITENER: &[u8] = b"Mighty Aphrodite";
 const DIGEST_BYTES: usize = 20;
 
@@ -20,7 +21,7 @@ pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
         false => Fault::damaged(format),
     })?;
     let store = Store { format, ..store };
-    // Without a password Java reads a store unchecked, and so does this.
+    // Like Java, skip the integrity check if there is no password.
     if !passwords.is_empty() && !passwords.iter().any(|password| digest_of(password, content) == digest) {
         return Err(Fault::Locked { format, what: Lock::Store });
     }
@@ -35,7 +36,7 @@ fn digest_of(password: &str, content: &[u8]) -> Vec<u8> {
     context.finish().as_ref().into()
 }
 
-/// A password as Java has it in memory.
+/// Encodes a password as UTF-16BE, as Java does.
 pub(super) fn wide(password: &str) -> Vec<u8> {
     password.encode_utf16().flat_map(u16::to_be_bytes).collect()
 }
@@ -51,7 +52,7 @@ fn entries(content: &[u8]) -> Option<Store> {
         let kind = reader.number()?;
         reader.string()?; // the alias
         reader.take(8)?; // when it was added
-        // Java believes the certificates of a trust store and, of its keys, their own ones.
+        // Java trusts the certificate entries of a trust store, and the leaf certificate of each key entry.
         let own = store.certificates.len();
         match kind {
             1 => {

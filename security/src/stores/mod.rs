@@ -1,5 +1,5 @@
-//! Files with keys and certificates as people have them. What they are is seen by their bytes, whatever they are called:
-//! Java reads its stores in the same way.
+//! Reads key stores, trust stores and PEM files. As in Java, the format is detected from the content, not from the
+//! name.
 
 mod encryption;
 mod fault;
@@ -17,25 +17,25 @@ use crate::der::{EXPLICIT_0, INTEGER, OCTET_STRING, OID, Reader, SEQUENCE, SET, 
 
 const SIGNED_DATA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 2];
 
-/// What a file holds.
+/// The keys and certificates in a file.
 #[derive(Debug, Default)]
 pub(crate) struct Store {
-    /// What the file is, for warnings.
+    /// The format's name, for messages.
     pub(crate) format: &'static str,
     pub(crate) keys: Vec<StoredKey>,
-    /// All of them, those of the keys too, in their order.
+    /// All certificates in file order, including those of the keys.
     pub(crate) certificates: Vec<Vec<u8>>,
-    /// Which of them somebody believes who has this file as a trust store.
+    /// The indexes of the certificates that are trusted when the file is used as a trust store.
     pub(crate) trusted: Vec<usize>,
-    /// Whether a password was needed, or would have been, for the store as a whole.
+    /// Whether the store as a whole is password-protected.
     pub(crate) has_password: bool,
 }
 
-/// A private key, which may have a password of its own.
+/// A private key, which may have its own password.
 pub(crate) struct StoredKey {
-    /// Any of PKCS#8, sealed or not, PKCS#1 and SEC1.
+    /// The key in PKCS#8 (encrypted or not), PKCS#1 or SEC1.
     pub(crate) der: Result<Vec<u8>, Fault>,
-    /// Which certificate the store says is this key's.
+    /// The index of the certificate that the store associates with this key.
     pub(crate) certificate: Option<usize>,
 }
 
@@ -45,7 +45,7 @@ impl std::fmt::Debug for StoredKey {
     }
 }
 
-/// Reads a store; its keys stay sealed. Each password is tried.
+/// Reads a store, trying each password. The keys stay encrypted.
 pub(crate) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
     match bytes {
         [] => Err(Fault::other("is empty", "write a key store or PEM text to it, or remove the setting")),
@@ -68,18 +68,18 @@ pub(crate) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
     }
 }
 
-/// Programs that take bytes for text put the same three for each that they do not understand.
+/// Detects a binary store that went through a text conversion, which replaces invalid bytes with U+FFFD.
 fn was_text(bytes: &[u8]) -> bool {
     let replaced = bytes.windows(3).filter(|bytes| *bytes == [0xef, 0xbf, 0xbd]).count();
     replaced > 3 && !bytes.windows(6).any(|bytes| bytes == b"-BEGIN")
 }
 
-/// What a piece of DER is. Labels of PEM blocks are often wrong.
+/// The type of a DER object. It is detected from the content, because PEM labels are often wrong.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Kind {
     Pkcs12,
     Certificate,
-    /// Several certificates, as Windows exports them.
+    /// A certificate bundle, as Windows exports.
     Pkcs7,
     Key,
     Request,
@@ -103,7 +103,7 @@ fn kind(der: &[u8]) -> Option<Kind> {
 }
 
 impl Store {
-    /// Takes over what is in `der`; says whether that was anything.
+    /// Adds the keys or certificates in `der`. Returns whether there were any.
     fn add(&mut self, kind: Kind, der: &[u8]) -> bool {
         let certificates = match kind {
             Kind::Key => {

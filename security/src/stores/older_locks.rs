@@ -1,5 +1,5 @@
-//! Locks that nobody should put on a key any more, and that many keys have: PKCS#5 version 1, which `openssl pkcs8` made by
-//! itself until 2016, OpenSSL's own, with `Proc-Type: 4,ENCRYPTED` in the text, and that of keys in a JCEKS store.
+//! Obsolete but still common key encryption schemes: PBES1 (PKCS#5 version 1, the `openssl pkcs8` default until 2016),
+//! OpenSSL's `Proc-Type: 4,ENCRYPTED` PEM encryption, and the JCEKS scheme.
 
 use md5::{Digest, Md5};
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
@@ -8,13 +8,13 @@ use super::Fault;
 use super::encryption::{AES_256, Budget, Cipher, RSADSI};
 use crate::der::{OCTET_STRING, OID, Reader, SEQUENCE, element, sequence};
 
-/// Which part of an OpenSSL key's vector is its salt, too.
+/// The salt length. OpenSSL's PEM encryption uses this many leading bytes of the IV as the salt.
 const SALT_BYTES: usize = 8;
 
 /// 1.3.6.1.4.1.42.2.19.1, which Java calls PBEWithMD5AndTripleDES.
 const JCES_OWN: &[u8] = &[0x2b, 6, 1, 4, 1, 0x2a, 2, 19, 1];
 
-/// By what a key or store says of its lock.
+/// A legacy encryption scheme.
 #[derive(Debug)]
 pub(super) enum OldLock {
     /// PKCS#5 version 1.
@@ -54,7 +54,7 @@ impl OldLock {
         Some(OldLock::Pbes1 { hash, cipher })
     }
 
-    /// As `encryption::decrypt`, with the parameters that stand behind the name.
+    /// Like `encryption::decrypt`. `parameters` is positioned after the algorithm's object identifier.
     pub(super) fn open(
         self,
         mut parameters: Reader<'_>,
@@ -72,7 +72,7 @@ impl OldLock {
                 let key = (1..rounds.get()).fold(first, |key, _| hash.of(&key));
                 Ok(cipher.decrypt(&key[..8], &key[8..16], sealed))
             }
-            // Each half of the salt makes a half of the key and the vector.
+            // Each half of the salt derives one half of the key and IV material.
             OldLock::Jces => {
                 let mut parameters = parameters.enter(SEQUENCE).ok_or_else(damaged)?;
                 let salt = parameters.take(OCTET_STRING).filter(|salt| salt.len() == SALT_BYTES).ok_or_else(damaged)?;
@@ -93,14 +93,14 @@ impl OldLock {
     }
 }
 
-/// With what OpenSSL locks a key in a text.
+/// A cipher for OpenSSL's PEM encryption.
 #[derive(Debug, PartialEq)]
 pub(super) struct OldCipher {
     name: &'static str,
     cipher: Cipher,
     key_bytes: usize,
     vector_bytes: usize,
-    /// Its name elsewhere: an object identifier.
+    /// The cipher's object identifier.
     oid: &'static [u8],
 }
 
@@ -122,11 +122,12 @@ static CIPHERS: [OldCipher; 5] = [
     row("DES-CBC", Cipher::Des, 8, 8, &[0x2b, 0x0e, 3, 2, 7]),
 ];
 
-/// What stands in a text behind `Proc-Type: 4,ENCRYPTED`, written as all other locked keys are. `None`: the cipher is another.
+/// Converts a `Proc-Type: 4,ENCRYPTED` PEM body to the DER structure of other encrypted keys. Returns `None` if the
+/// cipher is unsupported or the body is malformed.
 pub(super) fn openssls_own(text: &str) -> Option<Vec<u8>> {
     let (name, rest) = text.split_once("DEK-Info:")?.1.split_once(',')?;
     let cipher = CIPHERS.iter().find(|cipher| cipher.name == name.trim())?;
-    // Where line breaks were lost, the key follows at once.
+    // Split by length, because the key directly follows the IV if line breaks were lost.
     let (vector, locked) = rest.trim_start().split_at_checked(cipher.vector_bytes * 2)?;
     let vector =
         vector.as_bytes().chunks(2).map(|digits| u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok());

@@ -1,4 +1,4 @@
-//! PEM: blocks of base64 between lines that say what they are, and whatever people have around them.
+//! A lenient PEM parser that ignores text around the blocks.
 
 use std::borrow::Cow;
 
@@ -10,14 +10,14 @@ const FORMAT: &str = "PEM file";
 
 struct Block<'a> {
     label: &'a str,
-    /// Between the two lines.
+    /// The text between the BEGIN and END lines.
     body: &'a str,
-    /// Where it begins.
+    /// The block's byte offset in the text.
     at: usize,
 }
 
 pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
-    // Word processors join dashes.
+    // Word processors replace hyphens with dashes.
     let text = text_of(bytes).replace('–', "-").replace('—', "--");
     let mut store = Store { format: FORMAT, ..Store::default() };
     let mut others: Vec<String> = Vec::new();
@@ -27,7 +27,7 @@ pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
             store.keys.push(StoredKey { der: key, certificate: None });
             continue;
         }
-        // Of a curve, or for older ciphers. They look like keys.
+        // Skip EC and DH parameters, which would be mistaken for keys.
         if block.label.ends_with("PARAMETERS") {
             others.push(shown(block.label));
             others.truncate(3);
@@ -69,7 +69,7 @@ pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
     without_blocks(&text, passwords)
 }
 
-/// What has no blocks may be a store in base64, as Kubernetes writes secrets.
+/// Text without PEM blocks may be a base64-encoded store, as in Kubernetes secrets.
 fn without_blocks(text: &str, passwords: &[&str]) -> Result<Store, Fault> {
     if text.trim().is_empty() {
         return Err(Fault::other("is empty", "write a key store or PEM text to it, or remove the setting"));
@@ -83,7 +83,7 @@ fn without_blocks(text: &str, passwords: &[&str]) -> Result<Store, Fault> {
     }
 }
 
-/// Keys that are written in the ways of their own tools.
+/// Handles tool-specific key formats: OpenSSL's legacy encryption and OpenSSH.
 fn odd_key(block: &Block<'_>) -> Option<Result<Vec<u8>, Fault>> {
     if block.body.contains("Proc-Type") && block.body.contains("ENCRYPTED") {
         let key = openssls_own(block.body).ok_or_else(|| {
@@ -99,7 +99,7 @@ fn odd_key(block: &Block<'_>) -> Option<Result<Vec<u8>, Fault>> {
     (block.label == "OPENSSH PRIVATE KEY").then(|| Err(in_opensshs()))
 }
 
-/// The next block of `rest`, which then begins behind it.
+/// Returns the next block and advances `rest` past it.
 fn next_block<'a>(text: &'a str, rest: &mut &'a str) -> Result<Option<Block<'a>>, Fault> {
     let Some(begin) = rest.find("-BEGIN") else { return Ok(None) };
     let at = text.len() - rest.len() + begin;
@@ -116,12 +116,12 @@ fn next_block<'a>(text: &'a str, rest: &mut &'a str) -> Result<Option<Block<'a>>
     if body.contains("-BEGIN") {
         return Err(cut_off());
     }
-    // The line that ends the block has dashes, the label, and dashes.
+    // Skip the label of the END line.
     *rest = end.split_once('-').map_or("", |(_, rest)| rest);
     Ok(Some(Block { label: label.trim(), body: body.trim_end_matches('-'), at }))
 }
 
-/// Base64 whose line breaks may have become spaces, or the letters `\n`, on their way through variables and YAML.
+/// Decodes base64 whose line breaks may have become spaces or a literal `\n` in environment variables or YAML.
 pub(super) fn decode(body: &str) -> Option<Vec<u8>> {
     let body = body.replace("\\n", "").replace("\\r", "");
     let is_digit =
@@ -133,7 +133,7 @@ pub(super) fn decode(body: &str) -> Option<Vec<u8>> {
     base64::decode(&digits)
 }
 
-/// As text, also where Windows wrote it with two bytes a character.
+/// Decodes UTF-8, or the UTF-16 that Windows tools write.
 fn text_of(bytes: &[u8]) -> Cow<'_, str> {
     let wide = |bytes: &[u8], read: fn([u8; 2]) -> u16| {
         let units: Vec<u16> = bytes.as_chunks::<2>().0.iter().map(|pair| read(*pair)).collect();
@@ -152,7 +152,7 @@ fn line(text: &str, at: usize) -> usize {
     1 + text[..at].matches('\n').count()
 }
 
-/// Labels come from files; no log needs more of them.
+/// Sanitizes and truncates an untrusted label for logging.
 fn shown(label: &str) -> String {
     label.chars().filter(|character| !character.is_control()).take(40).collect()
 }

@@ -1,4 +1,4 @@
-//! PKCS12, which `keytool` and `openssl` write: bags in bags, locked and signed with a password (RFC 7292, RFC 9579).
+//! Reads and writes PKCS12 stores: nested bags with password-based encryption and a MAC (RFC 7292, RFC 9579).
 
 use std::collections::HashMap;
 
@@ -19,21 +19,21 @@ use crate::secret::is_equal;
 const FORMAT: &str = "PKCS12 store";
 const DATA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 1];
 const ENCRYPTED_DATA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 6];
-/// 1.2.840.113549.1.12.10.1, and the kind of the bag behind it.
+/// 1.2.840.113549.1.12.10.1. The next arc is the bag type.
 const BAG: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 10, 1];
 const X509: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 22, 1];
 const FRIENDLY_NAME: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 20];
 const LOCAL_KEY_ID: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 21];
-/// 2.16.840.1.113894.746875.1.1, Java's mark on certificates that are there to be believed.
+/// 2.16.840.1.113894.746875.1.1, the attribute with which Java marks trusted certificates.
 const TRUSTED_USAGE: &[u8] = &[0x60, 0x86, 0x48, 1, 0x86, 0xf9, 0x66, 0xad, 0xca, 0x7b, 1, 1];
 const PBMAC1: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 14];
 const SHA1: &[u8] = &[0x2b, 0x0e, 3, 2, 0x1a];
-/// 2.16.840.1.101.3.4.2, whose 1, 2 and 3 are SHA-256, SHA-384 and SHA-512.
+/// 2.16.840.1.101.3.4.2. Arcs 1, 2 and 3 are SHA-256, SHA-384 and SHA-512.
 const SHA2: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2];
 
-/// How deep bags may lie in bags.
+/// The maximum nesting depth of bags.
 const MAX_DEPTH: usize = 4;
-/// What `keytool` takes.
+/// The iteration count for written stores, the same as `keytool`'s.
 const ITERATIONS: u32 = 10_000;
 
 pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
@@ -41,7 +41,8 @@ pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
     let der = from_ber(bytes).ok_or_else(damaged)?;
     let (content, mac) = outer(&der).ok_or_else(damaged)?;
     let passwords = match mac {
-        // Without a password Java reads a trust store unchecked, and so does this, as far as nothing in it is locked.
+        // Like Java, skip the MAC check if there is no password. The store is then readable only if its contents are
+        // not encrypted.
         Some(mac) if !passwords.is_empty() => {
             let fitting = reading.fitting(mac, content, passwords)?;
             vec![fitting.ok_or(Fault::Locked { format: FORMAT, what: Lock::Store })?]
@@ -61,7 +62,7 @@ fn damaged() -> Fault {
     Fault::damaged(FORMAT)
 }
 
-/// What is signed, and the signature.
+/// Returns the authenticated content and the MAC, if any.
 fn outer(der: &[u8]) -> Option<(&[u8], Option<Reader<'_>>)> {
     let mut outer = Reader::new(der).enter(SEQUENCE)?;
     outer.take(INTEGER)?;
@@ -84,13 +85,13 @@ struct Bags {
 
 #[derive(Default)]
 struct Attributes {
-    /// The same for a key and its certificate.
+    /// The `localKeyId`, which links a key to its certificate.
     key_id: Option<Vec<u8>>,
     is_trusted: bool,
 }
 
 impl Reading {
-    /// The password with which the content was signed.
+    /// Returns the password that matches the MAC.
     fn fitting<'a>(
         &mut self,
         mac: Reader<'_>,
@@ -143,7 +144,7 @@ impl Reading {
         Ok(false)
     }
 
-    /// Bags that lie open, or are locked together.
+    /// Reads one set of bags, either plain or encrypted.
     fn part(&mut self, part: &mut Reader<'_>, passwords: &[&str]) -> Result<(), Fault> {
         let name = part.take(OID).ok_or_else(damaged)?;
         let mut content = part.enter(EXPLICIT_0).ok_or_else(damaged)?;
@@ -158,7 +159,7 @@ impl Reading {
         let (algorithm, sealed) = sealed_content(content).ok_or_else(damaged)?;
         for password in passwords {
             let opened = decrypt(algorithm, password, &sealed, &mut self.budget)?;
-            // A wrong password may yield bytes by chance, but no bags.
+            // A wrong password can yield valid padding by chance, so check that the bags parse.
             if opened.is_some_and(|bags| self.bags.read(&bags, 0).is_some()) {
                 return Ok(());
             }
@@ -211,7 +212,7 @@ impl Bags {
         let only_certificates = self.keys.is_empty();
         let mut owners = HashMap::new();
         for (index, (attributes, der)) in self.certificates.into_iter().enumerate() {
-            // OpenSSL does not know Java's mark, but who has no key there wants to believe somebody.
+            // OpenSSL does not write Java's trust attribute, so trust all certificates in a store without keys.
             if attributes.is_trusted || only_certificates {
                 store.trusted.push(index);
             }
@@ -243,7 +244,7 @@ impl Attributes {
     }
 }
 
-/// A store with one key and its certificates, the key's own first, as Java since 2021 and OpenSSL read it.
+/// Writes a store with one key and its chain, leaf first. OpenSSL and Java releases since 2021 can read it.
 pub(crate) fn write(key: &[u8], chain: &[Vec<u8>], alias: &str, password: &str) -> Result<Vec<u8>, String> {
     let own = chain.first().and_then(|der| Certificate::read(der)).ok_or("the private key has no certificate")?;
     let id = digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, own.key.whole);
@@ -284,7 +285,7 @@ fn random<const N: usize>() -> Result<[u8; N], String> {
     Ok(bytes)
 }
 
-/// The algorithm and what it makes of `plain`.
+/// Encrypts with PBES2. Returns the algorithm identifier and the ciphertext.
 fn seal(plain: &[u8], password: &str) -> Result<(Vec<u8>, Vec<u8>), String> {
     let (salt, vector) = (random::<16>()?, random::<16>()?);
     let hash = sequence(&[&element(OID, &[HMAC_SHA256]), &element(NULL, &[])]);

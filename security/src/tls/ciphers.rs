@@ -1,17 +1,17 @@
-//! Cipher suites and protocols, by the names that Java, OpenSSL and the standards have for them.
+//! Cipher suite and protocol selection, by Java, OpenSSL and standard names.
 
 use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
 use rustls::crypto::{CryptoProvider, SupportedKxGroup, ring};
 use rustls::{CipherSuite, SupportedProtocolVersion};
 
-/// How keys are exchanged: all that there is, the cheapest first.
+/// All supported key exchange groups, cheapest first.
 pub(super) const GROUPS: [&dyn SupportedKxGroup; 3] = [X25519, SECP256R1, SECP384R1];
 
-/// Without P-384, which takes a server several times as long. rustls would pick it wherever a client knows it, as most do,
-/// and have them begin anew, as hardly any expects that.
+/// The groups without P-384, which costs the server several times as much. rustls would choose P-384 whenever a client
+/// supports it, as most do, and force a HelloRetryRequest, because few clients send a key share for it.
 pub(super) const CHEAP_GROUPS: [&dyn SupportedKxGroup; 2] = [X25519, SECP256R1];
 
-/// Java's name, OpenSSL's name.
+/// Each supported suite with its Java name and its OpenSSL name.
 const SUITES: [(CipherSuite, &str, &str); 9] = [
     (CipherSuite::TLS13_AES_256_GCM_SHA384, "TLS_AES_256_GCM_SHA384", ""),
     (CipherSuite::TLS13_AES_128_GCM_SHA256, "TLS_AES_128_GCM_SHA256", ""),
@@ -47,10 +47,10 @@ const SUITES: [(CipherSuite, &str, &str); 9] = [
         "ECDHE-RSA-CHACHA20-POLY1305",
     ),
 ];
-/// How many of them are TLS 1.3's, which OpenSSL's lists do not speak of.
+/// The number of leading TLS 1.3 suites, which OpenSSL cipher lists do not cover.
 const OF_TLS13: usize = 3;
 
-/// Which versions and cipher suites are spoken. Without suites: all.
+/// The enabled protocol versions and cipher suites. An empty `suites` enables all.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Ciphers {
     has_tls12: bool,
@@ -59,7 +59,7 @@ pub(super) struct Ciphers {
 }
 
 impl Ciphers {
-    /// Reads `ssl.enabled.protocols` and `ssl.cipher.suites`; adds a warning for what others have and this has not.
+    /// Reads `ssl.enabled.protocols` and `ssl.cipher.suites`, adding warnings for unsupported entries.
     pub(super) fn read(
         protocols: Option<&str>,
         suites: Option<&str>,
@@ -73,7 +73,7 @@ impl Ciphers {
                 other => unspoken.push(other),
             }
         }
-        // Kafka's own default had them once, and files still do.
+        // Only warn if possible: Kafka's default once included older versions, and config files still do.
         if !unspoken.is_empty() {
             let found = format!(
                 "ssl.enabled.protocols includes {}, but only TLSv1.2 and TLSv1.3 are supported, because older \
@@ -96,7 +96,7 @@ impl Ciphers {
         Ok(ciphers)
     }
 
-    /// For key exchange by any of `groups`, the first of which a client tries.
+    /// Returns a provider with these key exchange groups. A client tries the first group initially.
     pub(super) fn provider(&self, groups: &[&'static dyn SupportedKxGroup]) -> CryptoProvider {
         let mut provider = CryptoProvider { kx_groups: groups.to_vec(), ..ring_provider() };
         if !self.suites.is_empty() {
@@ -111,7 +111,7 @@ impl Ciphers {
     }
 }
 
-/// What everything here is signed and hidden with.
+/// The crypto provider used throughout this crate.
 #[allow(
     deprecated,
     reason = "it lacks post-quantum key exchange, without which TLS is agreed on where one side has none"
@@ -168,7 +168,7 @@ mod tests {
         assert_eq!(suites("TLS_RSA_WITH_AES_128_CBC_SHA,TLS_AES_128_GCM_SHA256"), Ok((1, 1)));
         assert_eq!(suites("HIGH:!aNULL"), Ok((9, 0)));
         assert!(suites("TLS_RSA_WITH_AES_128_CBC_SHA").unwrap_err().contains("TLS_AES_256_GCM_SHA384"));
-        // Whatever the provider has must have a name here.
+        // Every suite of the provider must be listed in `SUITES`.
         let all = ring_provider().cipher_suites;
         assert!(all.iter().all(|suite| SUITES.iter().any(|(known, ..)| *known == suite.suite())));
     }

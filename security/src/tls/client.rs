@@ -1,4 +1,4 @@
-//! A client's side of TLS: tools, and brokers that connect to others.
+//! Client-side TLS, for tools and for brokers' outbound connections.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use super::trust::{Peer, Trust, refusal, shown};
 use crate::certificate::{Certificate, CertificateFacts};
 use crate::der::{Reader, SEQUENCE};
 
-/// Whom a client believes, and what it shows.
+/// A client's trust store and optional client certificate.
 #[derive(Clone, Debug)]
 pub struct ClientTls {
     config: Arc<ClientConfig>,
@@ -29,7 +29,7 @@ impl ClientTls {
     /// Reads all files once.
     ///
     /// # Errors
-    /// One sentence that names the setting, the file, what was found in it, and the cure.
+    /// A message that names the setting, the file, the problem and the remedy.
     pub fn load(settings: &TlsSettings) -> Result<ClientTls, String> {
         let mut warnings = settings.warnings.clone();
         let trust = if settings.checks_issuers {
@@ -53,18 +53,19 @@ impl ClientTls {
         Ok(ClientTls { config: Arc::new(config), warnings: warnings.into() })
     }
 
-    /// What rustls connects with.
+    /// The rustls client configuration.
     pub fn config(&self) -> Arc<ClientConfig> {
         self.config.clone()
     }
 
-    /// What works, but not as one might think, each in a sentence.
+    /// Warnings about settings that work, but perhaps not as intended.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }
 }
 
-/// A client's keys, at least one. It shows the one whose authority the broker names, else the first that the broker can read.
+/// A client's keys, of which there is at least one. Prefers a key whose CA the broker names, and otherwise uses the
+/// first with a signature scheme that the broker supports.
 #[derive(Debug)]
 struct Own(Vec<Arc<CertifiedKey>>);
 
@@ -85,7 +86,7 @@ impl ResolvesClientCert for Own {
 
 #[derive(Debug)]
 struct Brokers {
-    /// None: anybody may pose as the broker, as the user wished.
+    /// `None` if the user disabled verification, which lets any server impersonate the broker.
     trust: Option<Trust>,
     checks_names: bool,
 }

@@ -1,12 +1,11 @@
-//! Why a handshake failed, and what to do about it.
+//! Explains TLS handshake failures and their remedies.
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, OtherError, PeerIncompatible};
 
-/// A sentence for the log about a failed handshake, from either side's view. Where a certificate was refused, it names the
-/// certificate.
+/// Returns a log message for a failed handshake, on either side. If a certificate was rejected, the message names it.
 pub fn explain_tls(error: &Error) -> String {
     let known = match error {
-        // In words of ours, which rustls would show as it shows programmers its structures.
+        // This crate's own message, which rustls would print in `Debug` format.
         Error::InvalidCertificate(CertificateError::Other(OtherError(refusal))) => return refusal.to_string(),
         Error::InvalidCertificate(error) => return error.to_string(),
         Error::NoCertificatesPresented => {
@@ -22,7 +21,7 @@ pub fn explain_tls(error: &Error) -> String {
             | PeerIncompatible::SupportedVersionsExtensionRequired
             | PeerIncompatible::ServerDoesNotSupportTls12Or13
             | PeerIncompatible::ServerTlsVersionIsDisabledByOurConfig
-            // What TLS 1.1 and older have not.
+            // TLS 1.1 and older lack this extension.
             | PeerIncompatible::SignatureAlgorithmsExtensionRequired,
         ) => "no TLS version in common with the peer: enable TLSv1.2 or TLSv1.3 in ssl.enabled.protocols on both \
              sides",

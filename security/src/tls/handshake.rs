@@ -1,4 +1,4 @@
-//! The server's part of a handshake, without a socket: bytes in, bytes out, and a session at the end.
+//! The sans-I/O server handshake, which produces a `TlsSession`.
 
 use std::mem::take;
 use std::sync::Arc;
@@ -11,14 +11,14 @@ use rustls::{Error, InvalidMessage, ServerConfig};
 use super::server::ServerTls;
 use super::session::{RECORD_MAX_BYTES, TlsSession, record_bytes};
 
-/// What a client may send before its next message is understood, bytes. Long chains of certificates are a tenth of it.
+/// The maximum number of unprocessed bytes from a client. A long certificate chain is about a tenth of this.
 const INCOMING_MAX_BYTES: usize = (64 << 10) + RECORD_MAX_BYTES;
 
-/// Why a handshake did not come to its end.
+/// A failed handshake.
 #[derive(Debug)]
 pub struct HandshakeError {
     pub reason: Error,
-    /// What tells the other side, if there is anything to say.
+    /// The TLS alert to send to the peer; may be empty.
     pub alert: Vec<u8>,
 }
 
@@ -28,20 +28,21 @@ impl From<Error> for HandshakeError {
     }
 }
 
-/// What a client says first, as far as it has come.
+/// Accumulates a client's ClientHello.
 #[derive(Default)]
 pub struct TlsHello {
-    /// What comes is added here.
+    /// The caller appends received bytes here.
     pub incoming: Vec<u8>,
     acceptor: Acceptor,
     read_bytes: usize,
 }
 
 impl TlsHello {
-    /// Reads what has come. When that is all, the handshake can go on; nothing was signed until then.
+    /// Processes the received bytes, and returns the handshake once the ClientHello is complete. Nothing is signed
+    /// before then.
     ///
     /// # Errors
-    /// It is not the beginning of a handshake.
+    /// If the bytes are not a valid ClientHello.
     pub fn read(&mut self, tls: &ServerTls) -> Result<Option<TlsHandshake>, HandshakeError> {
         while self.read_bytes < self.incoming.len() {
             let read = self.acceptor.read_tls(&mut &self.incoming[self.read_bytes..]);
@@ -56,7 +57,7 @@ impl TlsHello {
                 }
                 Err((reason, mut told)) => {
                     let mut alert = Vec::new();
-                    // Nothing fails to be written there.
+                    // Writing to a `Vec` cannot fail.
                     let _ = told.write_all(&mut alert);
                     return Err(HandshakeError { reason, alert });
                 }
@@ -66,25 +67,26 @@ impl TlsHello {
     }
 }
 
-/// A handshake with a client that has said its first part.
+/// A handshake in progress, after the ClientHello.
 pub struct TlsHandshake {
     connection: UnbufferedServerConnection,
-    /// The name by which the client came.
+    /// The SNI host name.
     pub server_name: Option<String>,
-    /// What comes is added here.
+    /// The caller appends received bytes here.
     pub incoming: Vec<u8>,
-    /// What rustls is shown of it: never more than the handshake needs, or it would decrypt data, too.
+    /// The length of the prefix of `incoming` that is passed to rustls. It covers only what the handshake needs, or
+    /// rustls would decrypt application data too.
     shown_bytes: usize,
-    /// What is to be sent before more is waited for.
+    /// The bytes that the caller must send before waiting for more input.
     pub outgoing: Vec<u8>,
 }
 
-/// What has come of a handshake.
+/// The result of a completed handshake.
 pub struct TlsAccepted {
     pub session: TlsSession,
-    /// Of the session: a client may send before it hears that it was accepted.
+    /// Session records that arrived early: a client may send data before it learns that it was accepted.
     pub incoming: Vec<u8>,
-    /// The name by which the client came.
+    /// The SNI host name.
     pub server_name: Option<String>,
     pub certificate: Option<CertificateDer<'static>>,
 }
@@ -96,7 +98,7 @@ enum Next {
 }
 
 impl TlsHandshake {
-    /// `incoming` begins with what the client said first.
+    /// `incoming` must start with the ClientHello.
     pub(super) fn new(
         config: Arc<ServerConfig>,
         server_name: Option<String>,
@@ -106,10 +108,7 @@ impl TlsHandshake {
         Ok(TlsHandshake { connection, server_name, incoming, shown_bytes: 0, outgoing: Vec::new() })
     }
 
-    /// Goes on as far as what has come allows; answers whether the handshake is over.
-    ///
-    /// # Errors
-    /// The two do not come together.
+    /// Advances the handshake as far as the received bytes allow. Returns whether it is complete.
     pub fn advance(&mut self) -> Result<bool, HandshakeError> {
         loop {
             let shown = &mut self.incoming[..self.shown_bytes];
@@ -137,7 +136,7 @@ impl TlsHandshake {
                     self.shown_bytes += match record_bytes(hidden) {
                         Ok(Some(bytes)) if bytes <= hidden.len() => bytes,
                         Ok(_) => return Ok(false),
-                        // rustls knows what to say to that.
+                        // Pass the invalid record to rustls, which produces the right alert.
                         Err(_) => hidden.len(),
                     };
                 }
@@ -145,10 +144,10 @@ impl TlsHandshake {
         }
     }
 
-    /// What is left to be sent when the handshake has failed.
+    /// Returns the remaining output, including the alert, after a failed handshake.
     fn last_words(&mut self) -> Vec<u8> {
         let mut words = take(&mut self.outgoing);
-        // Asked for more than it has to say, it would look for what it was shown before.
+        // Check `wants_write` first: with nothing left to send, rustls would try to parse its earlier input again.
         while self.connection.wants_write()
             && let Ok(ConnectionState::EncodeTlsData(record)) = self.connection.process_tls_records(&mut []).state
         {
@@ -157,10 +156,7 @@ impl TlsHandshake {
         words
     }
 
-    /// The session, when the handshake is over.
-    ///
-    /// # Errors
-    /// It is not.
+    /// Converts a completed handshake into a session. Fails if the handshake is not complete.
     pub fn finish(self) -> Result<TlsAccepted, Error> {
         let certificate = self.connection.peer_certificates().and_then(|chain| chain.first()).cloned();
         let session = TlsSession::new(self.connection)?;
@@ -169,7 +165,7 @@ impl TlsHandshake {
 }
 
 fn encode(mut record: EncodeTlsData<'_, ServerConnectionData>, outgoing: &mut Vec<u8>) -> Next {
-    // How long it is shows when there is no room.
+    // Encoding into an empty buffer reports the required size.
     if let Err(EncodeError::InsufficientSize(needed)) = record.encode(&mut []) {
         let begin = outgoing.len();
         outgoing.resize(begin + needed.required_size, 0);

@@ -1,4 +1,4 @@
-//! Which keys and certificates of a store belong together, in which order.
+//! Matches the private keys of a store with their certificates, and orders the chains.
 
 use std::sync::Arc;
 
@@ -13,27 +13,27 @@ use crate::certificate::{Certificate, CertificateFacts};
 use crate::escape::ShellWord;
 use crate::stores::{self, Budget, Fault, Lock, Store, is_locked};
 
-/// More hosts than one listener has names.
+/// More keys than a listener needs for all its host names.
 const MAX_KEYS: usize = 100;
-/// Longer chains are refused by others anyway.
+/// Peers reject longer chains anyway.
 const MAX_CHAIN: usize = 8;
 
-/// A side's own keys, each with its certificates.
+/// An endpoint's private keys, each with its certificate chain.
 pub(super) struct Identity {
     pub(super) keys: Vec<Arc<CertifiedKey>>,
-    /// Of the first certificate of each.
+    /// The leaf certificate of each key.
     pub(super) facts: Vec<CertificateFacts>,
-    /// The root of the first chain that has one: what others have to know to trust this side.
+    /// The root of the first chain that has one. Peers need it to trust this endpoint.
     pub(super) root: Option<Vec<u8>>,
 }
 
-/// Reads a store, in a sentence if it fails.
+/// Reads a store, converting any fault to a user-facing message.
 pub(super) fn read_store(source: &Source, content: &[u8], key_password: Option<&str>) -> Result<Store, String> {
     let passwords = candidates([source.password.as_ref().map(|password| password.reveal()), key_password]);
     stores::read(content, &passwords).map_err(|fault| sentence(source, &fault, !passwords.is_empty()))
 }
 
-/// Each password, and the same without the line break that `echo` adds to files and secrets.
+/// Returns each password, and also its variant without the trailing newline that `echo` adds to files and secrets.
 fn candidates<const N: usize>(passwords: [Option<&str>; N]) -> Vec<&str> {
     let mut all: Vec<&str> = Vec::new();
     for password in passwords.into_iter().flatten() {
@@ -46,7 +46,7 @@ fn candidates<const N: usize>(passwords: [Option<&str>; N]) -> Vec<&str> {
     all
 }
 
-/// A fault with the setting, the file and the cure.
+/// Formats a fault as a message with the setting, the file and the remedy.
 pub(super) fn sentence(source: &Source, fault: &Fault, has_password: bool) -> String {
     let (name, path) = (source.name(), ShellWord(source.path()));
     match fault {
@@ -73,7 +73,8 @@ pub(super) fn sentence(source: &Source, fault: &Fault, has_password: bool) -> St
 }
 
 impl Identity {
-    /// Reads what `settings.own` leads to. `contents` are what the sources hold, in their order.
+    /// Parses the keys and certificates of `settings.own`. `contents` holds the bytes of those sources, in the same
+    /// order.
     pub(super) fn read(
         settings: &TlsSettings,
         contents: &[Vec<u8>],
@@ -137,7 +138,8 @@ impl Identity {
     }
 }
 
-/// `text` is a source of PEM, where key and certificates can be apart.
+/// Explains a missing certificate or key, or too many keys. `text` is set for PEM sources, where the key and the
+/// certificates may be separate.
 fn what_lacks(place: &str, text: Option<&Source>, certificates: usize, keys: usize) -> String {
     let path = ShellWord(text.map_or("", Source::path));
     match (certificates, keys) {
@@ -163,7 +165,7 @@ fn what_lacks(place: &str, text: Option<&Source>, certificates: usize, keys: usi
     }
 }
 
-/// The key with its certificate and those of its issuers, as far as they are there; and the root.
+/// Pairs a key with its certificate and the available issuers. Also returns the leaf's details and the root.
 fn certify<'a>(
     place: &str,
     key: &PrivateKey,
@@ -185,12 +187,13 @@ fn certify<'a>(
     Ok((CertifiedKey::new(chain, key), leaf.facts(), root.map(|root| root.whole)))
 }
 
-/// From the leaf to the last issuer below the root, whatever their order in the file; and the root, if it is there.
+/// Builds the chain from the leaf to the last intermediate, regardless of file order. Also returns the root, if
+/// present.
 fn chain_of<'a>(leaf: &Certificate<'a>, all: &[Certificate<'a>]) -> (Vec<Certificate<'a>>, Option<Certificate<'a>>) {
     let mut chain = vec![*leaf];
     while let Some(last) = chain.last().filter(|last| !last.is_self_issued() && chain.len() < MAX_CHAIN) {
         let named = || all.iter().filter(|issuer| issuer.subject == last.issuer);
-        // An authority may have been made anew under its old name.
+        // Prefer a matching signature, because a CA may have been recreated under the same name.
         let issuer = named().find(|issuer| is_signed_with(last, &issuer.key)).or_else(|| named().next());
         match issuer.filter(|issuer| chain.iter().all(|link| link.whole != issuer.whole)) {
             Some(issuer) => chain.push(*issuer),

@@ -1,7 +1,7 @@
-//! TLS for both ends of a connection: settings in, rustls's configurations out.
+//! Builds rustls configurations for clients and servers from Kafka's `ssl.*` settings.
 //!
-//! `settings.rs` says where keys and certificates are, `../stores/` reads them, `identity.rs` finds out what belongs
-//! together, `trust.rs` decides whom to believe. `handshake.rs` and `session.rs` are a server's connection, bytes in and bytes out.
+//! `settings.rs` locates the keys and certificates, `../stores/` parses them, `identity.rs` builds the chains, and
+//! `trust.rs` verifies peers. `handshake.rs` and `session.rs` implement a sans-I/O server connection.
 
 mod ciphers;
 mod client;

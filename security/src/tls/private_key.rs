@@ -1,4 +1,4 @@
-//! Private keys in all their forms, as rustls signs with them.
+//! Converts private keys in any supported encoding to rustls signing keys.
 
 use std::sync::Arc;
 
@@ -19,10 +19,10 @@ const P256: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7];
 const P384: &[u8] = &[0x2b, 0x81, 4, 0, 34];
 const ED25519: &[u8] = &[0x2b, 0x65, 112];
 
-/// A key that signs, if it is known which.
+/// A parsed private key, which may still need its public key in order to sign.
 pub(crate) enum PrivateKey {
     Whole(Arc<dyn SigningKey>),
-    /// Java writes keys of elliptic curves without their public half, which is in the certificate.
+    /// An EC key without its public point, as Java writes it. The point comes from the certificate.
     Half {
         curve: &'static [u8],
         number: Vec<u8>,
@@ -37,7 +37,7 @@ impl PrivateKey {
         match inside.next_tag() {
             Some(SEQUENCE) => PrivateKey::pkcs8(der, inside),
             Some(OCTET_STRING) => PrivateKey::sec1(der, None),
-            // The numbers of RSA are eight, those of DSA five.
+            // After the version, an RSA key has eight integers and a DSA key has five.
             _ if std::iter::from_fn(|| inside.take(INTEGER)).count() == 5 => Err(unsupported("a DSA key")),
             _ => PrivateKey::rsa(der),
         }
@@ -81,7 +81,7 @@ impl PrivateKey {
             Some(_) => return Err(unsupported("a key on a curve other than P-256 or P-384")),
             None => return Err(unsupported("a key with explicit curve parameters instead of a named curve")),
         };
-        // Some leave out leading zeros, some add one.
+        // Some encoders omit leading zeros, and some add one.
         let number = &number[number.iter().take_while(|byte| **byte == 0).count()..];
         let missing = size.checked_sub(number.len()).ok_or_else(unreadable)?;
         let number = [&vec![0; missing], number].concat();
@@ -91,7 +91,7 @@ impl PrivateKey {
         })
     }
 
-    /// The key, if it is the one of this certificate.
+    /// Returns the signing key if it matches the certificate.
     pub(crate) fn fitting(&self, certificate: &Certificate<'_>) -> Option<Arc<dyn SigningKey>> {
         match self {
             PrivateKey::Whole(key) => {
@@ -105,7 +105,7 @@ impl PrivateKey {
     }
 }
 
-/// A key of an elliptic curve, if the point is its public half.
+/// Builds an EC signing key. Returns `None` if `point` is not the public key for `number`.
 fn with_point(curve: &[u8], number: &[u8], point: &[u8]) -> Option<Arc<dyn SigningKey>> {
     let point = element(0xa1, &[&element(BIT_STRING, &[&[0], point])]);
     let key = sequence(&[&integer(&[1]), &element(OCTET_STRING, &[number]), &point]);

@@ -1,4 +1,4 @@
-//! A listener's side of TLS.
+//! Server-side TLS for a listener.
 
 use std::sync::Arc;
 
@@ -18,14 +18,14 @@ use super::trust::{Peer, Trust, refusal, shown};
 use crate::authority::pem;
 use crate::certificate::{Certificate, CertificateFacts};
 
-/// A listener's keys and rules, read and checked.
+/// A listener's loaded and validated TLS configuration.
 #[derive(Clone, Debug)]
 pub struct ServerTls(Arc<Loaded>);
 
 #[derive(Debug)]
 struct Loaded {
     config: Arc<ServerConfig>,
-    /// For clients that exchange keys only by what takes long.
+    /// The configuration for clients that support only the expensive key exchange group.
     patient_config: Arc<ServerConfig>,
     certificates: Vec<CertificateFacts>,
     root: Option<Vec<u8>>,
@@ -41,7 +41,7 @@ impl ServerTls {
     /// Reads all files once.
     ///
     /// # Errors
-    /// One sentence that names the setting, the file, what was found in it, and the cure.
+    /// A message that names the setting, the file, the problem and the remedy.
     pub fn load(settings: &TlsSettings) -> Result<ServerTls, String> {
         let contents = settings.own.iter().chain(&settings.trusted).map(Source::read).collect::<Result<Vec<_>, _>>()?;
         let mut warnings = settings.warnings.clone();
@@ -71,10 +71,11 @@ impl ServerTls {
                 None => builder.with_no_client_auth(),
             };
             let mut config = builder.with_cert_resolver(keys.clone());
-            // `session.rs` encrypts with them.
+            // `session.rs` encrypts records with the extracted secrets.
             config.enable_secret_extraction = true;
             if asks {
-                // Whoever takes up an earlier session is not asked again, even if the certificate has run out since.
+                // Disable resumption: a resumed session skips certificate verification, even if the certificate has
+                // since expired.
                 config.session_storage = Arc::new(NoServerSessionStorage {});
                 config.send_tls13_tickets = 0;
             }
@@ -93,12 +94,12 @@ impl ServerTls {
         })))
     }
 
-    /// What rustls serves connections with.
+    /// The rustls server configuration.
     pub fn config(&self) -> Arc<ServerConfig> {
         self.0.config.clone()
     }
 
-    /// The same, for a client that has said what it knows.
+    /// Returns the configuration that suits the key exchange groups in a ClientHello.
     pub fn config_for(&self, hello: &ClientHello<'_>) -> Arc<ServerConfig> {
         let has_common = |known: &[NamedGroup]| CHEAP_GROUPS.iter().any(|group| known.contains(&group.name()));
         if hello.named_groups().is_none_or(has_common) { self.config() } else { self.0.patient_config.clone() }
@@ -109,12 +110,12 @@ impl ServerTls {
         &self.0.certificates
     }
 
-    /// The authority that clients have to know, in PEM, if the store has it. A public one they know anyway.
+    /// The root CA that clients must trust, in PEM, if the key store contains it. Clients already trust public CAs.
     pub fn authority(&self) -> Option<String> {
         self.0.root.as_ref().map(|der| pem("CERTIFICATE", der))
     }
 
-    /// Whether clients have to show a certificate of their own.
+    /// Whether clients must present a certificate.
     pub fn asks_for_certificates(&self) -> bool {
         self.0.clients.as_ref().is_some_and(|clients| clients.must_show)
     }
@@ -129,21 +130,21 @@ impl ServerTls {
         clients.verify_client_cert(own, others, now).map(drop)
     }
 
-    /// What works, but not for everybody, each in a sentence.
+    /// Warnings about settings that work, but not for all clients.
     pub fn warnings(&self) -> &[String] {
         &self.0.warnings
     }
 
-    /// The same as [`TlsSettings::digest`] of what was read.
+    /// The [`TlsSettings::digest`] of the content that was loaded.
     pub fn digest(&self) -> [u8; 32] {
         self.0.digest
     }
 
-    /// Whether clients of `old` find here what they know: each certificate's subject and names, unless
-    /// `ssl.allow.dn.changes` and `ssl.allow.san.changes` let them change.
+    /// Checks that this configuration can replace `old` on a reload. Each certificate's subject and names must be
+    /// preserved, unless `ssl.allow.dn.changes` and `ssl.allow.san.changes` allow otherwise.
     ///
     /// # Errors
-    /// A sentence that says what has changed, and the cure.
+    /// A message that describes the change and the remedy.
     pub fn may_replace(&self, old: &ServerTls) -> Result<(), String> {
         for old in old.certificates() {
             let same: Vec<_> = self.certificates().iter().filter(|new| new.subject == old.subject).collect();
@@ -193,7 +194,7 @@ fn warnings_of(key: &CertifiedKey, facts: &CertificateFacts, trust: Option<&Trus
     warnings
 }
 
-/// Several keys, of which the client's host name chooses one.
+/// Selects one of the listener's keys by the SNI host name.
 #[derive(Debug)]
 struct Keys(Vec<(Arc<CertifiedKey>, CertificateFacts)>);
 
@@ -207,12 +208,12 @@ impl ResolvesServerCert for Keys {
     }
 }
 
-/// Clients are asked for a certificate.
+/// The client certificate verifier.
 #[derive(Debug)]
 struct Clients {
     trust: Trust,
     must_show: bool,
-    /// One of them has to be theirs, if there are any.
+    /// If not empty, the certificate must match one of these hosts.
     hosts: Vec<String>,
 }
 

@@ -1,8 +1,8 @@
-//! A server's connection when hands are shaken: what comes is decrypted where it lies, and what leaves is encrypted once, a
-//! record at a time.
+//! The server's TLS record layer after the handshake. Incoming records are decrypted in place, and outgoing data is
+//! encrypted once, a record at a time.
 //!
-//! rustls has the keys and the ciphers. Its own way with records copies each of them several times, and allocates for each:
-//! ARCHITECTURE.md has the measurement. `fuzz/src/tls_records.rs` compares the two.
+//! rustls provides the keys and the ciphers. Its own record layer copies each record several times and allocates for
+//! each; ARCHITECTURE.md has the measurement. `fuzz/src/tls_records.rs` compares the two implementations.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -18,52 +18,51 @@ use rustls::{
     SupportedCipherSuite,
 };
 
-/// What stands before a record: its type, a version, how long the rest is.
+/// The size of a record header: content type, version and length.
 const HEADER_BYTES: usize = 5;
-/// The longest record of all versions.
+/// The maximum record size in any TLS version.
 pub const RECORD_MAX_BYTES: usize = HEADER_BYTES + PLAIN_MAX_BYTES + 2048;
-/// The most that one holds.
+/// The maximum plaintext size of a record.
 const PLAIN_MAX_BYTES: usize = 1 << 14;
 /// TLS 1.3 allows less expansion than TLS 1.2 (RFC 8446, section 5.2).
 const TLS13_RECORD_MAX_BYTES: usize = HEADER_BYTES + PLAIN_MAX_BYTES + 256;
-/// How many records may come one after another that bring no data.
+/// The maximum number of consecutive records without application data.
 const IDLE_RECORDS_MAX: u8 = 32;
 const WARNING: u8 = 1;
 const FATAL: u8 = 2;
-/// A handshake message of TLS 1.2.
+/// The ClientHello message type, which starts a renegotiation in TLS 1.2.
 const CLIENT_HELLO: u8 = 1;
-/// One of TLS 1.3 that says that its sender's next record has other keys; a byte follows.
+/// The header of a TLS 1.3 KeyUpdate, after which the sender uses new keys. A one-byte body follows.
 const KEY_UPDATE: [u8; 4] = [24, 0, 0, 1];
-/// Whether the other side has to change its own, too.
+/// The KeyUpdate body: whether the receiver must update its own keys too.
 const NOT_REQUESTED: u8 = 0;
 const REQUESTED: u8 = 1;
 
-/// Keys, and what is to be sent. The socket belongs to whoever calls.
+/// The traffic keys and the outgoing records of a connection. The caller owns the socket.
 pub struct TlsSession {
     connection: KernelConnection<ServerConnectionData>,
     opener: Box<dyn MessageDecrypter>,
     opened: u64,
     sealer: Box<dyn MessageEncrypter>,
     sealed: u64,
-    /// Sealed records, of the first of which some bytes have left.
+    /// Encrypted records to send. `left_bytes` of the first have already been sent.
     outgoing: VecDeque<Vec<u8>>,
     left_bytes: usize,
-    /// Of a handshake message that comes in pieces.
+    /// A partly received handshake message.
     piece: Vec<u8>,
     idle_records: u8,
-    /// Whether `outgoing` has what a handshake message was answered. One is enough: who asks on and does not read is owed no more.
+    /// Whether `outgoing` holds a response to a handshake message. At most one is queued, so a peer that does not read
+    /// cannot grow the queue.
     has_answer: bool,
     has_ended: bool,
-    /// Whether the other side was told that nothing more comes, or why.
+    /// Whether close_notify or a fatal alert has been queued.
     has_parted: bool,
     /// The error that ended the connection. Nothing is read or written after it.
     failure: Option<Error>,
 }
 
-/// How long the first record in `bytes` is, if its header has come.
-///
-/// # Errors
-/// It is none.
+/// Returns the length of the first record in `bytes`, or `None` if its header is incomplete. Fails if the header is
+/// invalid.
 pub fn record_bytes(bytes: &[u8]) -> Result<Option<usize>, Error> {
     let [kind, major, _, high, low, ..] = bytes else { return Ok(None) };
     if let ContentType::Unknown(_) = ContentType::from(*kind) {
@@ -98,12 +97,12 @@ impl TlsSession {
         })
     }
 
-    /// Whether the other side has said that nothing more comes. What comes after that is nothing.
+    /// Whether the peer has sent close_notify. Any later data must be ignored.
     pub fn has_ended(&self) -> bool {
         self.has_ended
     }
 
-    /// Whether a record was refused. Every further read returns that error.
+    /// Whether a record was rejected. Every further read returns that error.
     pub fn has_failed(&self) -> bool {
         self.failure.is_some()
     }
@@ -119,11 +118,11 @@ impl TlsSession {
         })
     }
 
-    /// Decrypts a whole record in its place, and answers where the data in it is: nowhere, if it says something about the
-    /// connection.
+    /// Decrypts a complete record in place and returns the range of its application data. The range is empty for
+    /// control records.
     ///
     /// # Errors
-    /// The connection is over. What there is to send tells the other side why.
+    /// Any error ends the connection. The outgoing data then includes the alert for the peer.
     pub fn open(&mut self, record: &mut [u8]) -> Result<Range<usize>, Error> {
         self.guarded(|session| session.take(record))
     }
@@ -167,7 +166,7 @@ impl TlsSession {
             kind if message.payload.is_empty() => return Err(unexpected(kind)),
             ContentType::Alert => self.take_alert(message.payload)?,
             ContentType::Handshake if self.is_tls13() => self.take_key_update(message.payload)?,
-            // Another handshake, which only TLS 1.2 has. Nobody needs one.
+            // Decline TLS 1.2 renegotiation, which no client needs.
             ContentType::Handshake if message.payload.first() == Some(&CLIENT_HELLO) => {
                 if !std::mem::replace(&mut self.has_answer, true) {
                     self.alert(WARNING, AlertDescription::NoRenegotiation);
@@ -193,7 +192,7 @@ impl TlsSession {
         Ok(())
     }
 
-    /// The one handshake message that a client of TLS 1.3 may send now.
+    /// Handles KeyUpdate, the only handshake message that a TLS 1.3 client may send now.
     fn take_key_update(&mut self, bytes: &[u8]) -> Result<(), Error> {
         self.piece.extend_from_slice(bytes);
         let known = self.piece.len().min(KEY_UPDATE.len());
@@ -204,7 +203,7 @@ impl TlsSession {
             [] => return Ok(()),
             [wanted @ (NOT_REQUESTED | REQUESTED)] => wanted,
             [_] => return Err(InvalidMessage::InvalidKeyUpdate.into()),
-            // It would have the new keys already.
+            // Data after a KeyUpdate must be in a new record, under the new keys.
             _ => return Err(PeerMisbehaved::KeyEpochWithPendingFragment.into()),
         };
         self.piece.clear();
@@ -217,15 +216,16 @@ impl TlsSession {
         Ok(())
     }
 
-    /// Encrypts data, which then is to be sent.
+    /// Encrypts data and queues it for sending.
     ///
     /// # Errors
-    /// So much was encrypted that the keys are used up, and TLS 1.2 has no others. Or reading has failed. The connection is over.
+    /// If the keys have reached their usage limit under TLS 1.2, which cannot update them, or if an earlier read
+    /// failed. Either ends the connection.
     pub fn write(&mut self, data: &[&[u8]]) -> Result<(), Error> {
         self.failure.clone().map_or(Ok(()), Err)?;
         let mut rest = OutboundChunks::new(data);
         while !rest.is_empty() {
-            // The last record with these keys says so.
+            // Reserve the last record under these keys for the KeyUpdate or close_notify.
             if self.sealed.saturating_add(1) >= records_max(self.connection.negotiated_cipher_suite()) {
                 if !self.is_tls13() {
                     self.close();
@@ -240,19 +240,19 @@ impl TlsSession {
         Ok(())
     }
 
-    /// Says that nothing more comes, once.
+    /// Queues close_notify, unless the connection is already closing.
     pub fn close(&mut self) {
         if !std::mem::replace(&mut self.has_parted, true) {
             self.alert(WARNING, AlertDescription::CloseNotify);
         }
     }
 
-    /// Whether there is something to be sent.
+    /// Whether there is data to send.
     pub fn wants_to_send(&self) -> bool {
         !self.outgoing.is_empty()
     }
 
-    /// Puts what is to be sent into `slices`; answers how many there are.
+    /// Fills `slices` with the data to send and returns the number of slices used.
     pub fn to_send<'s>(&'s self, slices: &mut [IoSlice<'s>]) -> usize {
         let mut skipped = self.left_bytes;
         let count = slices.len().min(self.outgoing.len());
@@ -262,7 +262,7 @@ impl TlsSession {
         count
     }
 
-    /// So many bytes have left.
+    /// Marks `bytes` of the outgoing data as sent.
     pub fn sent(&mut self, bytes: usize) {
         self.left_bytes += bytes;
         while let Some(first) = self.outgoing.front()
@@ -279,7 +279,7 @@ impl TlsSession {
     }
 
     fn alert(&mut self, level: u8, description: AlertDescription) {
-        // Ciphers fail at what is too long, which this is not; and who is not told sees the end all the same.
+        // Encryption fails only for oversized payloads, and the peer sees the connection close even without the alert.
         let _ = self.seal(ContentType::Alert, (&[level, description.into()][..]).into());
     }
 
@@ -332,7 +332,7 @@ fn parts(secrets: ConnectionTrafficSecrets) -> Result<(AeadKey, Iv), Error> {
     }
 }
 
-/// How many records the same keys may encrypt.
+/// The maximum number of records that one key may encrypt.
 fn records_max(suite: SupportedCipherSuite) -> u64 {
     match suite {
         SupportedCipherSuite::Tls13(suite) => suite.common.confidentiality_limit,
@@ -344,7 +344,7 @@ fn unexpected(kind: ContentType) -> Error {
     Error::InappropriateMessage { expect_types: vec![ContentType::ApplicationData], got_type: kind }
 }
 
-/// What the other side is told; nothing where it has said itself that all is over.
+/// Returns the alert to send for an error; `None` if the error is the peer's own alert.
 fn alert_for(error: &Error) -> Option<AlertDescription> {
     match error {
         Error::AlertReceived(_) => None,
@@ -380,7 +380,7 @@ mod tests {
 
     const RECORDS_MAX: u64 = 20;
 
-    /// A cipher whose keys are used up soon.
+    /// Returns a provider whose cipher has a very low record limit.
     fn short_lived(version: ProtocolVersion) -> CryptoProvider {
         let mut provider = ring_provider();
         provider.cipher_suites.retain(|suite| suite.version().version == version);

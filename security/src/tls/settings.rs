@@ -1,4 +1,4 @@
-//! `ssl.*` as brokers and clients have them, checked as far as that goes without looking at a file.
+//! The `ssl.*` settings of brokers and clients, validated without reading any files.
 
 use ring::digest::{Context, SHA256};
 
@@ -6,7 +6,7 @@ use super::ciphers::Ciphers;
 use super::source::Source;
 use crate::{Get, Secret};
 
-/// Settings of the JVM's own machinery, which is not here.
+/// JVM-specific settings, which are ignored with a warning.
 const JVMS: [&str; 5] = [
     "ssl.provider",
     "ssl.keymanager.algorithm",
@@ -14,33 +14,33 @@ const JVMS: [&str; 5] = [
     "ssl.secure.random.implementation",
     "security.providers",
 ];
-/// What Java calls its implementations of TLS. Which versions are spoken is up to `ssl.enabled.protocols`, there and here.
+/// Java's `SSLContext` names for `ssl.protocol`. As in Java, `ssl.enabled.protocols` determines the versions.
 const CONTEXTS: [&str; 8] = ["TLS", "TLSv1.3", "TLSv1.2", "TLSv1.1", "TLSv1", "SSL", "SSLv3", "SSLv2"];
-/// The only one that does what others are written instead of.
+/// Kafka's default engine factory, the only accepted value of `ssl.engine.factory.class`.
 const ENGINE: &str = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory";
 
-/// Where keys and certificates come from, and what is allowed. Nothing is read yet.
+/// The locations of keys and certificates, and the TLS policy. No file has been read yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsSettings {
-    /// Together they have a key and its certificates. None: a client that shows nothing.
+    /// The sources that together provide a key and its certificates. Empty for a client without a certificate.
     pub(super) own: Vec<Source>,
     pub(super) key_password: Option<Secret>,
-    /// None: a client believes the system's authorities, a server asks for no certificates.
+    /// The trust store. If `None`, a client trusts the system's CAs, and a server requests no certificates.
     pub(super) trusted: Option<Source>,
     pub(super) client_auth: ClientAuth,
-    /// The hosts of which a client's certificate has to name one; any will do if there are none.
+    /// If not empty, a client's certificate must match one of these hosts.
     pub(super) hosts_of_clients: Vec<String>,
     pub(super) ciphers: Ciphers,
-    /// Whether a certificate must be for the host that a client connects to.
+    /// Whether host name verification is enabled.
     pub(super) checks_names: bool,
-    /// Whether a certificate must be signed by somebody trusted.
+    /// Whether the certificate chain is verified against the trust store.
     pub(super) checks_issuers: bool,
     pub(super) may_change_subject: bool,
     pub(super) may_change_names: bool,
     pub(super) warnings: Vec<String>,
 }
 
-/// What a listener asks of its clients.
+/// The value of `ssl.client.auth`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ClientAuth {
     None,
@@ -49,10 +49,10 @@ pub(super) enum ClientAuth {
 }
 
 impl TlsSettings {
-    /// `ssl.*` as a broker's listener has them.
+    /// Reads the `ssl.*` settings of a broker listener.
     ///
     /// # Errors
-    /// One sentence with the missing or wrong setting, and the cure.
+    /// A message that names the missing or invalid setting and the remedy.
     pub fn of_server(get: Get<'_>) -> Result<TlsSettings, String> {
         let settings = TlsSettings::read(get)?;
         if settings.own.is_empty() {
@@ -73,12 +73,12 @@ impl TlsSettings {
         Ok(settings)
     }
 
-    /// The same for a listener of nodes that know no secret: whoever comes has to show the certificate of one of `hosts`.
-    /// An authority signs for clients, too, and a node may do everything. Where names are not checked, as the settings may
-    /// say, certificates need have none.
+    /// Adapts the settings for a controller listener without a cluster secret: every peer must present a certificate
+    /// for one of `hosts`. The CA alone is not enough, because it also signs client certificates and a node has full
+    /// privileges. The host check is skipped if host name verification is disabled.
     ///
     /// # Errors
-    /// One sentence with the missing setting, and the cure.
+    /// If no trust store is configured.
     pub fn of_nodes(mut self, hosts: Vec<String>) -> Result<TlsSettings, String> {
         if self.trusted.is_none() {
             return Err(
@@ -97,11 +97,11 @@ impl TlsSettings {
         self.client_auth == ClientAuth::Required
     }
 
-    /// The same as a client has them, with the names that librdkafka's clients know. Nothing is required; without a trust
-    /// store the authorities of the system are believed.
+    /// Reads a client's `ssl.*` settings, including librdkafka's names. All are optional; without a trust store, the
+    /// system's CAs are trusted.
     ///
     /// # Errors
-    /// One sentence with the wrong setting, and the cure.
+    /// A message that names the invalid setting and the remedy.
     pub fn of_client(get: Get<'_>) -> Result<TlsSettings, String> {
         let mut settings = TlsSettings::read(get)?;
         let value = |key| get(key).filter(|value| !value.trim().is_empty());
@@ -126,15 +126,13 @@ impl TlsSettings {
         Ok(settings)
     }
 
-    /// What the settings ask for in vain.
+    /// Warnings about settings that are ignored, unsupported or insecure.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }
 
-    /// A digest of what the files and settings hold, to see cheaply whether it has changed.
-    ///
-    /// # Errors
-    /// A sentence with the file that cannot be read.
+    /// Returns a digest of the key and trust store contents, to detect changes cheaply. Fails if a file cannot be
+    /// read.
     pub fn digest(&self) -> Result<[u8; 32], String> {
         let all = self.own.iter().chain(&self.trusted).map(Source::read).collect::<Result<Vec<_>, _>>()?;
         Ok(digest_of(&all))
@@ -189,7 +187,7 @@ pub(super) fn digest_of(contents: &[Vec<u8>]) -> [u8; 32] {
 
 type Value<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// A store; or a certificate and a key, each as a text or in a file of its own.
+/// Returns either a key store, or a certificate and a key that are each inline PEM or a separate file.
 fn own_sources(value: Value<'_>) -> Result<Vec<Source>, String> {
     let password = value("ssl.keystore.password").map(Secret::new);
     let mut apart = Vec::new();
@@ -248,7 +246,7 @@ fn client_auth(value: Option<&str>) -> Result<ClientAuth, String> {
     }
 }
 
-/// An empty value, which is not the same as none, is how people switch the check off; librdkafka says `none`.
+/// An empty value, unlike an unset one, disables host name verification. librdkafka uses `none` for that.
 fn checks_names(value: Option<&str>) -> Result<bool, String> {
     match value.map(|value| value.trim().to_ascii_lowercase()).as_deref() {
         None | Some("https") => Ok(true),

@@ -1,4 +1,4 @@
-//! Signatures of certificates, and with the keys of certificates that webpki does not read.
+//! Signature verification for certificates and handshakes, including for certificates that webpki cannot parse.
 
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{
@@ -27,7 +27,8 @@ pub(super) fn is_signed_with(certificate: &Certificate<'_>, key: &PublicKey<'_>)
     })
 }
 
-/// Whether whoever shows the certificate has its key. Certificates of version 1 are beyond webpki, their keys are not.
+/// Verifies the handshake signature, which proves that the peer has the certificate's key. webpki cannot parse version
+/// 1 certificates, so their public key is used directly.
 pub(super) fn verify_handshake(
     message: &[u8],
     certificate: &CertificateDer<'_>,

@@ -1,32 +1,32 @@
-//! Where a key or certificates come from: a file, or the setting itself.
+//! The source of a key or certificates: a file, or PEM text in a setting.
 
 use std::fs::File;
 use std::io::Read;
 
 use crate::Secret;
 
-/// More than the certificates of all public authorities. What is larger is something else.
+/// The file size limit, which is larger than a bundle of all public CAs.
 const MAX_BYTES: u64 = 16 << 20;
 
-/// A setting that leads to keys or certificates.
+/// A setting that provides keys or certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Source {
     pub(crate) setting: &'static str,
     pub(crate) place: Place,
     pub(crate) password: Option<Secret>,
-    /// Which setting has the password.
+    /// The name of the password setting, for messages.
     pub(crate) password_setting: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
     File(String),
-    /// PEM, which may have a key in it.
+    /// Inline PEM, which may contain a private key.
     Text(Secret),
 }
 
 impl Source {
-    /// A setting that names a file.
+    /// Creates a source from a setting that holds a file path.
     pub(super) fn file(setting: &'static str, value: String) -> Result<Source, String> {
         if value.contains("-----BEGIN") {
             return Err(format!(
@@ -37,7 +37,8 @@ impl Source {
         Ok(Source { setting, place: Place::File(value.trim().into()), password: None, password_setting: "" })
     }
 
-    /// A setting that has PEM in it. Its value is never shown, not even where it is wrong.
+    /// Creates a source from a setting that holds PEM text. The value never appears in messages, even if it is
+    /// invalid.
     pub(super) fn text(setting: &'static str, value: String) -> Result<Source, String> {
         if !value.contains("BEGIN") {
             return Err(format!(
@@ -52,7 +53,7 @@ impl Source {
         Source { password, password_setting: setting, ..self }
     }
 
-    /// For sentences: `ssl.keystore.location=/etc/kafka.p12`, or only the setting.
+    /// The name for messages: `ssl.keystore.location=/etc/kafka.p12`, or only the setting for inline PEM.
     pub(crate) fn name(&self) -> String {
         match &self.place {
             Place::File(path) => format!("{}={path}", self.setting),
@@ -60,7 +61,7 @@ impl Source {
         }
     }
 
-    /// For command lines that cure.
+    /// The path to use in suggested commands.
     pub(crate) fn path(&self) -> &str {
         match &self.place {
             Place::File(path) => path,

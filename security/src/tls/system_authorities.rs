@@ -1,10 +1,10 @@
-//! Where systems keep the certificates of public authorities.
+//! Locates the system's CA bundle.
 
 use std::path::Path;
 
 use super::source::Source;
 
-/// Debian and Alpine, Red Hat, SUSE, BSD and macOS.
+/// The bundle paths on Debian and Alpine, Red Hat, SUSE, BSD and macOS.
 const FILES: [&str; 6] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
@@ -13,10 +13,10 @@ const FILES: [&str; 6] = [
     "/etc/ssl/cert.pem",
     "/usr/local/etc/ssl/cert.pem",
 ];
-/// Says where they are, to OpenSSL and Go too.
+/// The environment variable that overrides the path, as in OpenSSL and Go.
 const VARIABLE: &str = "SSL_CERT_FILE";
 
-/// The file of this system.
+/// Returns the system's CA bundle.
 pub(super) fn find() -> Result<Source, String> {
     if let Some(path) = std::env::var(VARIABLE).ok().filter(|path| !path.is_empty()) {
         return Source::file(VARIABLE, path);

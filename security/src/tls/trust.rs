@@ -1,4 +1,4 @@
-//! Whom to believe: the certificates of a trust store, and what they have signed.
+//! Verifies peer certificates against a trust store.
 
 use std::ffi::OsStr;
 use std::fmt;
@@ -17,22 +17,22 @@ use super::signatures::is_signed_with;
 use super::source::Source;
 use crate::certificate::{Certificate, FOR_CLIENTS, FOR_SERVERS};
 
-/// The longest part of a stranger's name that a sentence has.
+/// The maximum length of a peer-supplied name in a message.
 const MAX_SHOWN: usize = 200;
 /// Each candidate costs signature checks, and an unauthenticated peer chooses how many it presents.
 const INTERMEDIATES_MAX: usize = 8;
 
 pub(super) struct Trust {
-    /// For sentences: the setting and its file.
+    /// The setting and its file, for messages.
     name: String,
     path: String,
-    /// Those that vouch for others.
+    /// The trusted CA certificates.
     roots: Arc<RootCertStore>,
-    /// All of them.
+    /// All trusted certificates, including leaf certificates.
     certificates: Vec<Vec<u8>>,
-    /// Whose they are.
+    /// The subjects of all trusted certificates.
     hints: Vec<DistinguishedName>,
-    /// The roots, for clients' certificates; `None` where there are none.
+    /// The client certificate verifier for `roots`; `None` if there are no roots.
     of_clients: Option<Arc<dyn ClientCertVerifier>>,
 }
 
@@ -42,7 +42,7 @@ impl fmt::Debug for Trust {
     }
 }
 
-/// Who shows a certificate.
+/// The role of the peer that presents a certificate.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Peer {
     Client,
@@ -70,7 +70,7 @@ impl Trust {
             ));
         }
         let hints = all.subjects();
-        // A client whose own certificate is in the store stands for himself: else he could make one for anybody.
+        // A trusted leaf certificate must not act as a root, or its owner could issue certificates for any identity.
         let is_authority = |der: &[u8]| Certificate::read(der).is_some_and(|certificate| certificate.is_authority());
         let authorities = all.roots.into_iter().zip(&certificates).filter(|(_, der)| is_authority(der));
         let roots: Arc<RootCertStore> = Arc::new(authorities.map(|(root, _)| root).collect());
@@ -82,7 +82,7 @@ impl Trust {
         Ok(Trust { name, path: source.path().into(), roots, certificates, hints, of_clients })
     }
 
-    /// The authorities that a client is told of, so that it can choose its certificate.
+    /// The CA names sent to a client, so that it can choose its certificate.
     pub(super) fn hints(&self) -> &[DistinguishedName] {
         &self.hints
     }
@@ -91,7 +91,7 @@ impl Trust {
         self.issuers(certificate).next().is_some()
     }
 
-    /// Whether the certificate is there itself, or signed by one that is.
+    /// Verifies that the certificate is itself in the trust store or chains to a trusted CA.
     pub(super) fn check(
         &self,
         shown: &CertificateDer<'_>,
@@ -121,10 +121,10 @@ impl Trust {
         checked.map_err(|error| refusal(self.sentence(&certificate, &error, peer)))
     }
 
-    /// What webpki refuses and Java takes: version 1, which `openssl x509 -req` makes by itself, authorities that stand for
-    /// themselves, as `openssl req -x509` makes them, and certificates for any purpose. An authority in the trust store has to
-    /// vouch for them, or one that is shown and signed by such a one: no further, since nobody here counts how long a chain
-    /// may be.
+    /// Verifies certificates that Java accepts but webpki rejects: version 1 (the `openssl x509 -req` default), leaves
+    /// marked as a CA (from `openssl req -x509`), and anyExtendedKeyUsage. The issuer must be a trusted CA, or a
+    /// presented intermediate that a trusted CA signed. Longer chains are rejected, because path length constraints
+    /// are not checked here.
     fn check_directly(
         &self,
         certificate: &Certificate<'_>,
@@ -191,7 +191,7 @@ impl Trust {
                 let extension = Path::new(path).extension().and_then(OsStr::to_str);
                 let path = crate::escape::ShellWord(path);
                 let cure = match extension {
-                    // The system's own: others would trust it, too.
+                    // Do not suggest changing the system trust store, which other programs use too.
                     _ if !name.starts_with("ssl.") => {
                         "set ssl.truststore.location to a file with that CA certificate".to_owned()
                     }
@@ -240,7 +240,8 @@ fn is_in_time(certificate: &Certificate<'_>, now: UnixTime) -> Result<(), Error>
     Ok(())
 }
 
-/// Why a certificate is refused, in a sentence for the log. The other side hears `certificate_unknown`, as from Kafka.
+/// The reason for rejecting a certificate, for the log. The peer receives `certificate_unknown`, as it does from
+/// Kafka.
 #[derive(Debug)]
 struct Refusal(String);
 
@@ -256,7 +257,7 @@ pub(super) fn refusal(sentence: String) -> Error {
     CertificateError::Other(OtherError(Arc::new(Refusal(sentence)))).into()
 }
 
-/// What a stranger wrote, fit for a line of a log.
+/// Sanitizes and truncates peer-supplied text for logging.
 pub(super) fn shown(text: &str) -> String {
     let short: String = text.chars().take(MAX_SHOWN).map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect();
     if short.len() < text.len() { format!("{short}…") } else { short }

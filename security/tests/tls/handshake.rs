@@ -1,4 +1,4 @@
-//! Both sides of a connection in memory: who gets in, and what the log says about who does not.
+//! In-memory TLS handshakes: which peers are accepted, and the log messages for those that are rejected.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use security::{Authority, CertificateFacts, ClientTls, Issued, Secret, ServerTls
 
 use super::{Settings, client, file, get, server};
 
-/// What both sides know of each other.
+/// The peer identities and the version of a successful handshake.
 #[derive(Debug, PartialEq)]
 struct Met {
     client: Option<String>,
@@ -20,7 +20,7 @@ struct Met {
     version: Option<ProtocolVersion>,
 }
 
-/// Why it failed, as the broker's log and as the client say it.
+/// The broker's and the client's error messages for a failed handshake.
 #[derive(Debug, Default)]
 struct Refused {
     broker: String,
@@ -35,7 +35,8 @@ fn meet_with(server: Arc<ServerConfig>, client: Arc<ClientConfig>, host: &str) -
     let mut server = ServerConnection::new(server).unwrap();
     let mut client = ClientConnection::new(client, ServerName::try_from(host.to_owned()).unwrap()).unwrap();
     let mut refused = Refused::default();
-    // The answer to the last certificate of TLS 1.3 comes after the client thinks that all is done.
+    // In TLS 1.3, the server's verdict on the client certificate arrives after the client considers the handshake
+    // complete.
     for _ in 0..6 {
         pass(&mut client, &mut server).unwrap_or_else(|error| refused.broker = explain_tls(&error));
         pass(&mut server, &mut client).unwrap_or_else(|error| refused.client = explain_tls(&error));
@@ -69,7 +70,7 @@ where
     Ok(())
 }
 
-/// An authority, and settings for whoever has a certificate of it.
+/// A test CA that builds settings for the certificates it issues.
 struct Town(Authority);
 
 impl Town {
@@ -96,7 +97,7 @@ impl Town {
         client(&borrowed(&self.settings("alice", &[], more))).unwrap()
     }
 
-    /// Who trusts the authority and has no certificate.
+    /// A client that trusts the CA and has no certificate.
     fn stranger(&self, more: Settings<'_>) -> ClientTls {
         client(&[more, &[("ssl.ca.pem", self.0.certificate_pem())]].concat()).unwrap()
     }
@@ -124,7 +125,7 @@ fn clients_show_certificates_where_they_are_asked() {
         assert_eq!(reached(&auth("requested"), &town.stranger(&[])), met(None));
         assert_eq!(reached(&auth("required"), &town.client(&[])), met(alice.clone()));
         assert!(reached(&auth("required"), &town.stranger(&[])).unwrap_err().contains("presented no certificate"));
-        // Somebody of another town who trusts this one.
+        // A client with a certificate from another CA, which trusts this CA.
         let bob = other.settings("bob", &[], &[("ssl.truststore.certificates", town.0.certificate_pem())]);
         for asked in ["requested", "required"] {
             let refused = reached(&auth(asked), &client(&borrowed(&bob)).unwrap()).unwrap_err();
@@ -149,12 +150,12 @@ fn clients_know_whom_they_reach() {
     assert!(refused.contains("CN=kafka is signed by CN=ca"), "{refused}");
     let trusting = client(&[("enable.ssl.certificate.verification", "false")]).unwrap();
     assert_eq!((reach(&trusting, "localhost"), trusting.warnings().len()), (Ok(()), 1));
-    // An authority that was made anew under its old name.
+    // A CA that was recreated under the same name.
     let refused = reach(&Town::new("ca").stranger(&[]), "kafka").unwrap_err();
     assert!(refused.contains("recreated"), "{refused}");
 }
 
-/// A clock that is wrong by some days, or some days later.
+/// A clock that is offset by a number of days.
 #[derive(Debug)]
 struct Off(i64);
 
@@ -182,7 +183,7 @@ fn certificates_hold_for_their_time() {
     }
 }
 
-/// `openssl req -x509` alone makes one that is its own authority, and people put it into the trust store.
+/// Plain `openssl req -x509` creates a self-signed certificate, which users add to the trust store.
 #[test]
 fn a_certificate_that_is_trusted_itself_needs_no_issuer() {
     let itself = Authority::create("kafka", 3).unwrap();
@@ -194,7 +195,7 @@ fn a_certificate_that_is_trusted_itself_needs_no_issuer() {
     assert_eq!(met.client.as_deref(), Some("CN=kafka"));
 }
 
-/// A broker that asks for certificates of the authority in this file.
+/// A broker that requires client certificates from the CA in this file.
 fn asking(town: &Town, store: &str) -> ServerTls {
     let trusted = ("ssl.truststore.location", &*file(store));
     let settings = town.settings("kafka", &["kafka"], &[("ssl.client.auth", "required"), trusted]);
@@ -251,7 +252,7 @@ fn the_host_that_a_client_names_chooses_the_key() {
     let mut texts = [String::new(), String::new()];
     for host in ["one", "two", "three"] {
         let issued = town.0.issue(host, &[host.to_owned()], 2).unwrap();
-        // Chains in odd order, and the authority more than once.
+        // The chains are out of order, and the CA appears more than once.
         texts[0].insert_str(0, &issued.certificate_pem);
         texts[1].push_str(issued.key_pem.reveal());
     }
@@ -278,7 +279,7 @@ fn chains_are_shown_in_order_whatever_the_file_has() {
     );
 }
 
-/// As in Java, a key in a trust store vouches for its own certificate, and not for all that its authority signed.
+/// As in Java, a key entry in a trust store trusts only its own certificate, not everything that its CA signed.
 #[test]
 fn only_what_a_trust_store_names_is_trusted() {
     let town = Town::new("ca");
@@ -296,7 +297,8 @@ fn only_what_a_trust_store_names_is_trusted() {
     assert!(refused.contains("is signed by CN=ca, which is not in ssl.truststore.location="), "{refused}");
 }
 
-/// Whoever has a certificate that is trusted for itself could else make one for anybody. Java refuses those, too.
+/// Otherwise the owner of a trusted leaf certificate could issue certificates for any identity. Java rejects these
+/// too.
 #[test]
 fn who_is_trusted_himself_vouches_for_nobody() {
     let town = Town::new("ca");
@@ -313,7 +315,7 @@ fn who_is_trusted_himself_vouches_for_nobody() {
     assert!(refused.contains("CN=admin is signed by CN=alice, whose certificate in ssl.truststore"), "{refused}");
 }
 
-/// Where nothing but certificates tells the nodes of a cluster from others, its authority has signed for clients, too.
+/// If nodes authenticate only by certificate, a client certificate from the same CA must not be accepted.
 #[test]
 fn a_client_is_no_node() {
     let town = Town::new("ca");
@@ -335,7 +337,7 @@ fn a_client_is_no_node() {
 #[test]
 fn stores_that_are_made_are_stores_that_work() {
     let town = Town::new("ca");
-    // An authority that was stored and is loaded again signs as before.
+    // A CA that was saved and reloaded can still sign.
     let again = Authority::load(town.0.certificate_pem(), town.0.key_pem()).unwrap();
     let issued = again.issue("kafka", &["kafka".to_owned(), "::1".to_owned()], 2).unwrap();
     let store = tempfile::NamedTempFile::new().unwrap();
@@ -346,7 +348,7 @@ fn stores_that_are_made_are_stores_that_work() {
     assert!(meet(&broker, &town.stranger(&[]), "::1").is_ok());
     assert!(Authority::load(town.0.certificate_pem(), Town::new("ca").0.key_pem()).is_err());
     assert!(town.0.issue("a", &["a b".to_owned()], 1).is_err());
-    // Renewed it may take the place of the old one; for fewer hosts it may not.
+    // A renewed certificate may replace the old one, but a certificate for fewer hosts may not.
     assert_eq!(town.server(&[]).may_replace(&town.server(&[])), Ok(()));
     assert!(broker.may_replace(&town.server(&[])).unwrap_err().contains("ssl.allow.san.changes"));
 }

@@ -1,5 +1,5 @@
-//! Stores that were damaged, by chance or on purpose. None may panic, and none may take more memory than its size
-//! explains. The allocator counts what each thread holds.
+//! Accidentally or maliciously corrupted stores must not cause a panic, or use memory out of proportion to their size.
+//! The allocator counts each thread's memory.
 
 #![allow(unsafe_code, reason = "counting allocations takes an allocator")]
 
@@ -11,10 +11,10 @@ use security::{CertificateFacts, Secret, StoreFacts};
 
 use super::file;
 
-/// More than any store of the tests needs for each of its bytes, and for none.
+/// The memory limit: a multiple of the store's size plus a fixed allowance, both above what any test store needs.
 const MEMORY_PER_BYTE: usize = 64;
 const FREE_MEMORY_BYTES: usize = 256 << 10;
-/// Of each store, with a password and without.
+/// The number of mutations per store, some read with a password and some without.
 const CHANGES: usize = 300;
 
 struct Counting;
@@ -24,7 +24,7 @@ thread_local! {
     static PEAK: Cell<usize> = const { Cell::new(0) };
 }
 
-// SAFETY: everything is handed to the system's allocator as it came.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         HELD.set(HELD.get() + layout.size());
@@ -71,7 +71,7 @@ fn damaged_stores_are_refused_in_bounded_memory() {
         let mut random = Rng::with_seed(seed);
         for change in 0..CHANGES {
             let mut bytes = original.clone();
-            // Lengths stand near the beginning, and do the most.
+            // Favor the start of the file, where the length fields have the most effect.
             for _ in 0..random.usize(1..4) {
                 let end = if random.bool() { bytes.len().min(80) } else { bytes.len() };
                 let at = random.usize(..end);
@@ -85,7 +85,7 @@ fn damaged_stores_are_refused_in_bounded_memory() {
                     break;
                 }
             }
-            // Without a password what is signed is read unchecked, and goes deeper.
+            // Without a password the MAC check is skipped, so parsing goes deeper.
             let password = (change % 4 == 0).then_some(&password);
             check(&bytes, password, &|| format!("{name}, seed {seed}, change {change}"));
         }

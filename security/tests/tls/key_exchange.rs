@@ -1,4 +1,4 @@
-//! By what keys are exchanged: it decides what a new connection costs.
+//! Tests the choice of key exchange group, which determines the cost of a new connection.
 
 use std::sync::Arc;
 
@@ -12,7 +12,8 @@ use security::Authority;
 
 use super::server;
 
-/// How a client that knows these groups, and expects the first, comes in.
+/// Returns the negotiated group and handshake kind for a client that supports `groups` and sends a key share for the
+/// first.
 fn met(groups: &[&'static dyn SupportedKxGroup]) -> (NamedGroup, HandshakeKind) {
     let authority = Authority::create("ca", 3).unwrap();
     let issued = authority.issue("kafka", &["kafka".into()], 2).unwrap();
@@ -44,9 +45,9 @@ fn met(groups: &[&'static dyn SupportedKxGroup]) -> (NamedGroup, HandshakeKind) 
 
 #[test]
 fn the_cheapest_that_a_client_knows_is_taken() {
-    // As Java's clients come, and OpenSSL's.
+    // The groups that Java and OpenSSL clients offer.
     assert_eq!(met(&[X25519, SECP256R1, SECP384R1]), (NamedGroup::X25519, HandshakeKind::Full));
     assert_eq!(met(&[SECP256R1, SECP384R1]), (NamedGroup::secp256r1, HandshakeKind::Full));
-    // Where rules allow nothing else.
+    // A client whose policy allows only P-384.
     assert_eq!(met(&[SECP384R1]), (NamedGroup::secp384r1, HandshakeKind::Full));
 }

@@ -1,4 +1,4 @@
-//! A server's connection after the handshake, with rustls as the client, and with a client that says what none should.
+//! Tests the server's record layer against a rustls client and against a client that violates the protocol.
 
 use std::io::{IoSlice, Read, Write};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use security::{Authority, ServerTls, TlsHandshake, TlsHello, TlsSession, record_
 
 use super::{Settings, client, server};
 
-/// All that differ in how records are made.
+/// One suite for each distinct record format.
 const SUITES: [&str; 5] = [
     "TLS_AES_256_GCM_SHA384",
     "TLS_CHACHA20_POLY1305_SHA256",
@@ -26,7 +26,7 @@ const TLS13: &str = SUITES[0];
 const TLS12: &str = SUITES[2];
 const PLAIN_MAX_BYTES: usize = 1 << 14;
 
-/// Both ends, and what is on its way to the server.
+/// Both ends of a connection, and the bytes in transit to the server.
 struct Pair {
     client: ClientConnection,
     session: TlsSession,
@@ -53,7 +53,7 @@ fn shake(suite: &str, fragment: Option<usize>) -> Pair {
 fn meet(tls: &ServerTls, mut client: ClientConnection) -> Pair {
     let mut hello = TlsHello::default();
     let mut handshake = loop {
-        // A byte at a time, as a slow network may have it.
+        // Deliver one byte at a time, as a slow network might.
         let mut bytes = Vec::new();
         client.write_tls(&mut bytes).unwrap();
         let mut begun = None;
@@ -85,7 +85,7 @@ fn advance(handshake: &mut TlsHandshake, client: &mut ClientConnection) -> bool 
 }
 
 impl Pair {
-    /// Has the client say it.
+    /// Sends data from the client.
     fn say(&mut self, data: &[u8]) {
         let mut rest = data;
         while !rest.is_empty() {
@@ -100,7 +100,7 @@ impl Pair {
         }
     }
 
-    /// Has the server read all records that have come as a whole.
+    /// Makes the server read all complete records.
     fn hear(&mut self) -> Result<(), Error> {
         while let Some(bytes) = record_bytes(&self.wire)?.filter(|bytes| *bytes <= self.wire.len()) {
             let data = self.session.open(&mut self.wire[..bytes])?;
@@ -110,7 +110,7 @@ impl Pair {
         Ok(())
     }
 
-    /// Has the client read what the server sends, in pieces of `step` bytes at most.
+    /// Makes the client read the server's output, at most `step` bytes at a time.
     fn answer(&mut self, step: usize) -> Result<Vec<u8>, Error> {
         let mut data = Vec::new();
         while self.session.wants_to_send() {
@@ -122,14 +122,14 @@ impl Pair {
             while !rest.is_empty() {
                 self.client.read_tls(&mut rest).unwrap();
                 self.client.process_new_packets()?;
-                // Until there is no more, or no end yet.
+                // The read ends with `WouldBlock` unless the connection is closed.
                 let _ = self.client.reader().read_to_end(&mut data);
             }
         }
         Ok(data)
     }
 
-    /// A client that has stepped out of rustls, and can say anything.
+    /// Extracts the client's keys from rustls, so that it can send arbitrary records.
     fn forge(self) -> Forger {
         let suite = self.client.negotiated_cipher_suite().unwrap();
         let (sealed, secrets) = self.client.dangerous_extract_secrets().unwrap().tx;
@@ -160,7 +160,7 @@ impl Forger {
         self.session.open(&mut record).map(|data| data.len())
     }
 
-    /// The kinds of records that wait for it to read.
+    /// The content types of the server's queued records.
     fn answers(&self) -> Vec<ContentType> {
         let mut slices = [IoSlice::new(&[]); 4];
         let count = self.session.to_send(&mut slices);
@@ -196,7 +196,7 @@ fn data_arrives_as_it_was_said_whatever_its_size() {
 fn what_a_client_says_with_the_end_of_its_handshake_is_heard() {
     let mut pair = shake(TLS13, None);
     pair.say(b"soon");
-    // The rest of the handshake's bytes would stand before it.
+    // Any leftover handshake bytes would precede this data.
     pair.hear().unwrap();
     assert_eq!(pair.heard, b"soon");
 }
@@ -207,7 +207,7 @@ fn keys_change_when_the_client_wants_it() {
     for round in 0..100_u8 {
         pair.client.refresh_traffic_keys().unwrap();
         if round % 3 == 0 {
-            // Twice before anything is answered.
+            // Update twice before the server responds.
             pair.client.refresh_traffic_keys().unwrap();
         }
         pair.say(&[round; 70]);
@@ -275,7 +275,7 @@ fn another_handshake_is_declined() {
     let mut forger = shake(TLS12, None).forge();
     assert_eq!(forger.say(ContentType::Handshake, &hello), Ok(0));
     assert_eq!(forger.answers(), [ContentType::Alert]);
-    // Who asks on and reads nothing is owed no more.
+    // A client that repeats the request without reading gets no second alert.
     assert_eq!(forger.say(ContentType::ApplicationData, b"data"), Ok(4));
     assert_eq!(forger.say(ContentType::Handshake, &hello), Ok(0));
     assert_eq!(forger.answers(), [ContentType::Alert]);
@@ -319,7 +319,7 @@ fn what_is_no_record_is_refused_by_its_header() {
     pair.session.open(&mut [20, 3, 3, 0, 1, 1]).unwrap_err();
 }
 
-/// The release program ends with a panic, so that none may come of what strangers say.
+/// Release builds abort on panic, so no input from an unauthenticated peer may cause one.
 #[test]
 fn who_shows_no_certificate_hears_why() {
     let authority = Authority::create("town", 3).unwrap();
@@ -337,7 +337,7 @@ fn who_shows_no_certificate_hears_why() {
     client.write_tls(&mut hello.incoming).unwrap();
     let mut handshake = hello.read(&tls).unwrap().unwrap();
     assert!(!advance(&mut handshake, &mut client));
-    // Certificate and Finished come together: the first is refused while the other waits.
+    // Certificate and Finished arrive together, so the first is rejected while the second is still buffered.
     while client.wants_write() {
         client.write_tls(&mut handshake.incoming).unwrap();
     }
@@ -363,7 +363,7 @@ fn a_handshake_message_that_is_cut_off_is_refused() {
     client.write_tls(&mut hello.incoming).unwrap();
     let mut handshake = hello.read(&tls).unwrap().unwrap();
     assert!(!advance(&mut handshake, &mut client));
-    // The beginning of a long message, and a record of another kind.
+    // The start of a long handshake message, followed by a record of another type.
     handshake.incoming.extend_from_slice(&[22, 3, 3, 0, 6, 16, 0, 1, 0, 7, 7]);
     handshake.incoming.extend_from_slice(&[23, 3, 3, 0, 1, 0]);
     assert!(handshake.advance().is_err());

@@ -1,4 +1,4 @@
-//! Key stores as people have them, and what is said about those that do not work.
+//! Tests realistic key stores, and the error messages for unusable ones.
 
 use security::{Secret, StoreFacts};
 
@@ -83,7 +83,7 @@ fn listeners_start_with_every_kind_of_store() {
     }
 }
 
-/// By all that openssl has locked keys with, also where the lines of the text are one.
+/// Covers every OpenSSL key encryption scheme, including PEM text whose line breaks were lost.
 #[test]
 fn locked_keys_are_opened() {
     for name in ["key-aes", "key-3des", "key-pkcs12-3des", "key-pkcs5", "key-proc-type"] {
@@ -128,7 +128,7 @@ fn what_works_only_for_some_is_a_warning() {
     }
 }
 
-/// One sentence each, with the setting, the file, what was found, and the cure.
+/// Each error names the setting, the file, the problem and the remedy.
 #[test]
 fn what_does_not_work_is_told_with_the_cure() {
     let place = tempfile::tempdir().unwrap();

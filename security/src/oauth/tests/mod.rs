@@ -1,4 +1,4 @@
-//! Tokens of all algorithms, forged ones above all, and what settings say about them.
+//! Tests valid and forged tokens with all algorithms, and the related settings.
 
 mod network;
 mod published;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use signer::Signer;
 use std::collections::BTreeMap;
 
-/// In seconds and in milliseconds.
+/// The current time in the tests, in seconds and in milliseconds.
 const NOW: i64 = 1_800_000_000;
 const NOW_MS: i64 = NOW * 1000;
 
@@ -21,7 +21,7 @@ fn claims() -> Value {
     json!({"iss": "https://issuer", "aud": "kafka", "sub": "alice", "iat": NOW - 100, "exp": NOW + 60})
 }
 
-/// With a key file that has these keys.
+/// Builds a verifier with a JWKS file that contains these keys.
 fn verifier(keys: &[Value], others: &[(&str, &str)]) -> (BearerVerifier, tempfile::TempDir) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("jwks.json");
@@ -100,7 +100,7 @@ fn forged_tokens_are_refused() {
     };
     assert!(verifier.verify(&good, NOW_MS).is_ok());
 
-    // The public key as the secret of an hmac: what it would be to a library that believes the token.
+    // Algorithm confusion: use the public key as an HMAC secret, which works against libraries that trust `alg`.
     let hs256 = |secret: &[u8]| {
         let header = base64::encode_url(br#"{"alg":"HS256","kid":"r"}"#);
         let message = format!("{header}.{}", base64::encode_url(claims().to_string().as_bytes()));
@@ -124,7 +124,7 @@ fn forged_tokens_are_refused() {
     refused(&rsa.sign_parts(r#"{"alg":"RS256","crit":["b64"],"b64":false}"#, &claims().to_string()), "crit");
     refused(&good[..good.len() - 6], "its RS256 signature");
 
-    // Other claims under a good signature.
+    // Modified claims with the original signature.
     let parts: Vec<&str> = good.split('.').collect();
     let root = base64::encode_url(claims().to_string().replace("alice", "admin").as_bytes());
     refused(&format!("{}.{root}.{}", parts[0], parts[2]), "its RS256 signature");
@@ -180,7 +180,7 @@ fn claims_have_to_be_of_the_issuer_for_us_and_in_time() {
     }
 }
 
-/// A mark before the text, and nothing where there is nothing to say.
+/// A byte order mark and null claims are tolerated.
 #[test]
 fn files_and_claims_are_read_as_people_write_them() {
     let rsa = Signer::rsa();
@@ -202,7 +202,7 @@ fn a_key_set_without_a_usable_key_withdraws_the_keys() {
         (json!({"keys": []}).to_string(), true),
         (json!({"keys": [for_encryption]}).to_string(), true),
         (json!({"keys": [{"kty": "oct", "kid": "r", "k": "AAAA"}]}).to_string(), true),
-        // Neither is a key set: a file that is being written, and an error page.
+        // Neither is a key set: a partly written file, and an error page.
         (String::new(), false),
         (json!({"error": "busy"}).to_string(), false),
     ] {
@@ -298,7 +298,7 @@ fn unsigned_tokens_pass_only_where_nothing_is_signed() {
     assert_eq!((bearer.user.as_str(), bearer.expires_unix_ms), ("bob", NOW_MS + 60_000));
 }
 
-/// What a client with these settings shows at first.
+/// Returns the token in the first message of a client with these settings.
 fn shown_token(settings: &[(&str, &str)], now_unix_ms: i64) -> Result<String, String> {
     let message = login(settings)?.begin(now_unix_ms)?.1;
     let message = String::from_utf8(message).unwrap();

@@ -1,4 +1,4 @@
-//! An issuer on this machine that gives keys and tokens over HTTP, and servers that answer nonsense.
+//! Tests against a local HTTP issuer of keys and tokens, and against servers that send invalid responses.
 
 use super::super::place::Place;
 use super::*;
@@ -10,7 +10,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
-/// Answers one connection after the other with these bytes, and tells what it was asked.
+/// Serves one response per connection, and reports the requests.
 fn issuer(answers: Vec<String>, tls: Option<ServerTls>) -> (SocketAddr, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -18,7 +18,7 @@ fn issuer(answers: Vec<String>, tls: Option<ServerTls>) -> (SocketAddr, Receiver
     thread::spawn(move || {
         for answer in answers {
             let (socket, _) = listener.accept().unwrap();
-            // Who does not like our certificate, or has read enough, may be gone.
+            // The client may disconnect early, after rejecting the certificate or reaching its size limit.
             let request = match &tls {
                 None => reply(socket, &answer),
                 Some(tls) => reply(StreamOwned::new(ServerConnection::new(tls.config()).unwrap(), socket), &answer),

@@ -1,4 +1,4 @@
-//! Who makes tokens: keys of all kinds, with which each test signs its own.
+//! A test token issuer with every supported key type.
 
 use super::published::{DP, DQ, MODULUS, P, PRIVATE, Q, QI};
 use crate::base64;
@@ -41,7 +41,7 @@ impl Signer {
         Signer::Edwards(Ed25519KeyPair::from_seed_unchecked(&[7; 32]).unwrap())
     }
 
-    /// As an issuer publishes it.
+    /// Returns the public key as a JWK.
     pub(super) fn public(&self, id: &str) -> Value {
         match self {
             Signer::Rsa(_) => json!({"kty": "RSA", "kid": id, "n": MODULUS, "e": "AQAB"}),
