@@ -1,4 +1,4 @@
-//! Brokers that die, stand still, or are stopped, while clients write.
+//! Brokers that are killed, paused or stopped while clients produce.
 
 use std::time::Duration;
 
@@ -11,11 +11,11 @@ use crate::nodes::{Nodes, Seen, create_topic};
 
 pub(crate) const TOPIC: &str = "load";
 pub(crate) const PARTITIONS: i32 = 3;
-/// How long nobody may be told that his records are safe after one broker has died, on a machine that runs other tests
-/// too; `docs/performance.md` has what it takes on a quiet one.
+/// Maximum acknowledgement gap after a broker dies, on a machine that is busy with other tests. `docs/performance.md`
+/// has the figures for an idle machine.
 const GAP_MAX: Duration = Duration::from_secs(5);
 
-/// Brokers with a topic, and writers at work.
+/// Creates a replicated topic and starts producers on it.
 pub(crate) async fn loaded(nodes: &Nodes) -> (Cluster, Load) {
     let cluster = nodes.client().await;
     create_topic(&cluster, TOPIC, PARTITIONS, 3).await;
@@ -24,7 +24,7 @@ pub(crate) async fn loaded(nodes: &Nodes) -> (Cluster, Load) {
     (cluster, load)
 }
 
-/// Each in turn: it leads a partition, coordinates, and one of them is the controller.
+/// Kills each broker in turn. Each is a partition leader and a coordinator, and one is the controller.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_loss_of_any_broker_is_survived() {
     let mut nodes = Nodes::start(3, &["min.insync.replicas=2"]);
@@ -58,7 +58,7 @@ async fn all_killed_at_once_lose_nothing() {
     check(&cluster, TOPIC, &written).await;
 }
 
-/// One that stood still believes that it leads, and is told by the others that it does not.
+/// A paused broker still considers itself the leader when it resumes, and must learn that it was replaced.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_broker_that_stood_still_is_corrected() {
     let mut nodes = Nodes::start(3, &["min.insync.replicas=2"]);
@@ -75,8 +75,8 @@ async fn a_broker_that_stood_still_is_corrected() {
     check_replicas(&nodes, TOPIC, PARTITIONS);
 }
 
-/// The next controller has not heard it yet, and may find it slow to answer: that alone is no reason to take from it what
-/// it leads.
+/// A new controller has not yet heard from the broker and may find it slow. That alone must not cost the broker its
+/// leaderships.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_is_slow_when_the_controller_dies_keeps_what_it_leads() {
     let mut nodes = Nodes::start(5, &["broker.session.timeout.ms=60000"]);
@@ -99,7 +99,7 @@ async fn who_is_slow_when_the_controller_dies_keeps_what_it_leads() {
     nodes.up[&slow].resume();
 }
 
-/// As an upgrade does it. Nobody waits for a session to run out.
+/// A rolling restart, as in an upgrade. Failover must not wait for a session timeout.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn brokers_are_restarted_one_by_one() {
     let mut nodes = Nodes::start(3, &["min.insync.replicas=2"]);
@@ -117,7 +117,7 @@ async fn brokers_are_restarted_one_by_one() {
     }
 }
 
-/// Who was stopped leads again what it is to lead first, without a word from anybody.
+/// Leadership returns to the restarted preferred leader automatically.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leaders_come_home() {
     let mut nodes = Nodes::start(3, &["min.insync.replicas=2", "leader.imbalance.check.interval.seconds=1"]);

@@ -15,7 +15,7 @@ use crate::nodes::{Nodes, create_topic};
 
 const TOPIC: &str = "near";
 const SELECTOR: &str = "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
-/// Longer than any prompt response takes, and shorter than the fetch's maximum wait.
+/// Upper bound for a response that should be immediate. It is shorter than the long poll's maximum wait.
 const SOON: Duration = Duration::from_secs(10);
 
 fn in_its_rack(id: i32) -> Command {

@@ -1,16 +1,17 @@
-//! One Schema Registry, whichever broker is asked, and whoever of them dies.
+//! The Schema Registry is consistent across brokers and survives the loss of any broker.
 
 use std::collections::BTreeSet;
 
 use crate::http_client::{get, send};
 use crate::nodes::Nodes;
 
-/// Where a broker serves it.
+/// The address of a broker's Schema Registry.
 fn registry(nodes: &Nodes, id: i32) -> String {
     format!("{}:8081", nodes.host(id))
 }
 
-/// Most of the cluster is not there when the first schema comes, and there is no topic for it. It waits for them.
+/// The first registration arrives while most brokers are down and the schemas topic does not exist. It must wait for
+/// them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_first_to_write_waits_for_the_others() {
     let mut nodes = Nodes::start(3, &["min.insync.replicas=2"]);
@@ -29,7 +30,7 @@ async fn the_first_to_write_waits_for_the_others() {
     }
 }
 
-/// Registers another schema of a subject, and answers its id.
+/// Registers a new schema under `subject` and returns its ID.
 pub(crate) fn register(nodes: &Nodes, broker: i32, subject: &str, number: usize) -> u64 {
     let body = format!(r#"{{"schema":"{{\"type\":\"fixed\",\"name\":\"F{number}\",\"size\":1}}"}}"#);
     let answer = send(&registry(nodes, broker), "POST", &format!("/subjects/{subject}/versions"), &body);
@@ -59,7 +60,7 @@ async fn what_one_broker_is_told_all_know_and_none_forgets() {
         let number = 100 + dead as usize;
         let id = register(&nodes, other, &format!("after{dead}"), number);
         assert!(ids.insert(id), "{id} was given twice");
-        // Known already, and the same.
+        // Registering the same schema again returns the same ID.
         assert_eq!(register(&nodes, other, &format!("after{dead}"), number), id);
         assert_eq!(get(&registry(&nodes, other), "/subjects").body.matches("\"s").count(), 9);
         nodes.restart_all();

@@ -1,4 +1,4 @@
-//! Bytes that change on the disk of a running broker.
+//! On-disk corruption while a broker is running.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;
@@ -14,7 +14,7 @@ use crate::one_request::{ACKS_ALL, Replica, eventually, metric};
 
 const TOPIC: &str = "scrubbed";
 const BATCHES: i64 = 5;
-/// Large enough to be sent from the file, without a look at the CRC.
+/// Large enough to be sent directly from the file, without a CRC check.
 static VALUE: [u8; 50_000] = [7; 50_000];
 const FREQUENT_PASSES: &str = "ottla.log.scrub.interval.ms=200";
 

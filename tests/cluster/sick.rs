@@ -1,4 +1,4 @@
-//! A broker whose disk fails while it leads: others lead, and clients notice little.
+//! A leader's disk fails: other brokers take over with little impact on clients.
 
 use crate::faults::{PARTITIONS, TOPIC, loaded};
 use crate::faulty::Fault;
@@ -18,7 +18,7 @@ async fn who_cannot_write_lets_others_lead() {
     nodes.until_replaced(sick, TOPIC).await;
     nodes.up[&sick].await_line(&["WARN", "these partitions failed over to other brokers"]);
     fault.end();
-    // What its disk has, a restart finds out.
+    // A restart is needed to recover the logs on the failed disk.
     nodes.kill(sick);
     nodes.restart_all();
     nodes.until_in_sync(1, TOPIC).await;

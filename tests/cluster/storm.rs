@@ -1,9 +1,9 @@
-//! Producers, transactions and readers of committed records at work, while brokers are killed, stand still, are restarted in
-//! turn, and have a disk that is full. What was acknowledged is there, once, and everybody sees the same. Every second
-//! cluster has TLS, logins and ACLs.
+//! Runs producers, transactions and `read_committed` consumers while brokers are killed, paused, restarted or run out
+//! of disk space. Acknowledged records must be present exactly once, and all consumers must see the same data. Every
+//! second cluster uses TLS, authentication and ACLs.
 //!
-//! Each seed is a cluster that lives through a few faults. A run says the line that repeats it: the same decisions, though
-//! not the same timing. `OTTLA_CYCLES=n` runs so many faults.
+//! Each seed is one cluster with a few faults. The test prints the command that replays a seed: the same decisions,
+//! though not the same timing. `OTTLA_CYCLES=n` runs n faults.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,20 +22,20 @@ use crate::faulty::Fault;
 use crate::history::{check, check_replicas};
 use crate::nodes::{Nodes, create_topic};
 
-/// Of transactions, each of which writes a number to every partition.
+/// The transactional topic. Each transaction writes a number to every partition.
 const NUMBERS: &str = "numbers";
 const FIRST_SEED: u64 = 1;
 const FAULTS: u64 = 12;
 const FAULTS_OF_A_CLUSTER: u64 = 6;
-/// After this the ordinary run begins with no other cluster.
+/// The default run starts no new cluster after this time.
 const LENGTH: Duration = Duration::from_secs(35);
-/// Each broker coordinates something, and gives back what others are to lead.
+/// Every broker is a coordinator, and leadership returns to preferred leaders quickly.
 const SETTINGS: &[&str] =
     &["min.insync.replicas=2", "transaction.state.log.num.partitions=3", "leader.imbalance.check.interval.seconds=1"];
-/// While the last number is not written.
+/// Placeholder until the last number has been written.
 const UNKNOWN: u64 = u64::MAX;
 
-/// The number in an environment variable.
+/// Parses a numeric environment variable.
 pub(crate) fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is no number: {text}")))
 }
@@ -79,7 +79,7 @@ async fn live_through(seed: u64) {
         all.push(reader.await.unwrap());
     }
     ledger.check(&all);
-    // Who comes later sees the same.
+    // A consumer that starts afterwards sees the same records.
     for partition in 0..PARTITIONS {
         assert_eq!(read_along(cluster.clone(), partition, Arc::clone(&last)).await, all[0], "partition {partition}");
     }
@@ -88,7 +88,7 @@ async fn live_through(seed: u64) {
     check_replicas(&nodes, NUMBERS, PARTITIONS);
 }
 
-/// One fault, from its beginning to its end.
+/// Injects one fault and then undoes it.
 async fn strike(nodes: &mut Nodes, rng: &mut Rng) {
     let (id, ms) = (rng.i32(1..=3), rng.u64(20..1500));
     let kind = rng.u8(0..8);
@@ -111,7 +111,7 @@ async fn strike(nodes: &mut Nodes, rng: &mut Rng) {
         }
         5 => {
             nodes.up[&id].pause();
-            // Long enough for others to take over, or not.
+            // The pause may or may not be long enough for a failover.
             sleep(Duration::from_millis(2 * ms)).await;
             nodes.up[&id].resume();
         }
@@ -132,16 +132,16 @@ async fn strike(nodes: &mut Nodes, rng: &mut Rng) {
     }
 }
 
-/// What is known of transactions.
+/// The known transaction outcomes.
 #[derive(Debug, Default)]
 struct Ledger {
     committed: Vec<u64>,
-    /// Those of which nobody was asked to commit them.
+    /// Transactions for which no commit was requested.
     aborted: BTreeSet<u64>,
 }
 
 impl Ledger {
-    /// What each partition's reader saw, as it came.
+    /// Checks the numbers that each partition's consumer received, in order.
     fn check(&self, all: &[Vec<u64>]) {
         for (partition, seen) in all.iter().enumerate() {
             assert!(seen.is_sorted_by(|a, b| a < b), "partition {partition}: something came twice: {seen:?}");
@@ -154,7 +154,7 @@ impl Ledger {
     }
 }
 
-/// Writes transactions until `stop`, and tells `last` the number of the last, which is committed.
+/// Writes transactions until `stop`, then stores the number of the final, committed one in `last`.
 async fn write_all(cluster: Cluster, mut rng: Rng, stop: Arc<AtomicBool>, last: Arc<AtomicU64>) -> Ledger {
     let (mut ledger, mut writer) = (Ledger::default(), new_writer(&cluster).await);
     let mut ended = Instant::now();
@@ -166,12 +166,12 @@ async fn write_all(cluster: Cluster, mut rng: Rng, stop: Arc<AtomicBool>, last: 
         let has_ended = has_all && writer.end(commits).await.is_ok();
         match (has_all && commits, has_ended) {
             (true, true) => ledger.committed.push(number),
-            // Its end is unknown.
+            // The outcome is unknown.
             (true, false) => {}
             (false, _) => drop(ledger.aborted.insert(number)),
         }
         if !has_ended {
-            // Whoever comes next ends what is left open.
+            // The new producer instance ends any open transaction.
             writer = new_writer(&cluster).await;
             continue;
         }
@@ -205,7 +205,7 @@ async fn new_writer(cluster: &Cluster) -> TransactionalProducer {
     }
 }
 
-/// Reads what is committed in a partition, as it comes, until it has the last number.
+/// Consumes a partition's committed records as they arrive, up to the last number.
 async fn read_along(cluster: Cluster, partition: i32, last: Arc<AtomicU64>) -> Vec<u64> {
     let mut consumer = Consumer::new(&cluster).isolation(Isolation::ReadCommitted);
     let place = TopicPartition::new(NUMBERS, partition);

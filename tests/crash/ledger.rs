@@ -1,26 +1,26 @@
-//! What was sent and what was promised, and whether a partition keeps it.
+//! Records what was sent and acknowledged, and checks partitions against it.
 
 use std::collections::BTreeMap;
 
 use crate::reader::Contents;
 use crate::value::{self, BatchId};
 
-/// How a writer sends, which decides how often a batch may stand in the log.
+/// A producer's retry behavior, which determines how many copies of a batch the log may hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Discipline {
-    /// Sends again until it is told; the broker keeps one copy.
+    /// Retries until acknowledged; the broker deduplicates.
     Idempotent,
-    /// Sends again until it is told; copies are possible.
+    /// Retries until acknowledged; duplicates are possible.
     Retrying,
-    /// Sends once; a batch without an answer may or may not be there.
+    /// Never retries; an unacknowledged batch may or may not be in the log.
     Once,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
-    /// Without an answer.
+    /// No response was received.
     Unknown,
-    /// Acknowledged, at this offset if the answer had one.
+    /// Acknowledged, with the offset if the response had one.
     Acknowledged(Option<i64>),
 }
 
@@ -31,36 +31,37 @@ struct Sent {
     fate: Fate,
 }
 
-/// One partition.
+/// The ledger of one partition.
 #[derive(Debug, Default)]
 pub(crate) struct PartitionLedger {
     sent: BTreeMap<BatchId, Sent>,
     next: BTreeMap<u32, u32>,
-    /// What a reader has seen once stays.
+    /// Records that have been read, by offset. They must never change.
     seen: BTreeMap<i64, (BatchId, u32)>,
-    /// Up to where records were deleted for sure, and perhaps.
+    /// Lower and upper bound of the log start offset: confirmed and attempted deletions.
     deleted: (i64, i64),
-    /// Commits that were acknowledged, and that were tried.
+    /// The highest acknowledged and the highest attempted offset commit.
     committed: (i64, i64),
 }
 
-/// Everything of one world.
+/// The ledger of one seeded run.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     pub(crate) partitions: BTreeMap<i32, PartitionLedger>,
     pub(crate) acknowledged: u64,
     pub(crate) commits: u64,
     pub(crate) deletions: u64,
-    /// The log start checkpoint was removed after the pending DeleteRecords request was sent, so its response promises nothing.
+    /// The log start checkpoint was removed after the pending DeleteRecords request was sent, so its response
+    /// guarantees nothing.
     pub(crate) is_deletion_void: bool,
     /// Records read and compared.
     pub(crate) read: u64,
-    /// `retention.bytes` of the topic: from there on older segments may vanish.
+    /// The topic's `retention.bytes`, beyond which old segments may be deleted.
     pub(crate) retention_bytes: Option<usize>,
 }
 
 impl Ledger {
-    /// A writer is about to send a batch.
+    /// Records that a batch is about to be sent.
     pub(crate) fn sending(&mut self, partition: i32, writer: u32, count: u32, discipline: Discipline) -> BatchId {
         let ledger = self.partitions.entry(partition).or_default();
         let next = ledger.next.entry(writer).or_default();
@@ -70,14 +71,14 @@ impl Ledger {
         id
     }
 
-    /// It was acknowledged; a negative offset says only that it is there.
+    /// Records an acknowledgement. A negative offset means that the offset is unknown.
     pub(crate) fn acknowledged(&mut self, partition: i32, batch: BatchId, offset: i64) {
         self.acknowledged += 1;
         let sent = self.partitions.get_mut(&partition).and_then(|ledger| ledger.sent.get_mut(&batch)).unwrap();
         sent.fate = Fate::Acknowledged((offset >= 0).then_some(offset));
     }
 
-    /// A group is about to commit.
+    /// Records that an offset commit is about to be sent.
     pub(crate) fn committing(&mut self, positions: &BTreeMap<i32, i64>) {
         for (partition, offset) in positions {
             let committed = &mut self.partitions.entry(*partition).or_default().committed;
@@ -85,7 +86,7 @@ impl Ledger {
         }
     }
 
-    /// It was told that it has.
+    /// Records an acknowledged offset commit.
     pub(crate) fn committed(&mut self, positions: &BTreeMap<i32, i64>) {
         self.commits += 1;
         for (partition, offset) in positions {
@@ -94,7 +95,7 @@ impl Ledger {
         }
     }
 
-    /// An offset up to which records may be deleted: some of those that were acknowledged.
+    /// Picks an offset for DeleteRecords among the acknowledged records, and records the attempt.
     pub(crate) fn deleting(&mut self, partition: i32, random: &mut fastrand::Rng) -> i64 {
         self.is_deletion_void = false;
         let ledger = self.partitions.entry(partition).or_default();
@@ -104,7 +105,7 @@ impl Ledger {
         offset
     }
 
-    /// They are.
+    /// Records a successful DeleteRecords.
     pub(crate) fn deleted(&mut self, partition: i32, offset: i64) {
         self.deletions += 1;
         if self.is_deletion_void {
@@ -114,13 +115,13 @@ impl Ledger {
         deleted.0 = deleted.0.max(offset);
     }
 
-    /// The file is gone that remembers where logs start: records may be back.
+    /// Records that the log start checkpoint was removed, so deleted records may reappear.
     pub(crate) fn starts_forgotten(&mut self) {
         self.is_deletion_void = true;
         self.partitions.values_mut().for_each(|ledger| ledger.deleted.0 = 0);
     }
 
-    /// Compares a partition with what was promised. Nobody writes meanwhile, and whoever retries has had an answer.
+    /// Checks a partition against the ledger. No producer may be active, and all retries must have completed.
     pub(crate) fn check(&mut self, partition: i32, contents: &Contents, committed: Option<i64>) {
         let ledger = self.partitions.entry(partition).or_default();
         let (sure, perhaps) = ledger.deleted;
@@ -134,7 +135,7 @@ impl Ledger {
             ),
         }
         let perhaps = perhaps.max(start);
-        // Whoever read it as gone need not expect it back.
+        // Records that were observed as deleted must not reappear.
         ledger.deleted = (start, perhaps);
         let copies = ledger.walk(partition, contents);
         for (id, sent) in &mut ledger.sent {
@@ -143,7 +144,7 @@ impl Ledger {
         check_order(partition, &copies);
         let lost = ledger.seen.range(start..).find(|(offset, _)| **offset >= end);
         assert!(lost.is_none(), "{partition}: {lost:?} was there and is not, the end is {end}");
-        // A member that has read nothing of a partition commits the start that it found there.
+        // A member that has consumed nothing from a partition commits its log start offset.
         let (told, tried) = (ledger.committed.0, ledger.committed.1.max(perhaps));
         let committed = committed.unwrap_or(0);
         assert!((told..=tried).contains(&committed), "{partition}: {committed} is committed, not {told} to {tried}");
@@ -153,7 +154,7 @@ impl Ledger {
 }
 
 impl PartitionLedger {
-    /// Looks at every record; answers where the first records of each batch stand.
+    /// Validates every record and returns the base offsets of each batch's copies.
     fn walk(&mut self, partition: i32, contents: &Contents) -> BTreeMap<BatchId, Vec<i64>> {
         let mut copies: BTreeMap<BatchId, Vec<i64>> = BTreeMap::new();
         let mut open: Option<(BatchId, u32)> = None;
@@ -185,7 +186,7 @@ impl PartitionLedger {
     }
 }
 
-/// The first copies of a writer's batches stand in the order in which it sent them.
+/// The first copies of a producer's batches must be in send order.
 fn check_order(partition: i32, copies: &BTreeMap<BatchId, Vec<i64>>) {
     let mut last: Option<(BatchId, i64)> = None;
     for (id, places) in copies {
@@ -196,7 +197,8 @@ fn check_order(partition: i32, copies: &BTreeMap<BatchId, Vec<i64>>) {
     }
 }
 
-/// Retention takes only what is more than the topic keeps. Values make up nearly all of a log: they are noise.
+/// Retention may delete only data beyond `retention.bytes`. Values are incompressible and make up nearly all of the
+/// log.
 fn check_retained(partition: i32, contents: &Contents, retention_bytes: usize) {
     let bytes: usize = contents.records.iter().map(|record| record.value.as_ref().map_or(0, |value| value.len())).sum();
     assert!(bytes > retention_bytes * 8 / 10, "{partition}: only {bytes} bytes are left from {} on", contents.start);
@@ -215,7 +217,7 @@ fn check_batch(partition: i32, id: BatchId, sent: &mut Sent, places: &[i64], sta
             assert!(!places.is_empty() || start > 0, "{partition}: {id:?} was acknowledged, and is nowhere");
             sent.fate = Fate::Acknowledged(places.first().copied());
         }
-        // Seen once, it is as good as acknowledged: nobody takes it back.
+        // A batch that has been read once counts as acknowledged and must not disappear.
         Fate::Unknown => {
             let found = places.first().map(|place| Fate::Acknowledged(Some(*place)));
             sent.fate = found.unwrap_or(Fate::Unknown);

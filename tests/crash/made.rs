@@ -1,4 +1,5 @@
-//! Topics that come and go: what exists, how it is configured, and that nothing of an earlier one is in it.
+//! Creates, alters and deletes topics, and checks their existence, their configs and that no records survive from a
+//! deleted topic of the same name.
 
 use client::{ClientError, Cluster, OutgoingRecord, Producer};
 use protocol::ErrorCode;
@@ -17,10 +18,10 @@ use crate::reader::read;
 const NAMES: [&str; 3] = ["made-a", "made-b", "made-c"];
 const TOPIC: i8 = 2;
 const SET: i8 = 0;
-/// Records written to each topic when it is new, as one batch.
+/// Records written to each new topic, in one batch.
 const RECORDS: usize = 3;
 
-/// What may be in a topic.
+/// Whether the topic contains its records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Filled {
     No,
@@ -31,16 +32,16 @@ enum Filled {
 #[derive(Debug)]
 struct Made {
     name: &'static str,
-    /// Unknown while a request about it has no answer.
+    /// `None` while a request for the topic has no response.
     exists: Option<bool>,
-    /// Counts the topics of this name.
+    /// Counts the incarnations of this topic name.
     generation: u32,
-    /// What `retention.ms` may be.
+    /// The possible values of `retention.ms`.
     retention_ms: Vec<i64>,
     filled: Filled,
 }
 
-/// Whoever makes and deletes them.
+/// The client that creates and deletes the topics.
 pub(crate) struct Maker {
     topics: Vec<Made>,
     random: fastrand::Rng,
@@ -75,7 +76,7 @@ impl Maker {
         self
     }
 
-    /// Compares each with what the broker says now.
+    /// Checks each topic against the broker's current state.
     pub(crate) async fn check(&mut self, cluster: &Cluster) {
         for made in &mut self.topics {
             made.check(cluster).await;

@@ -1,10 +1,11 @@
-//! What is left of acknowledged work when the broker is killed, and what a sick disk may delay or refuse.
+//! Durability of acknowledged writes when the broker is killed, and behavior on a slow or failing disk.
 //!
-//! `killed_again_and_again` runs the real binary under load, kills it at seeded moments, damages the tails of its files
-//! as crashes do, starts it again and compares everything that can be read with everything that was acknowledged.
-//! `OTTLA_SEED=n` runs the world of that seed alone, with the same decisions, though not with the same timing;
-//! `OTTLA_CYCLES=n` runs that many kills, in the worlds from that seed on: `cargo xtask crash 10000` is the long run.
-//! `transactions/` does the same with transactional programs, and has a checker of its own for their histories.
+//! `killed_again_and_again` runs the real binary under load, kills it at seeded moments, damages file tails as a crash
+//! would, restarts it and compares all readable data with what was acknowledged. `transactions/` does the same for
+//! transactional applications, with its own history checker.
+//!
+//! `OTTLA_SEED=n` replays one seed, with the same decisions but not the same timing. `OTTLA_CYCLES=n` runs n kills
+//! starting from that seed. `cargo xtask crash 10000` is the long run.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -37,11 +38,11 @@ use std::time::Instant;
 
 use world::{Tally, World};
 
-/// Kills in the ordinary run.
+/// Number of kills in the default run.
 const CYCLES: u64 = 180;
-/// Kills that one data directory lives through: what it holds is read in full after each.
+/// Kills per data directory. All data is read back after each kill.
 const CYCLES_PER_WORLD: u64 = 12;
-/// Worlds at a time. They mostly wait: for the disk, and for the moment of the kill.
+/// Number of seeds that run concurrently. They mostly wait for the disk or for the kill.
 const LANES: usize = 8;
 const FIRST_SEED: u64 = 1;
 
@@ -66,7 +67,7 @@ fn killed_again_and_again() {
     total.was_worth_it(worlds);
 }
 
-/// Lives through the worlds of these seeds, so many at once; `ended` hears of each.
+/// Runs `live` for each seed on `lanes` threads and passes each result to `ended`.
 fn in_lanes<T>(lanes: usize, seeds: Range<u64>, live: impl Fn(u64) -> T + Sync, ended: impl Fn(T) + Sync) {
     let next = AtomicU64::new(seeds.start);
     std::thread::scope(|scope| {

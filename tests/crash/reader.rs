@@ -1,4 +1,4 @@
-//! Everything that can be read, from the first record to the last.
+//! Reads whole partitions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,14 +8,15 @@ use protocol::ErrorCode;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A partition as a reader sees it.
+/// A partition as a consumer sees it.
 pub(crate) struct Contents {
     pub(crate) start: i64,
     pub(crate) end: i64,
     pub(crate) records: Vec<FetchedRecord>,
 }
 
-/// Reads a partition from its start to the end that it has now; again when retention moved the start meanwhile.
+/// Reads a partition from its start to its current end. Retries if retention advances the start offset during the
+/// read.
 pub(crate) async fn read(cluster: &Cluster, topic: &str, partition: i32) -> Result<Contents, ClientError> {
     loop {
         match read_once(cluster, topic, partition).await {

@@ -1,7 +1,8 @@
-//! No id is given to two schemas, whenever the broker is killed: it stands in records that people keep for years.
+//! A schema ID must never be assigned to two schemas, even across kills, because IDs are embedded in long-lived
+//! records.
 //!
-//! Several clients register, look up and delete schemas at once while the broker is killed at seeded moments. What they were
-//! told goes into a ledger for all lives of the broker, and each life has to agree with it. `OTTLA_SEED=n` is the world of that seed.
+//! Concurrent clients register, look up and delete schemas while the broker is killed at seeded moments. Their
+//! responses go into a ledger that must hold after every restart. `OTTLA_SEED=n` replays one seed.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,21 +24,21 @@ const WORLDS: u64 = 4;
 const KILLS_PER_WORLD: u64 = 5;
 const LANES: usize = 4;
 const WRITERS: u32 = 4;
-/// The broker is killed at most 3 ms after so many answers.
+/// The broker is killed at most 3 ms after this many responses.
 const ANSWERS: Range<usize> = 5..40;
-/// Subjects that the writers share, besides those that each has for itself.
+/// Number of subjects that the clients share, in addition to their private ones.
 const SHARED: u32 = 3;
-/// Of those that were answered, how many are registered again after each kill.
+/// Number of acknowledged schemas that are re-registered after each kill.
 const AGAIN: usize = 10;
 
-/// What the clients of one world know.
+/// What the clients of one seeded run have observed.
 #[derive(Default)]
 struct Ledger {
-    /// Every id that was ever heard of, with its schema.
+    /// Every ID ever observed, with its schema.
     schemas: BTreeMap<u64, String>,
-    /// Schemas that have to be there, by subject and text.
+    /// Schemas that must exist, by subject and text.
     registered: BTreeMap<(String, String), u64>,
-    /// Subjects that somebody has begun to delete for good.
+    /// Subjects for which a permanent delete has been started.
     deleted: BTreeSet<String>,
 }
 
@@ -50,11 +51,11 @@ impl Ledger {
     }
 }
 
-/// Four clients and the brokers that they outlive.
+/// The state of one seeded run, which spans broker restarts.
 struct World {
     random: fastrand::Rng,
     ledger: Mutex<Ledger>,
-    /// Makes each schema another one.
+    /// Counts broker restarts, to keep schemas unique.
     lives: u32,
 }
 
@@ -69,10 +70,10 @@ fn no_id_is_given_twice() {
     assert!(registered > 50 * worlds as usize, "too few for anything to go wrong");
 }
 
-/// Answers how many ids there were.
+/// Runs one seed and returns the number of IDs assigned.
 fn live(seed: u64) -> usize {
     let mut world = World { random: fastrand::Rng::with_seed(seed), ledger: Mutex::default(), lives: 0 };
-    // Compaction forgets deleted schemas, and must not forget their ids.
+    // Compaction removes deleted schemas, but their IDs must not be reused.
     let settings = [
         "log.cleaner.backoff.ms=10",
         "log.cleaner.min.cleanable.ratio=0",
@@ -111,7 +112,7 @@ impl World {
                     while !is_over.load(Ordering::Acquire) {
                         number += 1;
                         write(address, ledger, &mut random, [writer, life, number]);
-                        // Nobody counts any more when the broker is about to die.
+                        // The receiver is dropped just before the kill.
                         let _ = answered.send(());
                     }
                 });
@@ -124,7 +125,7 @@ impl World {
         });
     }
 
-    /// Everything that was answered is there, under its id, and has it again when it is registered again.
+    /// Checks that every acknowledged schema still has its ID, also when it is re-registered.
     fn check(&mut self, address: &str, seed: u64) {
         let ledger = self.ledger.get_mut().unwrap();
         let mut there = BTreeMap::new();
@@ -149,7 +150,7 @@ impl World {
     }
 }
 
-/// Every version that the registry knows, deleted ones too.
+/// Lists all schema versions, including deleted ones.
 fn listed(address: &str) -> Vec<Value> {
     let mut all = Vec::new();
     loop {
@@ -167,7 +168,7 @@ fn field(answer: &Answer, name: &str) -> Value {
     serde_json::from_str::<Value>(&answer.body).unwrap()[name].clone()
 }
 
-/// Asks a broker that may end at any moment: nothing if it was gone before all of its answer was there.
+/// Sends a request. Returns `None` if the broker died before the response was complete.
 fn try_send(address: &str, method: &str, path: &str, body: &str) -> Option<Answer> {
     let mut stream = TcpStream::connect(address).ok()?;
     stream.set_read_timeout(Some(DEADLINE)).ok()?;
@@ -186,7 +187,7 @@ fn submission(schema: &str) -> String {
     json!({ "schema": schema }).to_string()
 }
 
-/// Registers a schema that nobody has registered before, and now and then deletes a subject for good.
+/// Registers a new schema, and occasionally deletes a subject permanently.
 fn write(address: &str, ledger: &Mutex<Ledger>, random: &mut fastrand::Rng, [writer, life, number]: [u32; 3]) {
     let schema = format!(r#"{{"type":"fixed","name":"f{writer}_{life}_{number}","size":1}}"#);
     let is_shared = random.bool();

@@ -1,4 +1,4 @@
-//! A disk that refuses: an error code for the partition it hits, everything else goes on.
+//! Disk errors: the affected partition returns an error code, and other partitions keep working.
 
 use std::path::PathBuf;
 
@@ -12,7 +12,8 @@ use crate::reader::read;
 
 const BEFORE: i64 = 3;
 
-/// A broker with a few records in the partition that will be hit and in one that will not, and the file of the first.
+/// Starts a broker with records in a partition that will fail and in one that will not. Also returns the first one's
+/// segment file.
 async fn prepared() -> (BrokerProcess, Cluster, PathBuf) {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
@@ -41,7 +42,7 @@ fn expected(last: &str) -> Vec<String> {
     (0..BEFORE).map(|index| format!("before {index}")).chain([last.to_string()]).collect()
 }
 
-/// Writes fail for a while, wholly or with a part of the batch on the disk, and work again afterwards.
+/// Writes fail temporarily, possibly leaving a partial batch on disk, and then succeed again.
 async fn writes_fail_for_a_while(error: &str, words: &str) {
     let (mut broker, cluster, file) = prepared().await;
     let injection = format!("pwrite64:error={error}");
@@ -72,7 +73,7 @@ async fn a_write_error_refuses_until_it_is_over() {
     writes_fail_for_a_while("EIO", "Input/output error").await;
 }
 
-/// The kernel may have dropped what it could not write, and say next time that all is well.
+/// After a failed fsync, the kernel may drop the dirty pages and report success the next time.
 #[tokio::test]
 async fn after_a_failed_flush_nothing_is_acknowledged_until_a_restart() {
     let (mut broker, cluster, file) = prepared().await;
@@ -95,7 +96,7 @@ async fn after_a_failed_flush_nothing_is_acknowledged_until_a_restart() {
         let line = metrics.lines().find(|line| line.starts_with(told)).unwrap_or_else(|| panic!("no {told}"));
         assert!(!line.ends_with(" 0"), "{line}");
     }
-    // One disk is below all of them.
+    // All partitions share the failed disk.
     let refused = send_once(&cluster, "well", b"meanwhile").await.unwrap_err();
     assert_eq!(refused.code(), Some(ErrorCode::KAFKA_STORAGE_ERROR), "{refused}");
     assert_eq!(values(&cluster, "sick").await[..BEFORE as usize], expected("")[..BEFORE as usize]);

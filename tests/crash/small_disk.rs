@@ -1,5 +1,5 @@
-//! A small disk of its own that really fills up, under a broker that is killed while it is full: an ext4 where the kernel
-//! has loop devices, and one in memory wherever root may mount.
+//! Fills a small private file system and kills the broker while it is full. Uses ext4 if loop devices are available,
+//! and tmpfs wherever mounting is permitted.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -18,23 +18,23 @@ use crate::reader::read;
 
 const DISK_BYTES: u64 = 24 << 20;
 const BATCH_BYTES: usize = 300_000;
-/// Does not fit, however it is counted.
+/// More batches than can fit on the disk.
 const BATCHES_MAX: usize = DISK_BYTES as usize / BATCH_BYTES;
 
-/// What is mounted: `$0` is a file for an image, `$1` the directory, `$2` the size in bytes.
+/// Mount commands: `$0` is the image file, `$1` the mount point and `$2` the size in bytes.
 const EXT4: &str = "mkfs.ext4 -q -m 0 \"$0\" && mount -o loop \"$0\" \"$1\"";
 const MEMORY: &str = "mount -t tmpfs -o size=\"$2\" small \"$1\"";
 
-/// A mount of which nobody else knows. It lives as long as the process that holds its namespace.
+/// A mount in a private namespace, which lasts as long as the holder process.
 struct SmallDisk {
     holder: Child,
     directory: Arc<TempDir>,
-    /// With the image of the disk.
+    /// Holds the disk image.
     _image: TempDir,
 }
 
 impl SmallDisk {
-    /// Nothing where only root may mount and we are not root, or where the kernel has no loop devices for an ext4.
+    /// Returns `None` if mounting is not permitted, or if ext4 needs a loop device that is not available.
     fn mount(mount: &str) -> Option<SmallDisk> {
         let (directory, image) = (Arc::new(tempfile::tempdir().unwrap()), tempfile::tempdir().unwrap());
         let file = image.path().join("disk");
@@ -84,7 +84,7 @@ fn value(index: usize) -> Vec<u8> {
     value
 }
 
-/// Sends until the disk is full; answers how many batches were acknowledged.
+/// Produces until the disk is full and returns the number of acknowledged batches.
 async fn fill(cluster: &Cluster) -> usize {
     for index in 0..BATCHES_MAX {
         if let Err(error) = send_once(cluster, "full", &value(index)).await {
@@ -97,7 +97,7 @@ async fn fill(cluster: &Cluster) -> usize {
 
 async fn assert_kept(cluster: &Cluster, acknowledged: usize) {
     let found = read(cluster, "full", 0).await.unwrap().records;
-    // What was refused may be there all the same: one batch, behind the others.
+    // The rejected batch may still have been appended at the end.
     assert!((acknowledged..=acknowledged + 1).contains(&found.len()), "{} of {acknowledged}", found.len());
     for (index, record) in found.iter().enumerate() {
         assert_eq!(record.offset, index as i64);
@@ -128,7 +128,7 @@ async fn fills_and_is_killed(mount: &str, reserve: &str) {
     loop {
         match send_once(&cluster, "kept", b"after").await {
             Ok(written) => break assert_eq!(written.base_offset, 1),
-            // The broker looks at the disk now and then.
+            // The broker checks for free space only periodically.
             Err(error) => assert_eq!(error.code(), Some(ErrorCode::KAFKA_STORAGE_ERROR), "{error}"),
         }
         assert!(begun.elapsed() < DEADLINE, "there is space and it is not used:\n{}", broker.log());

@@ -1,6 +1,6 @@
-//! Values that say what they are: whose, which, and which part of which batch.
+//! Self-describing record values that identify their producer, batch and index.
 
-/// A batch of a writer. Its records are all there or none is.
+/// Identifies a batch. A batch must be in the log completely or not at all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct BatchId {
     pub(crate) writer: u32,
@@ -8,10 +8,10 @@ pub(crate) struct BatchId {
     pub(crate) number: u32,
 }
 
-/// The largest padding, bytes: with it, a segment of 1 MiB is full after some hundred batches.
+/// Maximum padding in bytes, chosen so that a few hundred batches fill a 1 MiB segment.
 const PADDING_MAX: usize = 3000;
 
-/// The value of record `index` of a batch of `count`. Nothing in it compresses well.
+/// Returns the incompressible value of record `index` in a batch of `count` records.
 pub(crate) fn value(batch: BatchId, count: u32, index: u32) -> Vec<u8> {
     let BatchId { writer, number } = batch;
     let mut value = format!("{writer}/{number}/{count}/{index}/").into_bytes();
@@ -19,7 +19,7 @@ pub(crate) fn value(batch: BatchId, count: u32, index: u32) -> Vec<u8> {
     value
 }
 
-/// The bytes of a seed, fewer than `length_max`.
+/// Returns fewer than `length_max` pseudorandom bytes, determined by `seed`.
 pub(crate) fn noise(seed: u64, length_max: usize) -> Vec<u8> {
     let mut random = fastrand::Rng::with_seed(seed);
     let length = random.usize(..length_max);

@@ -1,4 +1,4 @@
-//! A data directory, the clients that work on it, and the brokers that live and die over it.
+//! One seeded run: a data directory, its clients and a broker that is repeatedly killed and restarted.
 
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
@@ -17,29 +17,29 @@ use crate::ledger::{Discipline, Ledger};
 use crate::made::Maker;
 use crate::reader::read;
 
-/// Until everybody has an answer after a restart.
+/// Timeout for all clients to get their responses after a restart.
 const PATIENCE: Duration = Duration::from_secs(60);
 const DISCIPLINES: [Discipline; 5] =
     [Discipline::Idempotent, Discipline::Idempotent, Discipline::Idempotent, Discipline::Retrying, Discipline::Once];
 
-/// Of the load's topic: the least that the broker allows, and so is what it keeps in some worlds.
+/// The load topic's segment size, which is the broker's minimum. Some seeds also use it as the retention size.
 const SEGMENT_BYTES: usize = 1 << 20;
-/// Damages between a kill and a restart are fewer than this.
+/// Exclusive upper bound on the file damages between a kill and a restart.
 const DAMAGES: u32 = 5;
 
-/// What happened in a world, in counts.
+/// Event counts of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Tally {
-    /// Batches.
+    /// Acknowledged batches.
     pub(crate) acknowledged: u64,
-    /// Records, each compared.
+    /// Records read and checked.
     pub(crate) read: u64,
     pub(crate) commits: u64,
-    /// Of records.
+    /// Successful DeleteRecords requests.
     pub(crate) deletions: u64,
-    /// Of topics.
+    /// Topic changes.
     pub(crate) changes: u64,
-    /// Runs of the cleaner.
+    /// Log cleaner passes.
     pub(crate) compactions: u64,
 }
 
@@ -53,8 +53,8 @@ impl Tally {
         self.compactions += other.compactions;
     }
 
-    /// Worlds in which nothing happened prove nothing. Of one alone not everything can be asked: a machine that is busy
-    /// elsewhere may not get to it before each kill.
+    /// Asserts that the runs did enough work to be meaningful. The counts are summed over all seeds, because on a busy
+    /// machine a single run may get little done between kills.
     pub(crate) fn was_worth_it(&self, worlds: u64) {
         let enough =
             [self.commits, self.deletions, self.changes, self.compactions].iter().all(|count| *count >= worlds);
@@ -65,7 +65,7 @@ impl Tally {
 pub(crate) struct World {
     seed: u64,
     random: fastrand::Rng,
-    /// Nobody only while one is being replaced.
+    /// `None` only during a restart.
     broker: Option<BrokerProcess>,
     settings: Vec<String>,
     cluster: Cluster,
@@ -74,9 +74,9 @@ pub(crate) struct World {
     keepers: Vec<Keeper>,
     member: Option<Member>,
     maker: Option<Maker>,
-    /// Logs that were compacted.
+    /// Number of log compactions.
     compactions: u64,
-    /// What happened, for the one who looks for the cause.
+    /// Event log for diagnosing failures.
     story: Vec<String>,
 }
 
@@ -112,7 +112,7 @@ impl World {
         World { seed, random, broker, settings, cluster, ledger, writers, keepers, member, maker, compactions, story }
     }
 
-    /// Load, a kill, perhaps damage, a restart, and a look at everything.
+    /// Runs one cycle: load, kill, optional file damage, restart and a full check.
     pub(crate) async fn cycle(&mut self) {
         let stop = Arc::new(AtomicBool::new(false));
         let stage = Stage { cluster: self.cluster.clone(), ledger: Arc::clone(&self.ledger), stop: Arc::clone(&stop) };
@@ -180,7 +180,7 @@ impl World {
         }
     }
 
-    /// A broker that does not live to the end of its recovery.
+    /// Starts a broker and kills it during recovery.
     fn kill_while_starting(&mut self, broker: &BrokerProcess) {
         let mut command = Command::new(OTTLA);
         command.args(["--set", &format!("log.dirs={}", broker.data_dir().display())]);
@@ -209,7 +209,7 @@ impl World {
         self.maker.as_mut().unwrap().check(&self.cluster).await;
     }
 
-    /// What was recovered from crashes survives a clean stop too. Answers what happened in this world.
+    /// Checks that the recovered data also survives a clean restart. Returns the run's event counts.
     pub(crate) async fn end(mut self) -> Tally {
         let mut broker = self.broker.take().unwrap();
         self.story.push("stopped".into());
@@ -235,13 +235,13 @@ impl Drop for World {
     }
 }
 
-/// No crash, and nothing that a crash leaves, is a reason for an error or a panic.
+/// Asserts that the broker logged no error or panic. Neither a crash nor the damage it leaves may cause one.
 pub(crate) fn assert_calm(log: &str) {
     let wrong = log.lines().find(|line| line.contains(" ERROR ") || line.contains("panicked at"));
     assert!(wrong.is_none(), "the broker says {wrong:?}:\n{log}");
 }
 
-/// One topic that keeps everything or deletes its oldest segments, in segments that grow full or old.
+/// Creates the load topic, with optional size-based retention and either size-based or time-based segment rolls.
 async fn create_load(cluster: &Cluster, retention_bytes: Option<usize>, short_segments: bool) {
     let retention_bytes = retention_bytes.map_or("-1".into(), |bytes| bytes.to_string());
     let segment_ms = if short_segments { "150" } else { "604800000" };
@@ -249,7 +249,7 @@ async fn create_load(cluster: &Cluster, retention_bytes: Option<usize>, short_se
     create(cluster, LOAD, PARTITIONS, &configs).await;
 }
 
-/// A port that stays the broker's over restarts: below those that the system gives to anybody who asks.
+/// Returns a free port below the ephemeral range, so that the broker can keep it across restarts.
 pub(crate) fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let first = 10_000 + (std::process::id() % 200) as u16 * 100;

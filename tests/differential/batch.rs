@@ -1,4 +1,4 @@
-//! Record batches, whole and broken.
+//! Builders for valid and malformed record batches.
 
 use std::sync::LazyLock;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bytes::{Bytes, BytesMut};
 use protocol::records::{BatchBuilder, Codec};
 
-/// Milliseconds of the first record: a minute ago, the same for both brokers.
+/// Timestamp of the first record: one minute ago, and the same for both brokers.
 pub(crate) static START_MS: LazyLock<i64> = LazyLock::new(|| {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock after 1970");
     now.as_millis() as i64 - 60_000
@@ -57,7 +57,7 @@ pub(crate) fn records(mut builder: BatchBuilder, which: std::ops::Range<i64>) ->
     builder.build().freeze()
 }
 
-/// A batch with other bytes at a place; the checksum is made right again where it covers them.
+/// Overwrites bytes of a batch at `at`, and updates the CRC if it covers them.
 pub(crate) fn patched(batch: Bytes, at: usize, bytes: &[u8]) -> Bytes {
     let mut batch = BytesMut::from(batch);
     batch[at..at + bytes.len()].copy_from_slice(bytes);
@@ -68,27 +68,27 @@ pub(crate) fn patched(batch: Bytes, at: usize, bytes: &[u8]) -> Bytes {
     batch.freeze()
 }
 
-/// What to write of a record, relative to its batch.
+/// The raw fields of a record, relative to its batch.
 #[derive(Clone, Copy)]
 pub(crate) struct Crafted {
     pub(crate) attributes: u8,
     pub(crate) timestamp_delta: i64,
     pub(crate) offset_delta: i64,
-    /// Added to the length that it states.
+    /// Added to the record's declared length.
     pub(crate) lie: i64,
-    /// From the length of the key on.
+    /// The encoded record from the key length onward.
     pub(crate) content: &'static [u8],
 }
 
 /// Key `k`, value `v`, no headers.
 pub(crate) const KEY_AND_VALUE: &[u8] = &[2, b'k', 2, b'v', 0];
 
-/// A record as it should be at this place.
+/// A valid record at `offset_delta`.
 pub(crate) fn crafted(offset_delta: i64) -> Crafted {
     Crafted { attributes: 0, timestamp_delta: offset_delta, offset_delta, lie: 0, content: KEY_AND_VALUE }
 }
 
-/// A batch whose header counts `count` records, with whatever bytes as their stream.
+/// A batch whose header declares `count` records, with `stream` as its arbitrary record data.
 pub(crate) fn packed(codec: Codec, count: i32, stream: &[u8]) -> Bytes {
     let mut bytes = BytesMut::from(&records(BatchBuilder::new(0), 0..1)[..61]);
     bytes.extend_from_slice(stream);
@@ -100,7 +100,7 @@ pub(crate) fn packed(codec: Codec, count: i32, stream: &[u8]) -> Bytes {
     patched(bytes.freeze(), ATTRIBUTES_AT, &i16::from(codec.id()).to_be_bytes())
 }
 
-/// The records of a batch without compression.
+/// Encodes records without compression.
 pub(crate) fn stream(records: &[Crafted]) -> Vec<u8> {
     let mut bytes = Vec::new();
     for record in records {
@@ -114,7 +114,7 @@ pub(crate) fn stream(records: &[Crafted]) -> Vec<u8> {
     bytes
 }
 
-/// A number as records have it.
+/// Writes a zigzag varint.
 fn put(out: &mut Vec<u8>, value: i64) {
     let mut rest = (value << 1 ^ value >> 63) as u64;
     while rest >= 0x80 {

@@ -1,4 +1,4 @@
-//! Starts the two brokers, and stops them whatever happens.
+//! Starts Apache Kafka and Ottla, and stops them even if the test fails.
 
 use std::fs::File;
 use std::io;
@@ -8,8 +8,8 @@ use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// What both are told. Few partitions and next to no delay make groups quick to serve; access rules are asked, and keep nobody
-/// out while there are none.
+/// Settings for both brokers. One offsets partition and a short rebalance delay make groups fast. The authorizer is
+/// enabled but allows everything that has no ACL.
 const SETTINGS: &[&str] = &[
     "auto.create.topics.enable=false",
     "offsets.topic.num.partitions=1",
@@ -17,12 +17,13 @@ const SETTINGS: &[&str] = &[
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "allow.everyone.if.no.acl.found=true",
 ];
-/// What Kafka is told besides: to assign as soon as somebody asks, not once a second, nor behind the answer.
+/// Extra settings that make Kafka compute assignments immediately and synchronously, instead of once a second in the
+/// background.
 const SETTINGS_OF_KAFKA: &[&str] =
     &["group.consumer.assignment.interval.ms=0", "group.consumer.assignor.offload.enable=false"];
 const START_LIMIT: Duration = Duration::from_secs(20);
 
-/// Apache Kafka, and Ottla.
+/// The two running brokers.
 pub(crate) struct Brokers {
     pub(crate) kafka: SocketAddr,
     pub(crate) ottla: SocketAddr,
@@ -30,8 +31,7 @@ pub(crate) struct Brokers {
 }
 
 impl Brokers {
-    /// # Errors
-    /// What is missing on this machine.
+    /// Starts both brokers. Fails if a required tool is missing.
     pub(crate) fn start(dir: &Path) -> Result<Brokers, String> {
         for (tool, version) in [("java", "-version"), ("mvn", "-version")] {
             let found = Command::new(tool).arg(version).stdout(Stdio::null()).stderr(Stdio::null()).status();

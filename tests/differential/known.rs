@@ -1,4 +1,4 @@
-//! Where Ottla means to answer differently, and why. Each must still be seen, or the test says that it is stale.
+//! Intentional differences from Apache Kafka, with reasons. The test reports an entry as stale if it no longer occurs.
 
 use std::ops::RangeInclusive;
 
@@ -6,25 +6,25 @@ use crate::known_cluster::CLUSTER;
 use crate::known_consumers::CONSUMERS;
 use crate::known_security::SECURITY;
 
-/// A difference that is meant.
+/// An intentional difference.
 #[derive(Debug)]
 pub(crate) struct Known {
-    /// The beginning of "scenario: request"; empty for all.
+    /// Prefix of "scenario: request"; empty matches all.
     pub(crate) place: &'static str,
-    /// The API, empty for all.
+    /// The API name; empty matches all.
     pub(crate) api: &'static str,
     pub(crate) versions: RangeInclusive<i16>,
-    /// What the path of the field has in it.
+    /// Substring of the field path.
     pub(crate) path: &'static str,
-    /// What Apache Kafka says there has this in it.
+    /// Substring of Apache Kafka's value.
     pub(crate) kafka: &'static str,
-    /// What Ottla says there has this in it.
+    /// Substring of Ottla's value.
     pub(crate) ottla: &'static str,
     #[allow(dead_code, reason = "for readers, and for the report of what is stale")]
     pub(crate) reason: &'static str,
 }
 
-/// Where a difference may be seen or not, as the seed has it.
+/// The scenario in which a difference may or may not occur, depending on the seed.
 pub(crate) const RANDOM: &str = "random";
 pub(crate) const ALL: RangeInclusive<i16> = 0..=i16::MAX;
 
@@ -40,8 +40,7 @@ impl Known {
     }
 }
 
-/// All of them; those about the cluster as a whole stand in `known_cluster.rs`, those about groups of the consumer protocol in
-/// `known_consumers.rs`, those about access rules and credentials in `known_security.rs`.
+/// Returns all known differences, including those in `known_cluster.rs`, `known_consumers.rs` and `known_security.rs`.
 pub(crate) fn all() -> impl Iterator<Item = &'static Known> {
     KNOWN.iter().chain(CLUSTER).chain(CONSUMERS).chain(SECURITY)
 }

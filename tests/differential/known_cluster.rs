@@ -1,4 +1,4 @@
-//! The differences that are meant in what is asked of the cluster as a whole.
+//! Intentional differences in cluster-level APIs.
 
 use crate::known::{ALL, Known};
 

@@ -1,4 +1,4 @@
-//! The differences that are meant in groups of the consumer protocol (KIP-848).
+//! Intentional differences in the consumer group protocol (KIP-848).
 
 use crate::known::{ALL, Known};
 

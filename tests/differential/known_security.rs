@@ -1,4 +1,4 @@
-//! The differences that are meant in access rules and credentials.
+//! Intentional differences in ACLs and credentials.
 
 use crate::known::{ALL, Known};
 

@@ -1,9 +1,10 @@
-//! The same requests, right and wrong, to a real Apache Kafka and to Ottla: both have to answer alike.
+//! Sends the same valid and invalid requests to Apache Kafka and to Ottla, and compares the responses.
 //!
-//! `scenarios/` has what is asked, an area each; `random.rs` asks what nobody thought of; `normal.rs` says what may
-//! differ between any two brokers; `known.rs` lists what differs on purpose. By hand: `cargo test --test differential`,
-//! with `DIFFERENTIAL_SEED` to repeat the random part, `DIFFERENTIAL_ROUNDS` for
-//! more of it, and `DIFFERENTIAL_ONLY=groups,commits` for some areas.
+//! `scenarios/` has hand-written requests by area, and `random.rs` generates random ones. `normal.rs` masks values
+//! that differ between any two brokers, and `known.rs` lists intentional differences.
+//!
+//! Run with `cargo test --test differential`. `DIFFERENTIAL_SEED` repeats the random part, `DIFFERENTIAL_ROUNDS`
+//! extends it, and `DIFFERENTIAL_ONLY=groups,commits` selects areas.
 
 mod batch;
 mod brokers;

@@ -1,4 +1,4 @@
-//! What may differ between two brokers that answer alike: ids, clocks, addresses, and the words of a message.
+//! Normalizes values that differ between equivalent brokers: IDs, timestamps, addresses and error message text.
 
 use std::any::Any;
 
@@ -10,7 +10,7 @@ use protocol::wire::Records;
 use crate::side::{Answer, Side};
 use crate::tree::{Tree, key_of};
 
-/// The answer as a tree in which only what matters is left.
+/// Converts a response to a normalized tree.
 pub(crate) fn normal<R: std::fmt::Debug + Any>(side: &Side, answer: &Answer<R>) -> Tree {
     match answer {
         Answer::Response(response) => {
@@ -31,16 +31,16 @@ pub(crate) fn normal<R: std::fmt::Debug + Any>(side: &Side, answer: &Answer<R>) 
     }
 }
 
-/// Lists whose order says nothing: the partitions of a member, and what it subscribes to.
+/// Unordered lists: a member's partitions and subscriptions.
 const SETS: &[&str] = &["partitions", "subscribed_topic_names"];
-/// Lists of access rules, which have no order either, and several of which may be about the same.
+/// ACL lists, which are unordered and may have several entries for one resource.
 const RULES: &[&str] = &["acls", "matching_acls"];
 
 struct Scope<'a> {
     side: &'a Side,
-    /// Whether offsets are those of the metadata log, of which each broker has its own.
+    /// Whether offsets refer to the metadata log, which differs between the brokers.
     is_quorum: bool,
-    /// Member ids that nobody has named yet, in the order in which they appear.
+    /// Generated member IDs without an alias, in order of appearance.
     generated: &'a mut Vec<String>,
 }
 
@@ -86,7 +86,7 @@ fn leaf(tree: &mut Tree, name: &str, scope: &mut Scope<'_>) {
         | "last_caught_up_timestamp"
         | "last_timestamp"
         | "transaction_start_time_ms" => sign(&text),
-        // A slow start costs Kafka's quorum elections, each of which is an epoch.
+        // A slow start causes extra elections in Kafka's quorum, each of which bumps the epoch.
         "high_watermark" | "log_end_offset" | "leader_epoch" if scope.is_quorum => sign(&text),
         "producer_id" if text != "-1" => Tree::atom("<id>"),
         "error_message" | "batch_index_error_message" | "documentation" if !matches!(&*text, "None" | "NONE" | "") => {
@@ -110,7 +110,7 @@ fn topic_id(text: &str, side: &Side) -> Tree {
     }
 }
 
-/// The client or instance id, and a random UUID.
+/// Whether `text` is a generated member ID: a client or instance ID followed by a UUID.
 fn is_generated(text: &str) -> bool {
     let uuid = text.len().checked_sub(36).and_then(|start| text.get(start..)).unwrap_or_default();
     let hyphens: Vec<usize> = uuid.match_indices('-').map(|(place, _)| place).collect();
@@ -131,7 +131,7 @@ fn member(tree: &Tree, text: &str, scope: &mut Scope<'_>) -> Tree {
     Tree::atom(format!("<new member {place}>"))
 }
 
-/// Says of record batches what is in them. A batch that is cut off at the end is nothing, as it is to clients.
+/// Replaces record data with a description of its batches. A truncated final batch is ignored, as clients do.
 fn put_records(tree: &mut Tree, records: &mut dyn Iterator<Item = &Option<Records>>) {
     match tree {
         Tree::Struct(fields) => {
@@ -153,7 +153,7 @@ fn put_records(tree: &mut Tree, records: &mut dyn Iterator<Item = &Option<Record
 fn describe(bytes: &[u8]) -> Tree {
     let described = batches(bytes).map_while(Result::ok).map(|batch| {
         let append_time = batch.timestamp_type() == protocol::records::TimestampType::LogAppendTime;
-        // The checksum covers the clock of the broker, and the id of the producer.
+        // Ignore the CRC if it covers a broker timestamp or a producer ID.
         let crc = if append_time || batch.has_producer_id() { 0 } else { batch.crc() };
         Tree::atom(format!(
             "{}..={} epoch {} attributes {:#x} records {} bytes {} sequence {}/{} crc {crc:08x} valid {}",

@@ -1,4 +1,4 @@
-//! Asks both brokers the same and notes where they answer differently.
+//! Sends each request to both brokers and records the differences.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -15,19 +15,20 @@ use crate::normal::normal;
 use crate::side::{Answer, Side};
 use crate::tree::{Tree, differences};
 
-/// Apache Kafka acknowledges a change before all of it shows; this long after the last one it may be asked again.
+/// Apache Kafka acknowledges a change before it is fully visible, so reads may be retried for this long after the last
+/// change.
 const CATCH_UP: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(20);
-/// Longer than either broker takes to find out anything that it finds out by itself.
+/// Timeout for either broker to reach a state asynchronously.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// What both answered, where it could be read.
+/// The two responses, where they could be decoded.
 pub(crate) struct Both<R> {
     pub(crate) kafka: Option<R>,
     pub(crate) ottla: Option<R>,
 }
 
-/// A place where they differ; the versions in which they do.
+/// A difference: location, API, field path, Kafka's value and Ottla's value.
 type Difference = (String, &'static str, String, String, String);
 
 /// The two brokers.
@@ -80,7 +81,7 @@ impl Pair {
         shared.collect()
     }
 
-    /// Names what is being compared from now on.
+    /// Starts a new named scenario.
     pub(crate) fn scenario(&mut self, name: &str) {
         self.scenario = name.to_string();
         self.last_change = Instant::now();
@@ -88,7 +89,7 @@ impl Pair {
         println!("{seconds:3} s, {requests} requests, {} differences; next: {name}", self.differences.len());
     }
 
-    /// The versions of an API that both serve.
+    /// The versions of an API that both brokers support.
     pub(crate) fn versions<R: Request>(&self) -> RangeInclusive<i16> {
         self.versions.get(&R::KEY).cloned().expect("both serve the API")
     }
@@ -97,7 +98,7 @@ impl Pair {
         *self.versions::<R>().end()
     }
 
-    /// The same request to both in every version both serve.
+    /// Sends a request to both brokers in every common version.
     pub(crate) fn every_version<R>(&mut self, label: &str, build: impl Fn(&Side) -> R)
     where
         R: Request,
@@ -108,7 +109,7 @@ impl Pair {
         }
     }
 
-    /// The same in the latest version.
+    /// Sends a request to both brokers in the latest common version.
     pub(crate) fn once<R>(&mut self, label: &str, build: impl Fn(&Side) -> R) -> Both<R::Response>
     where
         R: Request,
@@ -127,8 +128,8 @@ impl Pair {
         self.judge::<R>(label, version, kafka, ottla, Some(&build))
     }
 
-    /// The same request to each until its answer is as `is_it` says, which may take down what it says; and then what both
-    /// say. For what either broker finds out in its own time.
+    /// Polls each broker until `is_it` accepts its response, then compares the responses. `is_it` may store values
+    /// from the response. Use this for state that changes asynchronously.
     pub(crate) fn once_until<R>(
         &mut self,
         label: &str,
@@ -155,7 +156,7 @@ impl Pair {
         self.judge::<R>(label, version, kafka, ottla, None::<&fn(&Side) -> R>)
     }
 
-    /// A request that asks for no answer.
+    /// Sends a request that expects no response.
     pub(crate) fn ask_silently<R>(&mut self, label: &str, version: i16, build: impl Fn(&Side) -> R)
     where
         R: Request,
@@ -167,14 +168,14 @@ impl Pair {
         self.judge::<R>(label, version, kafka, ottla, None::<&fn(&Side) -> R>);
     }
 
-    /// The first half of [`Pair::ask`], on a connection of its own.
+    /// The send half of [`Pair::ask`], on the given connection.
     pub(crate) fn send<R: Request>(&mut self, connection: u8, version: i16, build: impl Fn(&Side) -> R) {
         let (kafka, ottla) = (build(&self.kafka), build(&self.ottla));
         self.kafka.send(connection, version, &kafka);
         self.ottla.send(connection, version, &ottla);
     }
 
-    /// The second.
+    /// The receive half, which also compares the responses.
     pub(crate) fn receive<R>(&mut self, label: &str, connection: u8, version: i16) -> Both<R::Response>
     where
         R: Request,
@@ -185,7 +186,7 @@ impl Pair {
         self.judge::<R>(label, version, kafka, ottla, None::<&fn(&Side) -> R>)
     }
 
-    /// Any bytes as a frame's content: whether there is an answer, and which.
+    /// Sends raw bytes as a frame and compares the responses, or their absence.
     pub(crate) fn raw(&mut self, label: &str, frame: &[u8]) {
         let mut bytes = (frame.len() as u32).to_be_bytes().to_vec();
         bytes.extend_from_slice(frame);
@@ -260,7 +261,7 @@ impl Pair {
             match self.differences.iter_mut().find(|(known, _)| *known == place) {
                 Some((_, versions)) => versions.push(version),
                 None => {
-                    // At once, so that a run that ends early says what it has seen.
+                    // Print immediately, so that an aborted run still shows its differences.
                     let (label, api, path, kafka, ottla) = &place;
                     println!(
                         "DIFFERENT {label}\n    {api} v[{version}] {path}\n    kafka: {kafka}\n    ottla: {ottla}"
@@ -271,7 +272,7 @@ impl Pair {
         }
     }
 
-    /// Prints what was found, and says whether it is nothing.
+    /// Prints the results and returns whether the comparison passed.
     pub(crate) fn report(&self) -> bool {
         println!("{} requests compared: {:?}", self.compared, self.by_api);
         for ((place, api, path, ..), versions) in &self.differences {
@@ -293,7 +294,7 @@ impl Pair {
     }
 }
 
-/// Asking again changes nothing.
+/// Whether the API is read-only and can safely be retried.
 fn is_read_only(key: i16) -> bool {
     const KEYS: &[i16] = &[
         MetadataRequest::KEY,

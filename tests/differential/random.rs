@@ -1,4 +1,4 @@
-//! Requests that nobody thought of: right in form, wild in content, the same for both brokers.
+//! Well-formed requests with random content, sent to both brokers.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -19,7 +19,7 @@ use crate::scenarios::{create, produce_to, wait_for_coordinator};
 use crate::side::Side;
 use crate::{batch, known};
 
-/// Unless `DIFFERENTIAL_ROUNDS` says otherwise.
+/// Default for `DIFFERENTIAL_ROUNDS`.
 const ROUNDS: usize = 500;
 const TOPICS: &[&str] = &["random.a", "random.b", "random.missing", "random.c", "a/b", ""];
 const GROUPS: &[&str] = &["random.1", "random.2", "", "random.3"];
@@ -88,7 +88,8 @@ fn produce(pair: &mut Pair, label: &str, rng: &mut Rng) {
         _ => batch::plain(rng.i64(0..5)),
     };
     if rng.u8(..4) == 0 {
-        // Not the timestamps, of which two clocks think differently, and not the codec, which only Kafka looks behind.
+        // Leave out the timestamps, which depend on each broker's clock, and the codec, for which only Kafka inspects
+        // the data.
         let (at, width) = [(8, 4), (16, 1), (17, 4), (23, 4), (53, 4), (57, 4)][rng.usize(..6)];
         let bytes_there: Vec<u8> = (0..width).map(|place| if place + 1 == width { rng.u8(..8) } else { 0 }).collect();
         bytes = batch::patched(bytes, at, &bytes_there);
@@ -130,7 +131,7 @@ fn fetch(pair: &mut Pair, label: &str, rng: &mut Rng) {
     });
 }
 
-/// The first of each name: what two mentions of one topic mean is asked elsewhere.
+/// Keeps the first entry per name. Duplicate topics in a request are tested elsewhere.
 fn one_each<'a, T: Clone>(parts: &'a [(&'a str, T)]) -> impl Iterator<Item = (&'a str, T)> {
     let is_first = |place: usize| parts[..place].iter().all(|(name, _)| *name != parts[place].0);
     (0..parts.len()).filter(move |place| is_first(*place)).map(|place| parts[place].clone())
@@ -138,7 +139,7 @@ fn one_each<'a, T: Clone>(parts: &'a [(&'a str, T)]) -> impl Iterator<Item = (&'
 
 fn list_offsets(pair: &mut Pair, label: &str, rng: &mut Rng) {
     let version = version(rng, pair.versions::<ListOffsetsRequest>());
-    // Not the largest timestamp, which Kafka finds in records that are deleted.
+    // Omit MAX_TIMESTAMP, for which Kafka can return deleted records.
     let special = [-1, -2, -4, -5, -6, -7, -8];
     let timestamp = if rng.bool() { special[rng.usize(..special.len())] } else { *batch::START_MS + rng.i64(-3..8) };
     let partition = ListOffsetsPartition {
@@ -240,7 +241,7 @@ fn delete_records(pair: &mut Pair, label: &str, rng: &mut Rng) {
     });
 }
 
-/// Whoever is in no group.
+/// Sends a group request as a non-member.
 fn member(pair: &mut Pair, label: &str, rng: &mut Rng) {
     let (group, generation_id, member) = (pick(rng, GROUPS), small(rng), pick(rng, &["stranger", ""]));
     match rng.u8(..4) {

@@ -1,4 +1,4 @@
-//! One of the two brokers: its connections, and what it gave names to.
+//! One of the two brokers: its connections and the IDs that it generated.
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read, Write};
@@ -12,30 +12,30 @@ use protocol::frame;
 use protocol::messages::ApiVersionsRequest;
 use protocol::wire::Decoder;
 
-/// The client id of every request, and so the beginning of every generated member id.
+/// The client ID of every request, and therefore the prefix of generated member IDs.
 pub(crate) const CLIENT_ID: &str = "differential";
-/// Longer than anything that is waited for here.
+/// Longer than any wait that a request asks for.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What came back.
+/// The outcome of a request.
 #[derive(Debug)]
 pub(crate) enum Answer<R> {
     Response(R),
     Closed,
-    /// No answer at all, and an open connection.
+    /// The request timed out with the connection still open.
     Late,
-    /// No answer to this request, but one to the next.
+    /// The broker did not respond to this request, but responded to the next.
     Silent,
     Unreadable(String),
 }
 
-/// A broker, as clients see it.
+/// The client-side state for one broker.
 pub(crate) struct Side {
     address: SocketAddr,
     connections: BTreeMap<u8, TcpStream>,
     correlation_id: i32,
     topic_ids: BTreeMap<String, Uuid>,
-    /// Generated names, and what to call them here.
+    /// Broker-generated names, by alias.
     names: BTreeMap<String, String>,
     numbers: BTreeMap<String, i64>,
 }
@@ -52,7 +52,7 @@ impl Side {
         }
     }
 
-    /// The id of a topic that was created; of any other name an id that no topic has.
+    /// Returns the ID of a created topic, or an unused ID for any other name.
     pub(crate) fn topic_id(&self, name: &str) -> Uuid {
         self.topic_ids.get(name).copied().unwrap_or(Uuid(*b"no topic has it!"))
     }
@@ -65,7 +65,7 @@ impl Side {
         self.topic_ids.insert(name.to_string(), id);
     }
 
-    /// The generated name that is called `alias` here.
+    /// Returns the generated name stored under `alias`.
     pub(crate) fn name(&self, alias: &str) -> String {
         self.names.get(alias).cloned().unwrap_or_else(|| alias.to_string())
     }
@@ -78,7 +78,7 @@ impl Side {
         self.names.insert(alias.to_string(), name.to_string());
     }
 
-    /// A number that this broker gave out: a producer id, a session.
+    /// Returns a stored number from this broker, such as a producer ID or session ID.
     pub(crate) fn number(&self, name: &str) -> i64 {
         self.numbers.get(name).copied().unwrap_or(-1)
     }
@@ -87,7 +87,7 @@ impl Side {
         self.numbers.insert(name.to_string(), value);
     }
 
-    /// Writes a request, on a new connection if there is none of that number.
+    /// Sends a request on the numbered connection, opening it if necessary.
     pub(crate) fn send<R: Request>(&mut self, connection: u8, version: i16, request: &R) {
         self.correlation_id += 1;
         let frame = frame::encode_request(request, version, self.correlation_id, Some(CLIENT_ID)).concat();
@@ -103,11 +103,11 @@ impl Side {
             stream
         });
         if stream.write_all(frame).is_err() {
-            // What the peer closed is found out by the read that follows.
+            // The next read detects a closed connection.
         }
     }
 
-    /// Reads the answer to the last request of a connection.
+    /// Reads the response to the connection's last request.
     pub(crate) fn receive<R: Request>(&mut self, connection: u8, version: i16) -> Answer<R::Response> {
         match self.read_frame(connection) {
             Ok(frame) => decode::<R>(version, frame),
@@ -116,7 +116,7 @@ impl Side {
         }
     }
 
-    /// Whether anything answers a request that asks for no answer.
+    /// Checks whether the broker responds to a request that expects no response.
     pub(crate) fn receive_nothing<R: Request>(&mut self, connection: u8, version: i16) -> Answer<R::Response> {
         self.send(connection, 0, &ApiVersionsRequest::default());
         let next = self.correlation_id;
@@ -131,7 +131,7 @@ impl Side {
         }
     }
 
-    /// The next frame. Without one, the next request opens another connection.
+    /// Reads the next frame. After a failure, the next request opens a new connection.
     pub(crate) fn read_frame(&mut self, connection: u8) -> Result<Bytes, Lost> {
         let stream = self.connections.get_mut(&connection).ok_or(Lost::Closed)?;
         let mut size = [0; 4];
@@ -149,7 +149,7 @@ impl Side {
     }
 }
 
-/// Why there is no frame.
+/// The reason that no frame was read.
 #[derive(Debug)]
 pub(crate) enum Lost {
     Closed,

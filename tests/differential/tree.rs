@@ -1,14 +1,14 @@
-//! An answer as a tree of names and texts, read out of its `Debug` form: one comparison serves every message.
+//! Parses a response's `Debug` output into a generic tree, so that one comparison works for all messages.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// A value of an answer.
+/// A value in a response.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Tree {
-    /// A number, a name, null.
+    /// A number, an identifier or null.
     Atom(String),
-    /// A text, without its quotes and with its escapes.
+    /// A string, unquoted but still escaped.
     Text(String),
     List(Vec<Tree>),
     /// Fields in wire order.
@@ -20,7 +20,7 @@ impl Tree {
         Tree::Atom(text.into())
     }
 
-    /// Reads what `{:?}` prints of messages, which are structs, lists, options, texts and words.
+    /// Parses the `{:?}` output of a message: structs, lists, options, strings and atoms.
     pub(crate) fn read(debug: &str) -> Tree {
         let mut reader = Reader { rest: debug };
         let tree = reader.value();
@@ -35,7 +35,7 @@ impl Tree {
         }
     }
 
-    /// The bare text of a leaf.
+    /// The text of a leaf.
     pub(crate) fn text(&self) -> &str {
         match self {
             Tree::Atom(text) | Tree::Text(text) => text,
@@ -138,7 +138,7 @@ impl Reader<'_> {
     }
 }
 
-/// Where two trees differ, and what each says there.
+/// Returns the path and both values of each difference.
 pub(crate) fn differences(kafka: &Tree, ottla: &Tree) -> Vec<(String, String, String)> {
     let mut found = Vec::new();
     compare("", kafka, ottla, &mut found);
@@ -159,7 +159,7 @@ fn compare(path: &str, kafka: &Tree, ottla: &Tree, found: &mut Vec<(String, Stri
     }
 }
 
-/// Items are told apart by what names them, or else by their place.
+/// Matches list items by their key field, or else by position.
 fn compare_lists(path: &str, left: &[Tree], right: &[Tree], found: &mut Vec<(String, String, String)>) {
     let mut keyed: BTreeMap<String, [Option<&Tree>; 2]> = BTreeMap::new();
     for (side, items) in [left, right].into_iter().enumerate() {
@@ -183,7 +183,7 @@ fn compare_lists(path: &str, left: &[Tree], right: &[Tree], found: &mut Vec<(Str
     }
 }
 
-/// What names an item of a list, by the field it stands in.
+/// Fields that identify a list item.
 const KEYS: &[&str] = &[
     "name",
     "topic",
@@ -203,7 +203,7 @@ const KEYS: &[&str] = &[
     "entity_type",
     "user",
     "principal",
-    // Of a quota: whose it is.
+    // Identifies a quota entry.
     "entity",
 ];
 
@@ -214,7 +214,7 @@ pub(crate) fn key_of(item: &Tree) -> Option<(&'static str, String)> {
         value => value.text().to_string(),
     };
     let keys = KEYS.iter().filter_map(|key| item.field(key).map(|value| (*key, text(value))));
-    // A topic that goes by its id has an empty name, or none.
+    // A topic identified by ID has an empty or null name.
     let mut found: Vec<_> = keys.collect();
     let place = found.iter().position(|(_, key)| !key.is_empty()).unwrap_or(0);
     (!found.is_empty()).then(|| found.swap_remove(place))

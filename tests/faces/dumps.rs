@@ -1,12 +1,12 @@
-//! The files of a partition as Kafka's tool shows them and as ours does: both read the same files.
+//! Compares Kafka's and Ottla's `kafka-dump-log` on the same files.
 
 use std::path::Path;
 
 use super::process::Broker;
 use super::{Said, face, real, script};
 
-/// `T` is a directory with the files of a partition that has two segments, `D` one with a few records of all kinds, `O`
-/// one of `__consumer_offsets`, `W` one where the files are wrong.
+/// Directory placeholders: `T` is a partition with two segments, `D` one with all kinds of records, `O` a
+/// `__consumer_offsets` partition and `W` one with corrupt files.
 const LINES: &[&str] = &[
     "--files D/00000000000000000000.log",
     "--files D/00000000000000000000.log --print-data-log",
@@ -40,25 +40,25 @@ const LINES: &[&str] = &[
     "--print-data-log",
 ];
 
-/// What is wrong with files is said on standard error by a tool that goes on.
+/// Extracts the file problems that a successful run reports on stderr.
 fn complaints(said: &Said) -> Vec<String> {
     let starts = ["Mismatches", "Found", "  ", "The following", "Indexed", "Snapshot ", "Non-consecutive", "Ignoring"];
     let lines = said.err.lines().filter(|line| starts.iter().any(|start| line.starts_with(start)));
     if said.code == 0 { lines.map(str::to_owned).collect() } else { Vec::new() }
 }
 
-/// Files of a partition, changed.
+/// Copies a partition's files and corrupts them.
 fn spoil(from: &Path, to: &Path) {
     for name in ["00000000000000000000.log", "00000000000000000000.index", "00000000000000000000.timeindex"] {
         let mut bytes = std::fs::read(from.join(name)).unwrap();
         match name.rsplit_once('.').unwrap().1 {
-            // A record is gone from the middle, and half a batch from the end.
+            // Remove a batch from the middle and truncate the last one.
             "log" => {
                 let first = 12 + usize::from(u16::from_be_bytes([bytes[10], bytes[11]]));
                 let second = 12 + usize::from(u16::from_be_bytes([bytes[first + 10], bytes[first + 11]]));
                 bytes.drain(first..first + second);
                 bytes.truncate(bytes.len() - 40);
-                // As long as before, so that the index still points to where batches were.
+                // Restore the removed length, so that index entries still point to batch boundaries.
                 let filler = bytes[..second].to_vec();
                 bytes.splice(0..0, filler);
             }

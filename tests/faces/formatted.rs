@@ -1,4 +1,4 @@
-//! Directories that `kafka-storage format` made, and the broker that is started on them.
+//! Formats directories with `kafka-storage format` and starts a broker on them.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -6,7 +6,7 @@ use std::process::Stdio;
 use super::process::ottla;
 use super::{Process, Said, face, script};
 
-/// As some clients make ids: ordinary base64, with its padding.
+/// Standard padded base64, as some clients generate IDs.
 const CLUSTER_ID: &str = "+9/Ax6o1SkSd+2Hn/2Zq3A==";
 
 fn write_properties(directory: &Path, node_id: i32) -> String {
@@ -34,7 +34,7 @@ fn meta(directory: &Path) -> String {
     std::fs::read_to_string(directory.join("data/meta.properties")).unwrap()
 }
 
-/// What a broker with the file says of its cluster; it is killed then.
+/// Starts a broker with the directory's properties, returns its cluster ID and kills it.
 fn id_of_started(directory: &Path, address: &str) -> String {
     let mut command = ottla();
     command.arg("kafka-server-start").arg(directory.join("server.properties"));
@@ -120,7 +120,7 @@ fn what_the_environment_says_counts_for_the_directory_too() {
         command.args(["kafka-storage", "format", "-t", "AAAAAAAAQACAAAAAAAAAAQ", "-c"]).arg(&file);
         command.env(variable, value).output().unwrap()
     };
-    // A broker with this variable would not start on a directory of another cluster.
+    // A broker with this variable would refuse a directory formatted for another cluster.
     let refused = format("CLUSTER_ID", "another");
     assert!(String::from_utf8_lossy(&refused.stderr).contains("Use --cluster-id another"), "{refused:?}");
     assert!(!refused.status.success() && !directory.join("data").exists(), "{refused:?}");

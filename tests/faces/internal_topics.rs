@@ -1,4 +1,4 @@
-//! Topics that coordinators write, through Kafka's message formatters and ours: both read the same broker.
+//! Compares Kafka's and Ottla's message formatters for internal topics on the same broker.
 
 use super::process::Broker;
 use super::{face, real, script};
@@ -6,7 +6,7 @@ use super::{face, real, script};
 const FORMATTERS: [&str; 3] =
     ["OffsetsMessageFormatter", "GroupMetadataMessageFormatter", "TransactionLogMessageFormatter"];
 
-/// A transaction's state: text, so that a line can hold it.
+/// A transaction state record that is valid text, so that the console producer can send it as a line.
 const TRANSACTION: &str = "\0\0\0\x01x\t\0\x01\0\0\0\0\0\0\0\x05\0\x02\0\0\0\x64\x01\x02\x02t\x03\0\0\0\0\0\0\0\x04\0\
                            \0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x03\x01\x02\x02\0\x02\n";
 const BROKEN: &str = "\0\0\0\x01x\t\0\x01\0\n";
@@ -29,7 +29,7 @@ fn internal_topics_are_formatted_as_kafka_does() {
     let parse_key = "--reader-property parse.key=true";
     run("kafka-console-producer", &format!("@ --topic tx {parse_key}"), TRANSACTION);
     run("kafka-console-producer", &format!("@ --topic broken {parse_key}"), &format!("{BROKEN}{TRANSACTION}"));
-    // A JVM that has never read anything takes longer for it than the others have time.
+    // Warm up the JVM, whose first read takes longer than the timeout used below.
     let first = script::words("@ --topic t --partition 0 --offset earliest --max-messages 1", &broker.address);
     assert_eq!(real.run("console-consumer", &first, "").out, "a\n");
     let mut different = 0;

@@ -1,7 +1,8 @@
-//! Kafka's tools and our faces of them: the same command lines, each against an Ottla of its own, print the same.
+//! Compares Apache Kafka's tools with Ottla's compatible tools. Each runs the same command lines against its own Ottla
+//! broker and must print the same output.
 //!
-//! `script.rs` has the command lines, in the order in which they are given; `real.rs` runs Kafka's tools, all in one JVM;
-//! `normal.rs` says what may differ. By hand: `cargo test --test faces`; `FACES_SHOW=1` prints everything that was said.
+//! `script.rs` lists the command lines in order, `real.rs` runs Kafka's tools in one JVM, and `normal.rs` masks
+//! permitted differences. Run with `cargo test --test faces`; `FACES_SHOW=1` prints all output.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -28,7 +29,7 @@ use process::{Broker, ottla};
 use script::Step;
 use tempfile::TempDir;
 
-/// What a tool did.
+/// A tool's exit code and output.
 #[derive(Debug, PartialEq, Eq)]
 struct Said {
     code: i32,
@@ -36,12 +37,12 @@ struct Said {
     err: String,
 }
 
-/// Starting any tool may take so long, or twice what a start that does nothing takes at that time. The best of several
-/// starts counts: the others say what else the machine is at.
+/// Startup limit for a tool, unless twice the time of a no-op start is longer. The fastest of several starts counts,
+/// to exclude machine load.
 const STARTUP_MAX: Duration = Duration::from_millis(10);
 const STARTS_MAX: usize = 40;
 
-/// A tool in a process of its own.
+/// Runs one of Ottla's tools in a child process.
 fn face(name: &str, arguments: &[String], input: &str) -> Said {
     let mut command = ottla();
     command.arg(name).args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -53,7 +54,7 @@ fn face(name: &str, arguments: &[String], input: &str) -> Said {
     Said { code: output.status.code().unwrap(), out: text(output.stdout), err: text(output.stderr) }
 }
 
-/// A process that ends with what has it.
+/// A child process that is killed on drop.
 struct Process(Child);
 
 impl Drop for Process {
@@ -63,7 +64,7 @@ impl Drop for Process {
     }
 }
 
-/// Directories for log.dirs, of which one was used by a broker, properties that name them, and the files of the script.
+/// Creates the script's files, log directories (one already formatted) and properties files that refer to them.
 fn directories() -> TempDir {
     let made = tempfile::tempdir().unwrap();
     let path = |name: &str| made.path().join(name);
@@ -101,7 +102,7 @@ fn directories() -> TempDir {
     made
 }
 
-/// Plays the scripts, each against a broker of its own.
+/// Runs each script against its own broker.
 fn play_all(mut run: impl FnMut(&Step<'_>, &[String]) -> Said) -> Vec<(String, Said)> {
     let mut answers = play(&["broker"], script::LINES, &mut run);
     answers.extend(play(secured::BROKER, secured::LINES, &mut run));
@@ -184,7 +185,7 @@ fn every_face_starts_fast_and_explains_itself() {
     let mut took: Vec<Duration> = Vec::new();
     for name in names.lines() {
         if face(name, &["--version".into()], "").code != 0 {
-            // One that says what to use instead, in one line.
+            // An unsupported tool prints one line that names the alternative.
             let said = face(name, &["--help".into()], "");
             assert_eq!((said.code, said.err.lines().count()), (1, 1), "{said:?}");
             continue;
@@ -239,7 +240,7 @@ fn a_broker_starts_as_kafkas_does_and_is_waited_for() {
     drop(broker);
 }
 
-/// It beats what the broker is started with, so that nobody else could set it right.
+/// A dynamic `advertised.listeners` overrides the static config, so the tool is the only way to correct it.
 #[test]
 fn a_wrong_address_for_clients_can_be_taken_back() {
     let broker = Broker::start(&["broker"]);
@@ -271,7 +272,7 @@ fn the_perf_tools_say_what_they_reached() {
     let transactional = "--num-records 1000 --record-size 100 --throughput 4000 --transaction-duration-ms 50";
     let out = run("kafka-producer-perf-test", &format!("@ --topic in-transactions {transactional}"));
     assert!(out.starts_with("1000 records sent, "), "{out}");
-    // Every transaction was committed, the last one too; their markers are not among what is read.
+    // All transactions were committed, including the last, and their markers are not returned as records.
     let reading = "@ --topic in-transactions --from-beginning --timeout-ms 5000 --max-messages 1000";
     let read = run("kafka-console-consumer", &format!("{reading} --isolation-level read_committed"));
     assert_eq!(read.lines().count(), 1000);

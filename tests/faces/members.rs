@@ -1,4 +1,4 @@
-//! Members of groups, for the command lines to look at. They live until the test ends.
+//! Group members for the tools to inspect. They run until the test ends.
 
 use std::process::Stdio;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use protocol::messages::consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest
 use super::process::{DEADLINE, ottla};
 use super::{Process, face, script};
 
-/// How often a member of the consumer protocol says that it is there.
+/// Heartbeat interval of consumer-protocol members.
 const HEARTBEAT: Duration = Duration::from_millis(100);
 
 pub(crate) struct Members {
@@ -21,7 +21,7 @@ pub(crate) struct Members {
     is_over: Arc<AtomicBool>,
 }
 
-/// Who joins, as a line of the script says: `GROUP TOPICS COUNT`, with commas between topics.
+/// The members to add, parsed from a script line: `GROUP TOPICS COUNT`, with comma-separated topics.
 struct Wanted<'a> {
     group: &'a str,
     topics: Vec<String>,
@@ -42,7 +42,7 @@ impl Members {
         Members { classic: Vec::new(), consumers: Vec::new(), is_over: Arc::default() }
     }
 
-    /// Members of the classic protocol join a group.
+    /// Adds classic-protocol members to a group.
     pub(crate) fn add_classic(&mut self, address: &str, arguments: &str) {
         let wanted = Wanted::of(arguments);
         let before = count(address, wanted.group);
@@ -55,7 +55,7 @@ impl Members {
         settle(address, wanted.group, before + wanted.count);
     }
 
-    /// The same of the consumer protocol (KIP-848).
+    /// Adds consumer-protocol (KIP-848) members to a group.
     pub(crate) fn add_consumers(&mut self, address: &str, arguments: &str) {
         let wanted = Wanted::of(arguments);
         let before = count(address, wanted.group);
@@ -66,7 +66,7 @@ impl Members {
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
                 runtime.block_on(live(&broker, &group, number, &topics, &is_over)).unwrap();
             }));
-            // One after the other: who comes first keeps more.
+            // Join one at a time, because the assignment depends on the join order.
             settle(address, wanted.group, before + number + 1);
         }
     }
@@ -79,7 +79,7 @@ impl Drop for Members {
     }
 }
 
-/// How many members a group has.
+/// Returns the number of members in a group.
 fn count(address: &str, group: &str) -> usize {
     let said =
         face("kafka-consumer-groups", &script::words(&format!("--describe --group {group} --members @"), address), "");
@@ -94,7 +94,7 @@ fn settle(address: &str, group: &str, members: usize) {
     }
 }
 
-/// One member; its name is its number, so that two clusters have the same.
+/// Runs one member. Its ID is derived from `number`, so that it is the same in both clusters.
 async fn live(
     address: &str,
     group: &str,
@@ -122,7 +122,7 @@ async fn live(
             ..Default::default()
         };
         match answer.assignment {
-            // What it is given it takes at once, and says so.
+            // Acknowledge a new assignment immediately.
             Some(assignment) => {
                 let owned = assignment.topic_partitions.into_iter();
                 let owned = owned

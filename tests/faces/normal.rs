@@ -1,18 +1,18 @@
-//! What may differ between two clusters, and between two programs that say the same.
+//! Normalizes tool output that may differ between two clusters or between equivalent tools.
 
 use super::Said;
 use super::script::Step;
 
-/// What is compared.
+/// The normalized output.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Normal {
     code: i32,
     out: Vec<String>,
-    /// The line that says what is wrong, when nothing else does.
+    /// The error line, used only if stdout is empty.
     err: Option<String>,
 }
 
-/// What comes after these is made anew by each cluster or depends on the clock; it ends where a word ends.
+/// Markers that are followed by a cluster-specific or time-dependent word.
 const MADE_ANEW: [&str; 10] = [
     "TopicId: ",
     "Cluster ID: ",
@@ -25,14 +25,15 @@ const MADE_ANEW: [&str; 10] = [
     "\"directoryId\": ",
     "\"log_dirs\":[\"/",
 ];
-/// Columns of tables about transactions that are made anew as well.
+/// Cluster-specific or time-dependent columns in transaction tables.
 const COLUMNS_MADE_ANEW: [&str; 4] =
     ["ProducerId", "LastTimestamp", "CurrentTransactionStartTimeMs", "TransactionDurationMs"];
-/// How usage errors of tools with sub-commands begin; the usage itself is ours to word.
+/// Prefixes of usage errors from tools with subcommands. The usage text itself may differ.
 const USAGE: [&str; 3] = ["usage: ", "error: ", "Command line error: "];
-/// What a line begins with when all that follows is the cluster's own.
+/// Prefixes of lines whose remainder is cluster-specific.
 const OWN: [&str; 2] = ["ClusterId: ", "HighWatermark: "];
-/// Java's words for an error that the broker gave as a bare code, where ours name the code; and what a hash map orders.
+/// Markers that are followed by Java's text for an error code (Ottla prints the code's name), or by a list in hash
+/// order.
 const WORDS_FOLLOW: [&str; 5] = [
     "only supports operations ",
     "is invalid: ",
@@ -41,21 +42,21 @@ const WORDS_FOLLOW: [&str; 5] = [
     "since the following feature had an error: ",
 ];
 
-/// A set of options, in the orders that the hashes of a JVM give it.
+/// The orders in which a JVM may print this set of options.
 const OPTIONS_BY_HASH: [&str; 2] = ["[[bootstrap-server], [config]]", "[[config], [bootstrap-server]]"];
 
-/// A Java program's whereabouts follow.
+/// This line is followed by a Java stack trace.
 const ACLS_FAILED: &str = "Error while executing ACL command: ";
 
 pub(crate) fn of(step: &Step<'_>, said: &Said) -> Normal {
     let mut out: Vec<String> = said.out.lines().filter(|line| !is_noise(line)).map(line).collect();
     let error = out.iter().position(|line| line.starts_with("Error: ") || line.starts_with(ACLS_FAILED));
     if let Some(place) = error.filter(|_| step.tool != "consumer-groups") {
-        // What follows is where in a Java program it went wrong.
+        // Drop the Java stack trace.
         out.truncate(place + 1);
     }
     if step.tool.ends_with("groups") && step.arguments.contains("--list") {
-        // The widths follow the groups that are left out.
+        // Column widths depend on groups that were filtered out.
         out.iter_mut().for_each(|line| *line = line.split_whitespace().collect::<Vec<_>>().join(" "));
     }
     if step.arguments.contains("--replication") {
@@ -68,10 +69,10 @@ pub(crate) fn of(step: &Step<'_>, said: &Said) -> Normal {
         out = producers(&out);
     }
     if step.tool == "acls" {
-        // All but the first of a list are indented by a blank more.
+        // List items after the first are indented by one more space.
         out.iter_mut().for_each(|line| *line = line.trim_start().to_owned());
     }
-    // Kafka's tool keeps ACLs by a hash that each JVM draws anew.
+    // Kafka's tool orders ACLs by a hash that differs between JVM runs.
     if step.is_unordered || step.tool == "acls" {
         out.sort_unstable();
     }
@@ -86,7 +87,7 @@ pub(crate) fn of(step: &Step<'_>, said: &Said) -> Normal {
     Normal { code: said.code, out, err: err.filter(|_| shows_err) }
 }
 
-/// Advice of one release about the next, groups that the console consumer makes up, and records as a Java class prints them.
+/// Matches deprecation notices, generated console consumer groups and Java's rendering of bootstrap records.
 fn is_noise(line: &str) -> bool {
     line.contains("is deprecated and will be removed")
         || line.starts_with("The consumer rebalance protocol")
@@ -94,7 +95,7 @@ fn is_noise(line: &str) -> bool {
         || line.starts_with("Bootstrap metadata: ")
 }
 
-/// A member of the quorum: its directory, its position and its times are its own; how they are laid out is not.
+/// Masks a quorum member's directory ID, offset and timestamps, but keeps the column widths.
 fn replica(line: &str) -> String {
     const OWN_COLUMNS: [usize; 4] = [1, 2, 4, 5];
     let cell = |(place, cell): (usize, &str)| match cell {
@@ -104,8 +105,7 @@ fn replica(line: &str) -> String {
     line.split('\t').enumerate().map(cell).collect::<Vec<_>>().join("\t")
 }
 
-/// What is written of a token, without what is drawn by lot or comes from the clock. Kafka's tool has times of this place, ours
-/// of UTC.
+/// Masks a token's random values and timestamps. Kafka's tool prints local time and Ottla's prints UTC.
 fn token(line: &str) -> String {
     let is_time = |word: &str| word.len() == 16 && word.contains('T') && word.ends_with(|c: char| c.is_ascii_digit());
     let is_drawn = |word: &str| word.len() >= 22 && !word.trim_start_matches(':').contains(':');
@@ -117,7 +117,7 @@ fn token(line: &str) -> String {
     line.split(' ').map(word).collect::<Vec<_>>().join(" ")
 }
 
-/// What of a table about transactions is alike in two clusters: widths, and whether there is a number.
+/// Replaces cluster-specific numbers in a transaction table with their column width.
 fn producers(table: &[String]) -> Vec<String> {
     let columns: Vec<&str> =
         table.first().map(|line| line.split('\t').map(str::trim_end).collect()).unwrap_or_default();
@@ -138,7 +138,7 @@ fn line(text: &str) -> String {
     if let Some((what, _why)) = text.split_once(": ").filter(|(what, _)| what.starts_with("Failed to ")) {
         return format!("{what}: *");
     }
-    // What a Java program dies of.
+    // Strip Java exception class names.
     let text = text.trim_start_matches("org.apache.kafka.common.KafkaException: ");
     let text = text.trim_start_matches("org.apache.kafka.common.config.ConfigException: ");
     let text = text.trim_start_matches("joptsimple.UnavailableOptionException: ");
@@ -157,7 +157,7 @@ fn line(text: &str) -> String {
         if let Some(place) = text.find(marker) {
             let begin = place + marker.len();
             let end = text[begin..].find(':').map_or(text.len(), |length| begin + length);
-            // The name of the exception stays, as far as there is one.
+            // Keep the exception name, if there is one.
             text.truncate(if marker.ends_with('.') { end } else { begin });
         }
     }

@@ -1,4 +1,4 @@
-//! Kafka's tools, in one JVM that `Tools.java` runs.
+//! Runs Kafka's tools in a single JVM, through `Tools.java`.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
@@ -31,7 +31,7 @@ const CLASSES: &[(&str, &str)] = &[
     ("transactions", "org.apache.kafka.tools.TransactionsCommand"),
 ];
 
-/// The JVM. It ends with its standard input.
+/// The JVM process, which exits when its stdin closes.
 pub(crate) struct Tools {
     process: Child,
     input: ChildStdin,
@@ -39,8 +39,7 @@ pub(crate) struct Tools {
 }
 
 impl Tools {
-    /// # Errors
-    /// When there is no Java, or Kafka's release cannot be had.
+    /// Starts the JVM. Fails if Java or the Kafka release is unavailable.
     pub(crate) fn start() -> Result<Tools, String> {
         let java = Command::new("java").arg("-version").stdout(Stdio::null()).stderr(Stdio::null()).status();
         if !java.is_ok_and(|status| status.success()) {
@@ -58,7 +57,7 @@ impl Tools {
             .map_err(|error| format!("cargo xtask: {error}"))?;
         let (input, output) = (process.stdin.take().unwrap(), BufReader::new(process.stdout.take().unwrap()));
         let mut tools = Tools { process, input, output };
-        // The first answer says that the release is there.
+        // The first response confirms that the release is available.
         let said = tools.ask("topics", &["--version".into()], "");
         said.map(|_| tools).ok_or_else(|| "Apache Kafka's tools do not run (cargo xtask oracle)".into())
     }
@@ -88,7 +87,7 @@ impl Drop for Tools {
     }
 }
 
-/// A tool in a JVM of its own.
+/// Runs a tool in its own JVM.
 pub(crate) fn alone(tool: &str, arguments: &[String]) -> Said {
     let root = env!("CARGO_MANIFEST_DIR");
     let output = Command::new(env!("CARGO"))

@@ -1,8 +1,8 @@
-//! The command lines, in the order in which they are given.
+//! The command lines to compare, in execution order.
 
 /// One command line.
 pub(crate) struct Step<'a> {
-    /// Without `kafka-`.
+    /// The tool name without `kafka-`.
     pub(crate) tool: &'a str,
     pub(crate) arguments: &'a str,
     /// Standard input.
@@ -12,7 +12,8 @@ pub(crate) struct Step<'a> {
 }
 
 impl Step<'_> {
-    /// `tool arguments`, then perhaps ` <<< ` and standard input with `\n`; `~` in front when the order of lines is open.
+    /// Parses `tool arguments`, optionally followed by ` <<< ` and stdin with `\n` escapes. A leading `~` means that
+    /// output lines may be in any order.
     pub(crate) fn of(line: &str) -> Step<'_> {
         let (command, input) = line.split_once(" <<< ").unwrap_or((line, ""));
         let command = command.trim();
@@ -24,7 +25,8 @@ impl Step<'_> {
     }
 }
 
-/// Arguments in single words; `@` is the broker, `@C` the same as if it were a controller, `^` a blank, `DIR` where the files of this test are.
+/// Splits arguments into words. `@` expands to the broker's address, `@C` to the same address as a controller, `^` to
+/// a space and `DIR` to this test's source directory.
 pub(crate) fn words(arguments: &str, address: &str) -> Vec<String> {
     let word = |word: &str| match word {
         "@" => vec!["--bootstrap-server".into(), address.into()],
@@ -66,7 +68,7 @@ pub(crate) const FILES: &[(&str, &str)] = &[
     ("version.json", r#"{"version":7,"partitions":[]}"#),
 ];
 
-/// `@` is `--bootstrap-server` with its address, `^` a blank within a word.
+/// `@` is `--bootstrap-server` with its address, and `^` is a space within a word.
 pub(crate) const LINES: &[&str] = &[
     // Topics.
     "topics @ --list",
@@ -127,7 +129,7 @@ pub(crate) const LINES: &[&str] = &[
     "topics @ --alter --topic t --partitions 5",
     "topics @ --describe --topics-with-overrides --under-replicated-partitions",
     "topics --bootstrap-server",
-    // Records in and out.
+    // Producing and consuming.
     "console-producer @ --topic one --sync <<< a\\nb\\n",
     "console-producer @ --topic one --compression-codec zstd --sync <<< c",
     "console-producer @ --topic keyed --property parse.key=true --property key.separator=: <<< k:v\\nk2:v2\\n",
@@ -215,8 +217,8 @@ pub(crate) const LINES: &[&str] = &[
     "consumer-groups @ --group nonesuch --topic one --delete-offsets",
     "~consumer-groups @ --group nonesuch --topic t --topic keyed:1 --topic nope --delete-offsets",
     "consumer-groups @ --group g1 --topic one:7 --delete-offsets",
-    // Nobody reads all partitions of the last two: one of three members has none.
-    // Each has a position from the start, whenever its members commit for the first time.
+    // In the last two groups, one of the three members has no partitions. Set offsets in advance, so that the output
+    // does not depend on when members first commit.
     "consumer-groups @ --group live --topic keyed --reset-offsets --to-latest --execute",
     "consumer-groups @ --group idle --topic keyed --reset-offsets --to-latest --execute",
     "consumer-groups @ --group both --topic keyed --reset-offsets --to-latest --execute",
@@ -258,7 +260,7 @@ pub(crate) const LINES: &[&str] = &[
     "consumer-groups @ --group live --topic keyed --reset-offsets --to-earliest --execute",
     "~consumer-groups @ --group live --topic keyed --delete-offsets",
     "consumer-groups @ --delete --group live",
-    // Without its last offset a group is empty, and still there.
+    // A group whose last offset is deleted is empty but still exists.
     "consumer-groups @ --group gone --topic one --reset-offsets --to-latest --execute",
     "consumer-groups @ --group gone --topic one --delete-offsets",
     "consumer-groups @ --describe --group gone",
@@ -520,7 +522,7 @@ pub(crate) const LINES: &[&str] = &[
     "reassign-partitions @ --list --verify",
     "reassign-partitions @ --list --throttle 5",
     "reassign-partitions @ --execute",
-    // Load that cannot be.
+    // Invalid perf-test arguments.
     "consumer-perf-test @ --topic one",
     "consumer-perf-test @ --num-records 5",
     "consumer-perf-test @ --topic one --messages 5 --num-records 5",

@@ -1,8 +1,8 @@
-//! The same on a broker that lets nobody in without a login, and asks who may do what.
+//! Command lines for a broker with authentication and authorization.
 
 use std::path::Path;
 
-/// Puts SASL on the one listener, and the authorizer and delegation tokens on.
+/// Enables SASL on the only listener, the authorizer and delegation tokens.
 pub(crate) const BROKER: &[&str] = &[
     "broker",
     "--set",
@@ -20,7 +20,7 @@ pub(crate) const BROKER: &[&str] = &[
     "delegation.token.secret.key=token-secret",
 ];
 
-/// Who logs in with which password, by which mechanism: `NAME.properties` for the tools.
+/// Client credentials and mechanisms, written to `NAME.properties` for the tools.
 const USERS: [(&str, &str, &str, &str); 4] = [
     ("admin", "PLAIN", "plain.Plain", "admin-secret"),
     ("carol", "PLAIN", "plain.Plain", "carol-secret"),
@@ -37,9 +37,9 @@ pub(crate) fn write_properties(directory: &Path) {
     }
 }
 
-/// `#` is `--command-config` with admin's properties; `HMAC` that of the last token that was made.
+/// `#` is `--command-config` with the admin's properties, and `HMAC` is the HMAC of the last token created.
 pub(crate) const LINES: &[&str] = &[
-    // Access rules.
+    // ACLs.
     "acls @ # --list",
     "acls @ # --add --allow-principal User:alice --operation Read --operation describe --topic t",
     "acls @ # --add --allow-principal User:alice --operation Read --operation write --topic t",
@@ -73,7 +73,7 @@ pub(crate) const LINES: &[&str] = &[
     "acls @ #",
     "acls --list",
     "acls @ --command-config TMP/carol.properties --list",
-    // Passwords.
+    // SCRAM credentials.
     "configs @ # --alter --entity-type users --entity-name alice --add-config SCRAM-SHA-512=[iterations=8192,password=a,b=c]",
     "configs @ # --describe --entity-type users --entity-name alice",
     "configs @ # --alter --user alice --add-config producer_byte_rate=1000000",
@@ -83,7 +83,7 @@ pub(crate) const LINES: &[&str] = &[
     "configs @ # --alter --user-defaults --add-config SCRAM-SHA-256=[password=x]",
     "configs @ # --alter --client c --add-config SCRAM-SHA-256=[password=x]",
     "configs @ # --describe --user nope",
-    // Those who log in.
+    // Authenticated clients.
     "topics @ # --create --topic p",
     "console-producer @ --producer.config TMP/alice.properties --topic p <<< a\\nb\\n",
     "console-consumer @ --consumer.config TMP/alice.properties --topic p --group g --from-beginning --max-messages 2",
@@ -110,7 +110,7 @@ pub(crate) const LINES: &[&str] = &[
     "delegation-tokens @ --create --max-life-time-period -1",
 ];
 
-/// The hmac in what a tool said that has made a token.
+/// Extracts the HMAC from the output of a token creation.
 pub(crate) fn hmac(out: &str) -> Option<String> {
     let (_, made) = out.split_once("Created delegation token with tokenId : ")?;
     let (id, table) = made.split_once('\n')?;

@@ -1,4 +1,4 @@
-//! Transactions that are left open, and what `kafka-transactions` does about them.
+//! `kafka-transactions` with open transactions.
 
 use std::time::{Duration, SystemTime};
 
@@ -8,7 +8,7 @@ use protocol::records::Codec;
 use super::process::Broker;
 use super::{Said, face, script};
 
-/// As long as a broker lets one last, nearly: no test takes so long.
+/// Close to the broker's maximum transaction timeout, and longer than any test.
 const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Leaves a transaction open that has a record in the first partition of a topic.
@@ -28,7 +28,7 @@ fn transactions(broker: &Broker, arguments: &str) -> Said {
     face("kafka-transactions", &script::words(&format!("@ {arguments}"), &broker.address), "")
 }
 
-/// The cells of the table that it prints, without their blanks.
+/// Runs the tool and returns the trimmed cells of its table.
 fn table(broker: &Broker, arguments: &str) -> Vec<Vec<String>> {
     let said = transactions(broker, arguments);
     assert_eq!(said.code, 0, "{arguments}: {said:?}");

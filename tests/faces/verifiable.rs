@@ -1,11 +1,12 @@
-//! The verifiable tools. Kafka's say their last words when the JVM ends, so each command line has a JVM of its own.
+//! The verifiable producer and consumer. Kafka's tools print their final events at JVM shutdown, so each command line
+//! gets its own JVM.
 
 use serde_json::{Map, Value};
 
 use super::process::Broker;
 use super::{Said, face, real, script};
 
-/// In the order in which they are given.
+/// The command lines, in execution order.
 const LINES: &[&str] = &[
     "verifiable-producer @ --topic v --max-messages 5 --value-prefix 7 --repeating-keys 3",
     "verifiable-producer @ --topic one --max-messages 4 --message-create-time 1000 --throughput 100 --acks 1",
@@ -22,8 +23,8 @@ const LINES: &[&str] = &[
     "console-consumer @ --topic one --group g --timeout-ms 2000",
 ];
 
-/// What was said, without what the clock or chance decides: events of one kind in a row come in any order, and so do
-/// fields and partitions, which Java keeps in hash maps.
+/// Normalizes output by removing timestamps and sorting consecutive events of one kind, as well as fields and
+/// partitions, which Java keeps in hash maps.
 fn normal(said: &Said) -> (i32, Vec<String>, String) {
     let mut out: Vec<(String, String)> = Vec::new();
     let mut row = 0;
@@ -38,7 +39,7 @@ fn normal(said: &Said) -> (i32, Vec<String>, String) {
         out.push((name, line));
         out[row..].sort();
     }
-    // argparse breaks its lines where the terminal ends; ours has a line about --help behind it.
+    // argparse wraps lines at the terminal width, and Ottla appends a line about `--help`.
     let words: Vec<&str> = said.err.split_whitespace().collect();
     let error = words.iter().position(|word| *word == "error:");
     let end = words.iter().position(|word| word.starts_with("kafka-")).unwrap_or(words.len());

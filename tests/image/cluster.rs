@@ -1,5 +1,5 @@
-//! Three containers that become one cluster by what Compose files say of three nodes: one by the variables of Apache's
-//! image, one by Confluent's, one by Bitnami's.
+//! Forms a three-container cluster from typical Compose settings, using the Apache, Confluent and Bitnami image
+//! variables on one node each.
 
 use crate::podman::{Container, Network, READY, Wanted, image};
 
@@ -7,7 +7,7 @@ const VOTERS: &str = "1@kafka-1:9093,2@kafka-2:9093,3@kafka-3:9093";
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 const MAP: &str = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT";
 
-/// Variables, the start script, and where the node's own tools find it.
+/// Environment variables, the start script and the address that the node's own tools use.
 type Node = (&'static [(&'static str, &'static str)], &'static str, &'static str);
 
 const NODES: [Node; 3] = [
@@ -86,7 +86,7 @@ fn variables_of_three_nodes_make_one_cluster() {
             assert_eq!(cluster[list].as_array().unwrap().len(), NODES.len(), "{address}: {output}");
         }
     }
-    // Written through one, with all of them in sync, and read through another.
+    // Produce through one node with a full ISR, and consume through another.
     nodes[2].round_trip("localhost:9092");
     let topic = nodes[0].sh("kafka-topics.sh --bootstrap-server localhost:19092 --describe --topic there-and-back");
     assert!(topic.contains("ReplicationFactor: 3"), "{topic}");

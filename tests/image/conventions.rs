@@ -1,4 +1,4 @@
-//! The environments of the four images that people swap for this one, and where each keeps its data.
+//! The typical environments and data directories of the four Kafka images that this image replaces.
 
 use crate::podman::{Container, READY, Wanted, image};
 
@@ -8,7 +8,7 @@ fn ready(options: &[&str], environment: &[(&str, &str)], command: &[&str]) -> Op
     Some(container)
 }
 
-/// What every one of them may come with in a cluster that has a Service called `kafka`.
+/// Variables that Kubernetes injects when the cluster has a Service named `kafka`.
 const SERVICE_LINKS: [(&str, &str); 6] = [
     ("KAFKA_PORT", "tcp://10.0.0.1:9092"),
     ("KAFKA_SERVICE_HOST", "10.0.0.1"),

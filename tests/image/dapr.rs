@@ -1,14 +1,13 @@
-//! Dapr's component beside the broker, as a sidecar is beside an application in its pod: in the network of the container,
-//! and outside its limits.
+//! Runs Dapr's Kafka component like a sidecar: in the broker container's network but outside its resource limits.
 
 use std::time::Duration;
 
 use crate::go_suite;
 use crate::podman::{Container, DEADLINE, READY, Wanted, image};
 
-/// As little as anybody gives a pod.
+/// Minimal pod resource limits.
 const SMALL: &[&str] = &["--memory", "64m", "--cpus", "0.1", "--read-only", "--read-only-tmpfs=false"];
-/// Where the programs of tests/clients/dapr come from and go to.
+/// The Dapr release for which `tests/clients/dapr` is built.
 const RELEASE: &str = "1.18";
 
 #[test]

@@ -1,5 +1,5 @@
-//! The rules by which the four images turn variables and files into settings, one by one; `conventions.rs` has each
-//! image's environment as a whole.
+//! The individual rules by which the four Kafka images map variables and files to settings. `conventions.rs` tests
+//! complete environments.
 
 use crate::podman::{Container, READY, Wanted, image};
 
@@ -9,14 +9,14 @@ fn ready(options: &[&str], environment: &[(&str, &str)]) -> Option<Container> {
     Some(container)
 }
 
-/// A start that has to fail. Answers what the log says.
+/// Asserts that startup fails and returns the log.
 fn refused(environment: &[(&str, &str)]) -> Option<String> {
     let container = Container::run(image()?, &Wanted { environment, ..Wanted::default() });
     assert_eq!(container.wait_for_end(), 1, "{environment:?}");
     Some(container.logs().1)
 }
 
-/// What the broker says of one of its settings.
+/// Returns the value that the broker reports for a config.
 fn setting(container: &Container, key: &str) -> String {
     let all = container
         .sh("kafka-configs --bootstrap-server localhost:9092 --entity-type brokers --entity-name 1 --describe --all");
@@ -70,7 +70,7 @@ fn underscores_become_dots_and_the_environment_beats_the_file() {
         assert_eq!(setting(&container, "num.partitions"), "7");
         assert_eq!(setting(&container, "log.retention.ms"), "6000000");
         assert_eq!(setting(&container, "message.max.bytes"), "2000000", "from the file in {place}");
-        // Apache's image drops its own defaults when a file is mounted; ours contradict nobody.
+        // Apache's image drops its defaults when a file is mounted. Ottla's defaults do not conflict with the file.
         container.round_trip("localhost:9092");
     }
 }
@@ -113,7 +113,8 @@ fn what_compose_files_say_of_a_cluster_of_one_is_accepted() {
     container.round_trip("localhost:9095");
     let (_, err) = container.logs();
     assert!(err.contains("some.new.key (environment variable KAFKA_SOME_NEW_KEY) is unknown and ignored"), "{err}");
-    // An empty host is the address that the client came by, which it can reach; Kafka's images say the machine's name.
+    // An empty host advertises the address that the client connected to. Kafka's images advertise the hostname
+    // instead.
     let told = container.sh("ottla cluster -o json -b 127.0.0.1:9092");
     assert!(told.contains("\"127.0.0.1\""), "{told}");
     assert!(!container.sh("ls /var/lib/kafka/data/logs").is_empty());

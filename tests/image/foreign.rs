@@ -1,5 +1,5 @@
-//! The image for another machine: `cargo xtask image test --target aarch64`. Its programs run in an emulator, one by one;
-//! without qemu-user-static the archive is looked at all the same.
+//! Tests a foreign-architecture image: `cargo xtask image test --target aarch64`. Its programs run individually in an
+//! emulator. Without qemu-user-static, only the archive is inspected.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 
 use crate::podman::{DEADLINE, READY, skip};
 
-/// `e_machine` of a program for the machine that the emulator emulates.
+/// The ELF `e_machine` value for the emulator's architecture.
 fn machine(emulator: &str) -> [u8; 2] {
     let number: u16 = if emulator.contains("aarch64") { 183 } else { 62 };
     number.to_le_bytes()
 }
 
-/// The image's root file system, unpacked out of the one layer that its manifest names.
+/// Unpacks the image's single layer and returns the root directory.
 fn unpack(archive: &str) -> PathBuf {
     let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("foreign");
     let _ = fs::remove_dir_all(&directory);
@@ -90,7 +90,7 @@ fn foreign_programs_run_in_an_emulator() {
     serves(&image);
 }
 
-/// A broker of that machine takes a record and gives it back.
+/// Checks that the emulated broker can produce and consume a record.
 fn serves(image: &Emulated) {
     let directory = tempfile::tempdir().unwrap();
     let (out, err) = (directory.path().join("out"), directory.path().join("err"));

@@ -1,4 +1,4 @@
-//! A Go suite of `tests/clients` as one static program, which runs in a container beside the broker.
+//! Builds a Go suite from `tests/clients` as a static binary, to run in a container next to the broker.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The archive, and what is where in the image.
+//! The archive format and the image's file layout.
 
 use std::path::Path;
 use std::process::Command;
@@ -66,7 +66,7 @@ fn every_tool_that_the_program_has_is_linked() {
 #[test]
 fn the_archive_is_an_oci_layout_too() {
     let Some(name) = image() else { return };
-    // podman makes an image's name of the path, and those are in lower case.
+    // podman derives the image name from the path, so the path must be lowercase.
     let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("oci-layout");
     let _ = std::fs::remove_dir_all(&directory);
     std::fs::create_dir_all(&directory).unwrap();

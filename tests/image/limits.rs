@@ -1,10 +1,10 @@
-//! What an operator limits: memory, processor, the root file system, the user.
+//! Container restrictions: memory, CPU, a read-only root file system and an arbitrary user.
 
 use std::time::Duration;
 
 use crate::podman::{Container, READY, Wanted, image};
 
-/// As little as anybody gives a pod.
+/// Minimal pod resource limits.
 const SMALL: &[&str] =
     &["--memory", "64m", "--cpus", "0.1", "--read-only", "--read-only-tmpfs=false", "--user", "54321"];
 
@@ -15,7 +15,7 @@ fn status_kib(pid: u32, line: &str) -> u64 {
     found.trim().trim_end_matches(" kB").parse().unwrap()
 }
 
-/// Time that the process was running on a processor, at 100 ticks a second.
+/// The process's CPU time, assuming 100 ticks per second.
 fn cpu_ms(pid: u32) -> u64 {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
     let after_name = stat.rsplit_once(") ").unwrap().1;
@@ -28,7 +28,7 @@ fn a_small_read_only_container_of_anybody_serves_and_stops() {
     let Some(image) = image() else { return };
     let container = Container::run(image, &Wanted { options: SMALL, ..Wanted::default() });
     let out = container.wait_for(READY);
-    // podman's own start is in it, on a processor that other tests use; the broker's share is in its log.
+    // This includes podman's startup on a busy machine. The broker logs its own startup time.
     println!("ready {:?} after podman was asked to start it", container.started.elapsed());
     println!("ready: {}", container.logs().1.lines().filter(|line| line.contains("ready")).collect::<String>());
     for line in [READY, "[KafkaServer id=1] started", "Kafka Server started"] {
@@ -56,7 +56,7 @@ fn a_small_read_only_container_of_anybody_serves_and_stops() {
 fn what_was_written_is_there_after_a_stop_and_a_start_on_the_same_volume() {
     let Some(image) = image() else { return };
     let directory = tempfile::tempdir().unwrap();
-    // A volume of somebody else's, with what a fresh ext4 has in it.
+    // A volume owned by another user, with the contents of a new ext4 file system.
     std::fs::create_dir(directory.path().join("lost+found")).unwrap();
     let volume = format!("{}:/var/lib/kafka/data", directory.path().display());
     let options = ["--volume", &volume, "--read-only", "--user", "0"];
@@ -87,7 +87,7 @@ fn the_least_memory_that_is_accepted_is_enough() {
     let container = Container::run(image, &Wanted { options: &options, ..Wanted::default() });
     container.wait_for(READY);
     container.sh("ottla topic create load --partitions 4");
-    // 32 MB through a broker that may use as much.
+    // Send 32 MB, as much as the broker's memory limit.
     container.sh("yes 0123456789012345678901234567890123456789012345678901234567890123456789 | head -n 450000 | ottla produce load >&2");
     assert!(container.is_running());
     container.round_trip("localhost:9092");

@@ -1,24 +1,24 @@
-//! Load on a small container: what it takes for 20 seconds, or for as long as `OTTLA_IMAGE_LOAD_S` says (`cargo xtask
-//! image test --load-seconds 300`), with the memory that Kubernetes gives by default.
+//! Load test of a small container with the default Kubernetes memory limit. Runs for 20 seconds, or for
+//! `OTTLA_IMAGE_LOAD_S` (`cargo xtask image test --load-seconds 300`).
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::podman::{Beside, Container, READY, Wanted, image};
 
-/// All producers together, in bytes a second.
+/// Total rate of all producers.
 const BYTES_PER_SECOND: u64 = 60_000_000;
-/// One waits for each answer before it sends again, as the tool does.
+/// Each producer has one request in flight, as the tool does.
 const PRODUCERS: u64 = 4;
 const RECORD_BYTES: u64 = 1000;
 const LOAD_S: u64 = 20;
-/// What the producers may take longer than planned on a machine that does other things too.
+/// Extra time allowed for the producers on a busy machine.
 const LATE: Duration = Duration::from_secs(120);
-/// How much of the plan must have been taken for the load to have been one. Who falls behind sends faster until he has
-/// caught up, so it is the disk that decides about the rest: it stands still for a second or two now and then.
+/// Minimum percentage of the planned load for a valid run. Producers catch up after falling behind, so any shortfall
+/// comes from the disk, which occasionally stalls for a second or two.
 const TAKEN_PERCENT: u64 = 80;
 
-/// The memory controller's directory of the container that `pid` is in, in either version of cgroups.
+/// The memory cgroup directory of `pid`, for cgroup v1 or v2.
 fn memory_cgroup(pid: u32) -> PathBuf {
     let of = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap();
     let path = |prefix: &str| of.lines().find_map(|line| line.split_once(prefix)).map(|(_, path)| path.to_owned());
@@ -28,7 +28,7 @@ fn memory_cgroup(pid: u32) -> PathBuf {
     }
 }
 
-/// The most that was ever charged, page cache included: it grows to the limit on any broker that writes enough.
+/// Peak memory charged to the cgroup. It includes the page cache, so any broker that writes enough reaches the limit.
 fn peak_bytes(cgroup: &Path) -> u64 {
     let read = |name| std::fs::read_to_string(cgroup.join(name)).ok();
     let text = read("memory.peak").or_else(|| read("memory.max_usage_in_bytes")).unwrap_or_default();
@@ -42,7 +42,7 @@ fn oom_kills(cgroup: &Path) -> u64 {
     line.expect("the kernel counts them").parse().unwrap()
 }
 
-/// Megabytes a second out of the last line of kafka-producer-perf-test.
+/// Parses MB/s from the last line of `kafka-producer-perf-test`.
 fn rate_mb(report: &str) -> f64 {
     let last = report.trim().lines().last().unwrap_or_default();
     let (before, _) = last.split_once(" MB/sec").unwrap_or_else(|| panic!("no rate: {report}"));
@@ -57,7 +57,7 @@ fn sixty_megabytes_a_second_fit_into_64_mib() {
     std::os::unix::fs::chown(directory.path(), Some(1001), Some(0)).unwrap();
     let volume = format!("{}:/var/lib/kafka/data", directory.path().display());
     let options = ["--memory", "64m", "--memory-swap", "64m", "--volume", &volume];
-    // What is kept does not depend on how long it runs.
+    // Bound disk usage regardless of the run's duration.
     let environment = [
         ("KAFKA_LOG_RETENTION_BYTES", "200000000"),
         ("KAFKA_LOG_SEGMENT_BYTES", "50000000"),

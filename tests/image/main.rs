@@ -1,8 +1,8 @@
-//! The image as containers really run: podman with runc, a read-only root, a memory limit, a user nobody has heard of,
-//! and no network but loopback, or one that a test makes.
+//! Tests the image in real containers: podman with runc, a read-only root, a memory limit, an arbitrary user, and only
+//! loopback or a test-created network.
 //!
-//! `cargo xtask image test` builds the image and runs these tests; without `OTTLA_IMAGE`, its path, or where podman
-//! cannot run containers, they say so and pass.
+//! `cargo xtask image test` builds the image and runs these tests. They are skipped with a message if `OTTLA_IMAGE`
+//! (the image path) is unset or podman cannot run containers.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

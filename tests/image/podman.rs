@@ -1,4 +1,4 @@
-//! Containers of the image under test.
+//! Runs containers of the image under test.
 
 use std::io::Read;
 use std::path::PathBuf;
@@ -7,11 +7,11 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-/// For anything to happen, on a machine that is busy with other tests.
+/// Timeout for any wait, on a machine that is busy with other tests.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
-/// Between two looks at a container.
+/// Polling interval for container state.
 const POLL: Duration = Duration::from_millis(20);
-/// What the image prints when it serves.
+/// The line that the image prints when it is ready.
 pub(crate) const READY: &str = "Transitioning from RECOVERY to RUNNING";
 
 /// The name of the loaded image, or `None`, with the reason printed, when these tests cannot run.
@@ -21,7 +21,7 @@ pub(crate) fn image() -> Option<&'static str> {
         println!("skipped: OTTLA_IMAGE is not set; run cargo xtask image test");
         return None;
     };
-    // Who runs the tests is no fault of the tree; everything else that is missing, CI installs.
+    // Not being root is always a valid reason to skip. CI installs all other prerequisites.
     if rustix::process::geteuid().as_raw() != 0 {
         println!("skipped: only root may start containers here");
         return None;
@@ -35,7 +35,7 @@ pub(crate) fn image() -> Option<&'static str> {
     }
 }
 
-/// There is an image to test and no way to do it here, which in CI proves nothing.
+/// Skips a test for a missing prerequisite, or fails it in CI.
 pub(crate) fn skip(reason: &str) {
     assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "{reason}");
     println!("skipped: {reason}");
@@ -53,12 +53,12 @@ fn load(path: &str) -> Result<String, String> {
     Ok(name)
 }
 
-/// Runs podman to its end.
+/// Runs podman to completion.
 pub(crate) fn podman(words: &[&str]) -> Output {
     podman_command().args(words).stdin(Stdio::null()).output().expect("podman is installed")
 }
 
-/// podman with a storage of its own, without a daemon, systemd, or a file system that not every machine has.
+/// A podman command with private storage that needs no daemon, systemd or special file system.
 fn podman_command() -> Command {
     let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("podman");
     let mut command = Command::new("podman");
@@ -72,12 +72,12 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// What `podman run` is told besides the image.
+/// Arguments for `podman run`, other than the image.
 #[derive(Clone, Default)]
 pub(crate) struct Wanted<'a> {
     pub(crate) options: &'a [&'a str],
     pub(crate) environment: &'a [(&'a str, &'a str)],
-    /// Instead of the image's own command.
+    /// Overrides the image's default command.
     pub(crate) command: &'a [&'a str],
 }
 
@@ -88,13 +88,13 @@ pub(crate) struct Container {
 }
 
 impl Container {
-    /// Starts one, in a network namespace with nothing but loopback unless a network is wanted.
+    /// Starts a container, with only loopback networking unless `--network` is given.
     pub(crate) fn run(image: &str, wanted: &Wanted<'_>) -> Container {
         static NUMBER: AtomicUsize = AtomicUsize::new(0);
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let name = format!("ottla-test-{}-{number}", std::process::id());
         let mut command = podman_command();
-        // podman asks for more than a container inside a container may have.
+        // podman's default ulimits exceed what a nested container may have.
         command.args(["run", "--detach", "--log-driver", "k8s-file", "--name", &name]);
         if !wanted.options.contains(&"--network") {
             command.args(["--network", "none"]);
@@ -117,7 +117,7 @@ impl Container {
         (text(&output.stdout), text(&output.stderr))
     }
 
-    /// Waits until standard output has `awaited`. Answers all of it.
+    /// Waits until stdout contains `awaited` and returns all of stdout.
     pub(crate) fn wait_for(&self, awaited: &str) -> String {
         let deadline = Instant::now() + DEADLINE;
         loop {
@@ -131,7 +131,7 @@ impl Container {
         }
     }
 
-    /// Waits for the end. Answers the exit code.
+    /// Waits for the container to exit and returns its exit code.
     pub(crate) fn wait_for_end(&self) -> i32 {
         let deadline = Instant::now() + DEADLINE;
         while self.is_running() {
@@ -145,7 +145,7 @@ impl Container {
         self.inspect("{{.State.Running}}") == "true"
     }
 
-    /// The process that the container is.
+    /// The PID of the container's main process.
     pub(crate) fn pid(&self) -> u32 {
         self.inspect("{{.State.Pid}}").parse().expect("podman says a number")
     }
@@ -156,7 +156,7 @@ impl Container {
         text(&output.stdout).trim().to_owned()
     }
 
-    /// Runs a command inside. Answers exit code, standard output, standard error.
+    /// Runs a command in the container. Returns the exit code, stdout and stderr.
     pub(crate) fn exec(&self, command: &[&str]) -> (Option<i32>, String, String) {
         let mut words = vec!["exec", &*self.name];
         words.extend(command);
@@ -164,14 +164,14 @@ impl Container {
         (output.status.code(), text(&output.stdout), text(&output.stderr))
     }
 
-    /// Runs a script inside that has to succeed. Answers its output.
+    /// Runs a script in the container, asserts success and returns its stdout.
     pub(crate) fn sh(&self, script: &str) -> String {
         let (code, out, err) = self.exec(&["sh", "-c", script]);
         assert_eq!(code, Some(0), "{script}\n{out}\n{err}\n{:?}", self.logs());
         out
     }
 
-    /// Puts a file into the container, as `docker cp` does: from outside, whoever the container's user is.
+    /// Copies a file into the container like `docker cp`, regardless of the container's user.
     pub(crate) fn put(&self, path: &str, content: &str) {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         std::io::Write::write_all(&mut file, content.as_bytes()).unwrap();
@@ -182,7 +182,7 @@ impl Container {
         assert!(output.status.success(), "{}", text(&output.stderr));
     }
 
-    /// Starts another container of `image` in this one's network, and outside its limits.
+    /// Starts another container of `image` that shares this one's network but not its resource limits.
     pub(crate) fn beside(&self, image: &str, options: &[&str], command: &[&str]) -> Beside<'_> {
         let mut podman = podman_command();
         podman.args([

@@ -11,7 +11,7 @@ const KINDS: u64 = 17;
 pub(super) struct Step {
     pub(super) fault: Fault,
     pub(super) victim: Victim,
-    /// No client writes while the fault strikes and the cluster heals.
+    /// Whether the clients are paused during the fault and the recovery.
     pub(super) is_idle: bool,
 }
 
@@ -86,7 +86,7 @@ pub(super) enum Ending {
     Kill,
 }
 
-/// A group of files, of which one is picked when the fault strikes.
+/// A group of files, one of which is picked when the fault is injected.
 #[derive(Debug)]
 pub(super) enum File {
     Segment(String),

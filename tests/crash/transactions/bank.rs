@@ -1,4 +1,4 @@
-//! Money goes from account to account, and there is always as much of it as before.
+//! Bank transfers between accounts. The total balance must never change.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use super::watchers::latest;
 pub(crate) const BANK: &str = "bank";
 pub(crate) const PARTITIONS: i32 = 2;
 const ACCOUNTS: i32 = 5;
-/// What each account has at first.
+/// Initial balance of each account.
 const BALANCE: i64 = 100;
-/// For a reader to reach the end of what it may read.
+/// Poll timeout while reading up to the last stable offset.
 const STEP: Duration = Duration::from_millis(50);
 
-/// What an account had after a transfer, as it stands in the log.
+/// A log record with an account's balance after a transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Statement {
     pub(crate) transfer: u64,
@@ -38,7 +38,7 @@ impl Statement {
     }
 }
 
-/// What all accounts have, and the last transfer.
+/// All account balances and the number of the last transfer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Books {
     balances: Vec<i64>,
@@ -46,10 +46,10 @@ pub(crate) struct Books {
 }
 
 impl Books {
-    /// After these statements, which two readers may have got in any order of the partitions.
+    /// Replays the statements, which may be interleaved across partitions in any order.
     ///
     /// # Errors
-    /// Half a transfer, one that comes twice or is missing, and money that came from nowhere.
+    /// A partial, duplicate or missing transfer, or a change in the total balance.
     pub(crate) fn of(statements: &[Statement]) -> Result<Books, String> {
         let mut books = Books { balances: vec![BALANCE; ACCOUNTS as usize], transfers: 0 };
         let mut transfers: BTreeMap<u64, Vec<Statement>> = BTreeMap::new();
@@ -90,7 +90,7 @@ impl Books {
     }
 }
 
-/// Transfers until it is over; each new instance begins with the books as they are committed.
+/// Makes transfers until stopped. Each new producer instance starts from the committed balances.
 pub(crate) async fn transfer(stage: Stage, mut random: fastrand::Rng) {
     let understanding = if random.bool() { Understanding::New } else { Understanding::Old };
     let manner = Manner { transactional_id: "banker".into(), understanding, timeout_ms: LONG_MS };
@@ -109,7 +109,7 @@ pub(crate) async fn transfer(stage: Stage, mut random: fastrand::Rng) {
                 Err(Stopped::Refused(api, code)) => panic!("nobody fenced the banker, and {api} says {code}"),
             }
             known = books.transfers;
-            // It leaves in the middle.
+            // Abandon the transaction.
             if ending == 0 {
                 break;
             }
@@ -128,11 +128,11 @@ async fn transact(producer: &mut Producer, statements: &[Statement; 2], ending: 
     Ok(ending > 1)
 }
 
-/// All that is committed. Nobody writes meanwhile.
+/// Reads all committed statements. No producer may be active.
 async fn statements(stage: &Stage) -> Vec<Statement> {
     let mut places = Vec::new();
     for partition in 0..PARTITIONS {
-        // Where there is nothing a reader would wait.
+        // Skip empty partitions, on which the consumer would wait.
         if latest(stage, (BANK, partition), Isolation::ReadCommitted).await != Some(0) {
             places.push(TopicPartition::new(BANK, partition));
         }

@@ -1,59 +1,58 @@
-//! Whether a history keeps what transactions promise, in Jepsen's terms where it has one.
+//! Checks a history against the transactional guarantees, using Jepsen's terms where they exist.
 //!
-//! Pure: histories in, violations out. What is not checked because Kafka does not promise it: that a transaction
-//! becomes visible everywhere at the same moment, and any order between the writes of two producers.
+//! The checker is a pure function from a history to violations. It does not check what Kafka does not guarantee: that
+//! a transaction becomes visible in all partitions at once, or any order between different producers' writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::history::{End, History, Place, Time, Transaction, Value, Write};
 
-/// A partition when everything is over.
+/// The final contents of a partition.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Contents {
-    /// What readers of committed records find.
+    /// Records visible with `read_committed`.
     pub(crate) committed: Vec<(i64, Option<Value>)>,
-    /// What readers of all records find.
+    /// Records visible with `read_uncommitted`.
     pub(crate) all: Vec<(i64, Option<Value>)>,
-    /// How far readers of committed records may go.
     pub(crate) last_stable_offset: i64,
     pub(crate) end_offset: i64,
 }
 
-/// What a partition must not show.
+/// A kind of anomaly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rule {
-    /// There is what nobody wrote, or where nobody wrote it.
+    /// A record was never written, or was written to another partition.
     Phantom,
-    /// One value stands twice.
+    /// A value appears twice.
     Duplicate,
-    /// One offset has two values, as two read it or as its writer was told.
+    /// Reads or acknowledgements disagree on the value at an offset.
     InconsistentOffset,
-    /// What a producer wrote first stands last.
+    /// A producer's writes are reordered.
     OutOfOrder,
-    /// Of an aborted transaction, or one that never asked to be committed, something is visible (G1a).
+    /// A write of an aborted transaction, or of one that never requested a commit, is visible (G1a).
     AbortedRead,
-    /// Something was visible before its producer asked for the commit.
+    /// A write was visible before its commit was requested.
     EarlyRead,
-    /// Of a committed transaction something is not there.
+    /// An acknowledged write is missing.
     LostWrite,
-    /// Nobody knows how a transaction ended, and readers see part of it.
+    /// A transaction with an unknown outcome is partially visible.
     Torn,
-    /// A reader went past what it should have been given, or back.
+    /// A consumer skipped a record or moved backwards.
     Skipped,
-    /// Readers of committed records were let past the beginning of an open transaction.
+    /// The last stable offset passed the start of an open transaction.
     PassedOpen,
-    /// What was stable is not.
+    /// The last stable offset decreased.
     WentBack,
-    /// A producer did something after another one took over.
+    /// A fenced producer's request took effect.
     Fenced,
-    /// A transaction is open that nobody ends.
+    /// A transaction was never completed.
     Hanging,
 }
 
-/// A broken rule, and where.
+/// An anomaly and its description.
 pub(crate) type Violation = (Rule, String);
 
-/// All violations; `contents` has every place.
+/// Returns all violations. `contents` must include every partition.
 pub(crate) fn check(history: &History, contents: &BTreeMap<Place, Contents>) -> Vec<Violation> {
     let mut checker = Checker { history, contents, found: Vec::new(), successors: successors(history) };
     let standing = checker.places();
@@ -69,7 +68,7 @@ pub(crate) fn check(history: &History, contents: &BTreeMap<Place, Contents>) -> 
     checker.found
 }
 
-/// For each instance the next one of its name.
+/// Maps each producer instance to the next one with the same transactional ID.
 fn successors(history: &History) -> BTreeMap<usize, usize> {
     let (mut last, mut successors) = (BTreeMap::new(), BTreeMap::new());
     for (number, instance) in history.instances.iter().enumerate() {
@@ -87,7 +86,7 @@ struct Checker<'a> {
     successors: BTreeMap<usize, usize>,
 }
 
-/// Where each value stands.
+/// The partition and offset of each value.
 type Standing = BTreeMap<Value, (Place, i64)>;
 
 impl Checker<'_> {
@@ -99,7 +98,7 @@ impl Checker<'_> {
         Some(self.history.transactions.get(value.transaction)?.writes.get(value.write)?.place)
     }
 
-    /// Each value of the whole logs: known, once, and where it was sent.
+    /// Checks that each value in the logs was sent, appears once and is in the right partition.
     fn places(&mut self) -> Standing {
         let mut standing = Standing::new();
         for (place, contents) in self.contents {
@@ -120,7 +119,7 @@ impl Checker<'_> {
         standing
     }
 
-    /// What readers of committed records find, which is what stands there.
+    /// Returns the values visible with `read_committed`, and checks that they match the full log.
     fn visible(&mut self, standing: &Standing) -> BTreeSet<Value> {
         let mut visible = BTreeSet::new();
         for (place, contents) in self.contents {
@@ -134,7 +133,7 @@ impl Checker<'_> {
         visible
     }
 
-    /// All or nothing, and which of them.
+    /// Checks that a transaction is atomic and that its visibility matches its outcome.
     fn outcome(&mut self, number: usize, visible: &BTreeSet<Value>) {
         let transaction = &self.history.transactions[number];
         let (mut shown, mut missing) = (Vec::new(), Vec::new());
@@ -142,7 +141,7 @@ impl Checker<'_> {
             let value = Value { transaction: number, write };
             match visible.contains(&value) {
                 true => shown.push((value, sent.place)),
-                // Without an answer it may never have been written.
+                // An unacknowledged write may never have reached the log.
                 false if sent.answered.is_some() => missing.push((value, sent.place)),
                 false => {}
             }
@@ -158,7 +157,7 @@ impl Checker<'_> {
         }
     }
 
-    /// Nothing that was asked after another instance had its answer is accepted.
+    /// Checks that no request succeeded that was sent after the next instance was initialized.
     fn fencing(&mut self, number: usize) {
         let transaction = &self.history.transactions[number];
         let Some(since) = self.fenced_since(transaction) else { return };
@@ -170,18 +169,18 @@ impl Checker<'_> {
         }
     }
 
-    /// When the next instance had its answer.
+    /// The time at which the next instance received its InitProducerId response.
     fn fenced_since(&self, transaction: &Transaction) -> Option<Time> {
         self.successors.get(&transaction.instance).and_then(|next| self.history.instances[*next].answered)
     }
 
-    /// The commit of a producer that had not been fenced.
+    /// Returns the transaction's commit, if it was requested before the producer was fenced.
     fn commit_of(&self, transaction: &Transaction) -> Option<End> {
         let since = self.fenced_since(transaction);
         transaction.end.filter(|end| end.committed && since.is_none_or(|since| end.asked < since))
     }
 
-    /// What was acknowledged is in the log, also when nobody may see it, and where its writer was told.
+    /// Checks that every acknowledged write, even an aborted one, is in the log at its acknowledged offset.
     fn acknowledged(&mut self, standing: &Standing) {
         for (number, transaction) in self.history.transactions.iter().enumerate() {
             for (write, sent) in transaction.writes.iter().enumerate().filter(|(_, sent)| sent.answered.is_some()) {
@@ -199,8 +198,8 @@ impl Checker<'_> {
         }
     }
 
-    /// In each partition the values of one transactional id stand as they were sent. What a fenced instance wrote too
-    /// late stands behind its successor's, and is found here even if it has had no answer.
+    /// Checks that one transactional ID's values are in send order within each partition. This also detects an
+    /// unacknowledged late write from a fenced instance, because it follows its successor's writes.
     fn order(&mut self, standing: &Standing) {
         let mut last: BTreeMap<(&str, Place), (usize, Value, i64)> = BTreeMap::new();
         let mut values: Vec<(usize, Value, Place, i64)> = standing
@@ -221,7 +220,8 @@ impl Checker<'_> {
         }
     }
 
-    /// What readers were given: committed, in order, nothing left out, and the same as at the end.
+    /// Checks that consumers received only committed records, in order, without gaps and consistent with the final
+    /// log.
     fn reads(&mut self, standing: &Standing) {
         let mut positions: BTreeMap<(u32, Place), (i64, usize)> = BTreeMap::new();
         for read in &self.history.reads {
@@ -254,7 +254,7 @@ impl Checker<'_> {
         }
     }
 
-    /// Readers wait for the first open transaction, and what they may read once stays readable.
+    /// Checks that the last stable offset never passes an open transaction and never decreases.
     fn stable(&mut self) {
         let mut last: BTreeMap<Place, i64> = BTreeMap::new();
         for stable in &self.history.stable {
@@ -278,7 +278,8 @@ impl Checker<'_> {
         }
     }
 
-    /// Whether anybody has asked for its end until then: its producer, or who came after it.
+    /// Whether the transaction could have ended before `until`: by timeout, by EndTxn or by the next instance's
+    /// InitProducerId.
     fn may_have_ended(&self, transaction: &Transaction, until: Time) -> bool {
         let next = self.successors.get(&transaction.instance).map(|next| self.history.instances[*next].asked);
         let asked = transaction.end.map(|end| end.asked);

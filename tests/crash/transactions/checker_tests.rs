@@ -1,4 +1,4 @@
-//! Histories written by hand: a good one, and what may not be.
+//! Tests the checker with a hand-written valid history and invalid variants of it.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::history::{History, Place, Value};
 const A: Place = ("t", 0);
 const B: Place = ("t", 1);
 
-/// A world that may be spoiled before it is checked.
+/// A history and its final logs, which a test may corrupt before checking.
 struct Case {
     history: History,
     contents: BTreeMap<Place, Contents>,
@@ -19,8 +19,9 @@ fn value(transaction: usize, write: usize) -> Option<Value> {
 }
 
 impl Case {
-    /// One producer: 0 is committed to both places, 1 aborted, 2 asked to be committed and nobody knows, 3 was left open
-    /// when another instance came, which committed 4. A reader and a prober looked on in the first place.
+    /// A valid history. Transaction 0 commits to both partitions, 1 aborts, 2 requests a commit with unknown outcome,
+    /// and 3 is left open when a new instance takes over and commits 4. A consumer and a last-stable-offset prober
+    /// observe the first partition.
     fn good() -> Case {
         let mut history = History::default();
         let first = history.instance_asked("p");
@@ -67,7 +68,7 @@ impl Case {
         self.contents.get_mut(&place).unwrap()
     }
 
-    /// Which rules are broken, each once.
+    /// The violated rules, deduplicated.
     fn rules(&self) -> Vec<Rule> {
         let mut rules: Vec<Rule> = check(&self.history, &self.contents).into_iter().map(|(rule, _)| rule).collect();
         rules.sort();
@@ -76,7 +77,7 @@ impl Case {
     }
 }
 
-/// The rules that a good history breaks when it was spoiled.
+/// Returns the rules violated after applying `spoil` to the valid history.
 fn spoiled(spoil: impl FnOnce(&mut Case)) -> Vec<Rule> {
     let mut case = Case::good();
     spoil(&mut case);
@@ -86,7 +87,7 @@ fn spoiled(spoil: impl FnOnce(&mut Case)) -> Vec<Rule> {
 #[test]
 fn a_good_history_is_accepted() {
     assert_eq!(spoiled(|_| {}), []);
-    // Nobody knows of 2, so it may also be gone, everywhere.
+    // The outcome of 2 is unknown, so it may also be absent from all partitions.
     let gone = spoiled(|case| {
         case.history.reads.retain(|read| read.value != value(2, 0));
         case.contents.values_mut().for_each(|contents| {
@@ -127,7 +128,7 @@ fn all_or_nothing() {
     );
     assert_eq!(spoiled(|case| case.at(B).committed.insert(1, (2, value(1, 1)))), [Rule::AbortedRead]);
     assert_eq!(spoiled(|case| case.at(B).committed.push((6, value(3, 1)))), [Rule::AbortedRead], "left open");
-    // It was acknowledged; that nobody sees it does not make it less.
+    // An acknowledged write must be in the log even if it was aborted.
     assert_eq!(
         spoiled(|case| {
             let _ = case.at(B).all.remove(1);
@@ -150,7 +151,7 @@ fn readers_see_what_is_decided_once_and_all_of_it() {
 #[test]
 fn what_one_producer_sends_stands_in_its_order() {
     let swapped = spoiled(|case| {
-        // Committed one after the other, and written the other way round.
+        // The transactions ran in sequence, but their records are swapped in the log.
         case.history.transactions.iter_mut().flat_map(|txn| &mut txn.writes).for_each(|write| write.offset = None);
         case.history.reads.clear();
         let a = case.at(A);
@@ -175,7 +176,7 @@ fn a_fenced_producer_does_nothing() {
         case.at(B).committed.push((6, value(3, 1)));
     });
     assert_eq!(late_commit, [Rule::AbortedRead, Rule::Fenced]);
-    // Without an answer, but behind what its successor wrote.
+    // The write is unacknowledged, but follows the successor's writes.
     let unanswered = spoiled(|case| {
         let value = case.history.write_asked(3, A);
         case.at(A).all.push((9, Some(value)));

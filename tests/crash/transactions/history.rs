@@ -1,26 +1,26 @@
-//! What the clients of a world asked and heard, in the order in which that happened.
+//! An ordered record of the clients' requests and responses.
 
-/// Counts what happened.
+/// A logical clock.
 pub(crate) type Time = u64;
 /// A topic and a partition.
 pub(crate) type Place = (&'static str, i32);
 
-/// A record as its writer names it: no other has that name.
+/// Uniquely identifies a produced record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Value {
     /// An index into [`History::transactions`].
     pub(crate) transaction: usize,
-    /// An index into its writes.
+    /// An index into the transaction's writes.
     pub(crate) write: usize,
 }
 
 impl Value {
-    /// What stands in the log: the name, and whatever the writer has to say.
+    /// Encodes the identifier and a payload as a record value.
     pub(crate) fn text(self, payload: &str) -> String {
         format!("{}.{}:{payload}", self.transaction, self.write)
     }
 
-    /// The other way; `None` for what no writer made.
+    /// The inverse of `text`. Returns `None` for a malformed value.
     pub(crate) fn parse(text: &str) -> Option<(Value, &str)> {
         let (name, payload) = text.split_once(':')?;
         let (transaction, write) = name.split_once('.')?;
@@ -28,10 +28,10 @@ impl Value {
     }
 }
 
-/// A producer from its InitProducerId on.
+/// A producer instance, starting with its InitProducerId request.
 #[derive(Clone, Debug)]
 pub(crate) struct Instance {
-    /// The transactional id: of several instances with the same one only the last may do anything.
+    /// The transactional ID. Only the latest instance with this ID may write.
     pub(crate) name: String,
     pub(crate) asked: Time,
     pub(crate) answered: Option<Time>,
@@ -43,16 +43,16 @@ pub(crate) struct Write {
     pub(crate) place: Place,
     pub(crate) asked: Time,
     pub(crate) answered: Option<Time>,
-    /// Where it stands, if the answer said so.
+    /// The offset, if the response had one.
     pub(crate) offset: Option<i64>,
 }
 
-/// EndTxn.
+/// An EndTxn request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct End {
     pub(crate) committed: bool,
     pub(crate) asked: Time,
-    /// When the broker said that it is so. Without it nobody knows.
+    /// Time of the successful response. `None` means that the outcome is unknown.
     pub(crate) answered: Option<Time>,
 }
 
@@ -60,24 +60,24 @@ pub(crate) struct End {
 pub(crate) struct Transaction {
     /// An index into [`History::instances`].
     pub(crate) instance: usize,
-    /// Whether the coordinator may abort it on its own.
+    /// Whether the coordinator may abort the transaction on timeout.
     pub(crate) may_time_out: bool,
     pub(crate) writes: Vec<Write>,
     pub(crate) end: Option<End>,
 }
 
-/// What a reader of committed records was given.
+/// A record received by a `read_committed` consumer.
 #[derive(Clone, Debug)]
 pub(crate) struct Read {
     pub(crate) reader: u32,
     pub(crate) place: Place,
     pub(crate) offset: i64,
-    /// `None` is something that nobody wrote.
+    /// `None` if the value was not written by any producer.
     pub(crate) value: Option<Value>,
     pub(crate) at: Time,
 }
 
-/// How far readers of committed records may go, as one prober heard, who asks again when he was answered.
+/// A last stable offset observed by the prober, which has one request in flight at a time.
 #[derive(Clone, Debug)]
 pub(crate) struct Stable {
     pub(crate) place: Place,
@@ -86,7 +86,7 @@ pub(crate) struct Stable {
     pub(crate) offset: i64,
 }
 
-/// Everything of one world.
+/// The history of one seeded run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct History {
     clock: Time,
@@ -97,7 +97,7 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// A moment that nothing else has.
+    /// Returns a new, unique timestamp.
     pub(crate) fn tick(&mut self) -> Time {
         self.clock += 1;
         self.clock
@@ -125,7 +125,7 @@ impl History {
         Value { transaction, write: writes.len() - 1 }
     }
 
-    /// A negative offset says only that it is there.
+    /// Records an acknowledgement. A negative offset means that the offset is unknown.
     pub(crate) fn write_answered(&mut self, value: Value, offset: i64) {
         let answered = self.tick();
         let write = &mut self.transactions[value.transaction].writes[value.write];

@@ -1,4 +1,4 @@
-//! Transactional list-append: each transaction appends values that nobody else has to several lists.
+//! Transactional list-append: each transaction appends unique values to several lists.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +10,10 @@ use super::stage::{Stage, pause};
 
 pub(crate) const LISTS: &str = "lists";
 pub(crate) const PARTITIONS: i32 = 3;
-/// Records of a transaction in one partition and one request.
+/// Maximum records per partition in one request.
 const RECORDS_MAX: u32 = 4;
 const REQUESTS_MAX: u32 = 4;
-/// Of transactions that nobody ends.
+/// Timeout of abandoned transactions.
 const ABANDONED_MS: i32 = 150;
 
 /// How a transaction ends.
@@ -21,17 +21,17 @@ const ABANDONED_MS: i32 = 150;
 enum Ending {
     Commit,
     Abort,
-    /// The instance stops in the middle, and another takes over.
+    /// The instance stops mid-transaction, and a new one takes over.
     Leave,
-    /// The same, and the old one does not know, and goes on writing.
+    /// A new instance takes over, and the zombie keeps writing.
     WriteLate,
-    /// The same, and commits.
+    /// A new instance takes over, and the zombie then tries to commit.
     CommitLate,
-    /// The same, and commits while the other one takes over.
+    /// The zombie tries to commit while a new instance takes over.
     CommitMeanwhile,
 }
 
-/// What a transaction does, whatever becomes of it.
+/// The planned writes and ending of a transaction.
 struct Plan {
     writes: Vec<BTreeMap<Place, Vec<String>>>,
     ending: Ending,
@@ -64,7 +64,7 @@ fn any_writes(random: &mut fastrand::Rng) -> BTreeMap<Place, Vec<String>> {
     places.into_iter().map(|place| (place, payloads(random))).collect()
 }
 
-/// Appends until it is over.
+/// Runs list-append transactions until stopped.
 pub(crate) async fn append(stage: Stage, transactional_id: String, mut random: fastrand::Rng) {
     let understanding = if random.bool() { Understanding::New } else { Understanding::Old };
     let manner = Manner { transactional_id, understanding, timeout_ms: LONG_MS };
@@ -102,7 +102,7 @@ async fn transact(producer: &mut Producer, plan: &Plan) -> Result<(), Stopped> {
     }
 }
 
-/// Another instance, while the one before does not believe that it is over.
+/// Starts a new instance while the old one carries on as a zombie.
 async fn replaced(stage: &Stage, manner: &Manner, mut zombie: Producer, late: Ending) -> Producer {
     zombie.insists = true;
     let taking_over = Producer::init(stage.for_another().await, manner);
@@ -128,13 +128,14 @@ fn is_fenced(stopped: Stopped) -> bool {
         stopped,
         Stopped::Refused(
             _,
-            // The last one: to a newer client its old epoch is that of a repeated end, which was an abort.
+            // With the new protocol, the stale epoch looks like a retried EndTxn of the aborted transaction, which
+            // gives INVALID_TXN_STATE.
             ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_EPOCH | ErrorCode::INVALID_TXN_STATE
         )
     )
 }
 
-/// Begins transactions that nobody ends but their time-out.
+/// Starts transactions and leaves them to time out.
 pub(crate) async fn abandon(stage: Stage, name: String, mut random: fastrand::Rng) {
     let mut begun = 0;
     while !stage.is_over() {
@@ -142,7 +143,7 @@ pub(crate) async fn abandon(stage: Stage, name: String, mut random: fastrand::Rn
         let transactional_id = format!("{name}-{begun}");
         let manner = Manner { transactional_id, understanding, timeout_ms: ABANDONED_MS };
         let mut producer = Producer::init(stage.clone(), &manner).await;
-        // It may be slow enough to be aborted while it writes.
+        // The transaction may time out during the write.
         let _ = producer.write(&any_writes(&mut random)).await;
         begun += 1;
         for _ in 0..random.u32(20..60) {

@@ -1,9 +1,10 @@
-//! Exactly once, with a broker that is killed in every phase of a transaction.
+//! Exactly-once semantics when the broker is killed in every phase of a transaction.
 //!
-//! Programs as people write them (`lists`, `pipeline`, `bank`) work on the real binary through both generations of the
-//! protocol; instances are dropped, replaced and forgotten. Everything that they ask and hear goes into a `history`, and
-//! when the last kill is over `checker` compares it with everything that can be read. `OTTLA_SEED=n` runs the world of
-//! that seed alone, with the same decisions, though not with the same timing; `OTTLA_CYCLES=n` runs that many kills.
+//! Realistic applications (`lists`, `pipeline`, `bank`) run against the real binary with both transaction protocol
+//! versions, while producer instances are dropped, replaced and abandoned. All requests and responses go into a
+//! `history`, which `checker` compares with the logs after the last kill.
+//!
+//! `OTTLA_SEED=n` replays one seed, with the same decisions but not the same timing. `OTTLA_CYCLES=n` runs n kills.
 
 mod bank;
 mod checker;
@@ -24,11 +25,11 @@ use std::time::Instant;
 use crate::{FIRST_SEED, in_lanes, number};
 use tally::Tally;
 
-/// Kills in the ordinary run.
+/// Number of kills in the default run.
 const KILLS: u64 = 96;
-/// Kills that the programs of one world live through.
+/// Kills per seed.
 const KILLS_PER_WORLD: u64 = 16;
-/// Worlds at a time. They mostly wait: for the disk, and for the moment of the kill.
+/// Number of seeds that run concurrently. They mostly wait for the disk or for the kill.
 const LANES: usize = 4;
 
 #[test]

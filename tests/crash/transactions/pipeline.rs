@@ -1,4 +1,4 @@
-//! Consume, transform, produce: what was read of the input goes into the transaction that writes the output.
+//! Consume-transform-produce: input offsets are committed in the transaction that writes the output.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,11 +20,11 @@ pub(crate) const INPUT: &str = "input";
 pub(crate) const OUTPUT: &str = "output";
 pub(crate) const OUTPUTS: i32 = 2;
 pub(crate) const GROUP: &str = "pipeline";
-/// Records of the input in one transaction.
+/// Maximum input records per transaction.
 const STEP_MAX: u32 = 6;
 const FEED_MAX: u32 = 4;
 
-/// Writes numbers to the input until it is over. Answers how many.
+/// Writes numbers to the input topic until stopped. Returns the count.
 pub(crate) async fn feed(stage: Stage, mut random: fastrand::Rng) -> u64 {
     let mut producer = client::Producer::idempotent(&stage.cluster, Codec::None).await.unwrap();
     let mut next = 0;
@@ -45,7 +45,7 @@ pub(crate) async fn feed(stage: Stage, mut random: fastrand::Rng) -> u64 {
     next
 }
 
-/// Copies input to output until it is `dry` and all of it was read.
+/// Copies input to output until `dry` is set and all input is consumed.
 pub(crate) async fn copy(stage: Stage, dry: Arc<AtomicBool>, mut random: fastrand::Rng) {
     let understanding = if random.bool() { Understanding::New } else { Understanding::Old };
     let manner = Manner { transactional_id: "copier".into(), understanding, timeout_ms: LONG_MS };
@@ -68,7 +68,7 @@ pub(crate) async fn copy(stage: Stage, dry: Arc<AtomicBool>, mut random: fastran
             producer.insists = random.u32(..4) > 0;
             match transact(&mut producer, &step, last + 1, &mut random).await {
                 Ok(true) => (position, committed) = (last + 1, last + 1),
-                // What was read counts for nothing; whoever comes next reads it again.
+                // Nothing is known to be committed; the next instance resumes from the committed offset.
                 Ok(false) | Err(Stopped::GaveUp) => break,
                 Err(Stopped::Refused(api, code)) => panic!("nobody fenced the copier, and {api} says {code}"),
             }
@@ -90,7 +90,7 @@ fn number(value: Option<&[u8]>) -> u64 {
     text.and_then(|text| text.parse().ok()).unwrap_or_else(|| panic!("no number: {text:?}"))
 }
 
-/// One transaction: whether it was committed.
+/// Runs one transaction and returns whether it committed.
 async fn transact(
     producer: &mut Producer,
     step: &[(i64, u64)],
@@ -111,14 +111,14 @@ async fn transact(
         producer.send_offset(GROUP, (INPUT, 0), next_offset).await?;
     }
     match ending {
-        // It leaves in the middle.
+        // Abandon the transaction.
         0 => return Ok(false),
         ending => producer.end(ending > 1).await?,
     }
     Ok(ending > 1)
 }
 
-/// Where the group is, once it is decided.
+/// Returns the group's committed offset, waiting for pending transactions to complete.
 async fn stable_offset(stage: &Stage) -> i64 {
     let topics =
         vec![OffsetFetchRequestTopics { name: INPUT.into(), partition_indexes: vec![0], ..Default::default() }];
@@ -137,7 +137,7 @@ async fn stable_offset(stage: &Stage) -> i64 {
     }
 }
 
-/// Every number of the input is in the output, once, and each partition has its own in order.
+/// Checks that every input number is in its output partition exactly once and in order.
 pub(crate) fn check(count: u64, outputs: &[Vec<u64>]) -> Result<(), String> {
     let expected =
         |partition: usize| (0..count).filter(move |number| number % outputs.len() as u64 == partition as u64);

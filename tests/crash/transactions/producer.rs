@@ -1,4 +1,4 @@
-//! A transactional producer made of single requests, of either protocol, that keeps a history of what it does.
+//! A transactional producer built from raw requests. It supports both protocol versions and records its history.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -25,16 +25,16 @@ use super::stage::{Phase, Stage, pause};
 use crate::actors::{is_loss, now_ms};
 use crate::broker_process::DEADLINE;
 
-/// How the client understands transactions.
+/// The transaction protocol version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Understanding {
-    /// As before KIP-890: partitions are added first, and the epoch stays.
+    /// Before KIP-890: partitions are added explicitly, and the epoch does not change between transactions.
     Old,
-    /// Partitions are added by writing to them, and each end gives a new epoch.
+    /// KIP-890: Produce adds partitions implicitly, and each EndTxn bumps the epoch.
     New,
 }
 
-/// What a producer is like.
+/// A producer's configuration.
 #[derive(Clone, Debug)]
 pub(crate) struct Manner {
     pub(crate) transactional_id: String,
@@ -42,33 +42,34 @@ pub(crate) struct Manner {
     pub(crate) timeout_ms: i32,
 }
 
-/// Longer than any world.
+/// A transaction timeout longer than any test run.
 pub(crate) const LONG_MS: i32 = 600_000;
 
-/// Why a producer does not go on.
+/// The reason that a producer stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stopped {
-    /// Nobody answered, and it was not told to ask again.
+    /// A request got no response, and retries are disabled.
     GaveUp,
-    /// By this request.
+    /// The named API returned an error.
     Refused(&'static str, ErrorCode),
 }
 
 pub(crate) struct Producer {
     stage: Stage,
     manner: Manner,
-    /// In the history.
+    /// Index of this instance in the history.
     instance: usize,
     producer_id: i64,
     epoch: i16,
     sequences: BTreeMap<Place, i32>,
-    /// In the history; there when something was written or tried.
+    /// Index of the open transaction in the history, set by the first attempted write.
     transaction: Option<usize>,
-    /// Whether it asks again when nobody answered, as clients do; or is given up, as a process that dies with it.
+    /// Whether to retry after a lost response, as clients do. Otherwise the producer stops, as if its process died
+    /// with the broker.
     pub(crate) insists: bool,
 }
 
-/// Records of one place, and their batch.
+/// The records and encoded batch for one partition.
 struct Batch {
     place: Place,
     values: Vec<Value>,
@@ -76,7 +77,7 @@ struct Batch {
 }
 
 impl Producer {
-    /// Like `KafkaProducer.initTransactions`: whatever an instance before it left open is decided afterwards.
+    /// Like `KafkaProducer.initTransactions`. Resolves any transaction that a previous instance left open.
     pub(crate) async fn init(stage: Stage, manner: &Manner) -> Producer {
         let id = &manner.transactional_id;
         let find = FindCoordinatorRequest { key_type: 1, coordinator_keys: vec![id.clone()], ..Default::default() };
@@ -110,14 +111,14 @@ impl Producer {
         self.manner.understanding == Understanding::New
     }
 
-    /// In the history; begins one if there is none.
+    /// Returns the open transaction's index in the history, beginning one if necessary.
     fn transaction(&mut self) -> usize {
         let may_time_out = self.manner.timeout_ms < LONG_MS;
         let begin = || self.stage.with_history(|history| history.begun(self.instance, may_time_out));
         *self.transaction.get_or_insert_with(begin)
     }
 
-    /// Writes a batch to each place, with one request, after adding the partitions where the client has to.
+    /// Writes one batch per partition in a single request. With the old protocol, adds the partitions first.
     pub(crate) async fn write(&mut self, payloads: &BTreeMap<Place, Vec<String>>) -> Result<(), Stopped> {
         let transaction = self.transaction();
         if !self.is_new() {
@@ -186,7 +187,7 @@ impl Producer {
         self.insist(&request, 3, Phase::Adding, code_of_added).await.map(drop)
     }
 
-    /// Like `KafkaProducer.sendOffsetsToTransaction`, of a group without members.
+    /// Like `KafkaProducer.sendOffsetsToTransaction`, for a group without members.
     pub(crate) async fn send_offset(&mut self, group: &str, place: Place, offset: i64) -> Result<(), Stopped> {
         self.transaction();
         if !self.is_new() {
@@ -218,7 +219,7 @@ impl Producer {
         self.insist(&request, version, Phase::Offsets, code).await.map(drop)
     }
 
-    /// EndTxn.
+    /// Sends EndTxn.
     pub(crate) async fn end(&mut self, committed: bool) -> Result<(), Stopped> {
         let transaction = self.transaction();
         let request = EndTxnRequest {
@@ -240,7 +241,7 @@ impl Producer {
         Ok(())
     }
 
-    /// Asks until there is an answer that does not say "later".
+    /// Retries a request while it returns a retriable error.
     async fn insist<R: Request>(
         &self,
         request: &R,
@@ -286,19 +287,19 @@ fn produce_request(transactional_id: &str, batches: &[Batch]) -> ProduceRequest 
     }
 }
 
-/// The first error, of those that are not "later" if there is one.
+/// Returns the first non-retriable error, or else the first error.
 fn code_of_added(answer: &AddPartitionsToTxnResponse) -> ErrorCode {
     let partitions = answer.results_by_topic_v3_and_below.iter().flat_map(|topic| &topic.results_by_partition);
     let errors = partitions.map(|found| found.partition_error_code).filter(|code| code.is_error());
     errors.min_by_key(|code| is_later(*code)).unwrap_or(ErrorCode::NONE)
 }
 
-/// Whether the same request may be answered otherwise soon.
+/// Whether the error is retriable.
 fn is_later(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::CONCURRENT_TRANSACTIONS
-            // What a client before Produce v12 is told in its place.
+            // Returned instead of CONCURRENT_TRANSACTIONS before Produce v12.
             | ErrorCode::NOT_ENOUGH_REPLICAS
             | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
             | ErrorCode::COORDINATOR_NOT_AVAILABLE

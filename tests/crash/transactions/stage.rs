@@ -1,4 +1,4 @@
-//! What those who work on a broker share: the way to it, the history, and the moments at which it may be killed.
+//! State shared by the test's clients: broker connections, the history and the phase signals that time the kills.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -11,22 +11,22 @@ use tokio::sync::Notify;
 use super::history::History;
 use crate::actors::is_loss;
 
-/// Where a producer is: what is lost when the broker is killed then.
+/// A phase of a transaction in which the broker can be killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
-    /// InitProducerId was answered.
+    /// InitProducerId has completed.
     Initialised,
     /// Partitions are being added.
     Adding,
-    /// Some records were written, others are on their way.
+    /// Some records are written and others are in flight.
     Appending,
-    /// The offsets' partition was added, or offsets are on their way.
+    /// The offsets partition was added, or an offset commit is in flight.
     Offsets,
-    /// EndTxn is on its way.
+    /// EndTxn is in flight.
     Ending,
-    /// EndTxn was answered, and markers are being written.
+    /// EndTxn has completed, and markers are being written.
     Marking,
-    /// InitProducerId is on its way, perhaps against an open transaction.
+    /// InitProducerId is in flight, possibly while a transaction is open.
     TakingOver,
 }
 
@@ -40,15 +40,15 @@ pub(crate) const PHASES: [Phase; 7] = [
     Phase::TakingOver,
 ];
 
-/// What actors share.
+/// State shared by the clients.
 #[derive(Clone)]
 pub(crate) struct Stage {
     address: Arc<str>,
-    /// To nobody else's connections.
+    /// This client's own connections.
     pub(crate) cluster: Cluster,
     history: Arc<Mutex<History>>,
     phases: Arc<[Notify; PHASES.len()]>,
-    /// Once set, nobody begins anything new.
+    /// Once set, the clients start no new work.
     over: Arc<AtomicBool>,
 }
 
@@ -64,7 +64,7 @@ impl Stage {
         }
     }
 
-    /// The same with connections of its own, so that nobody waits behind somebody else's answers.
+    /// Returns a copy with its own connections, to avoid head-of-line blocking between clients.
     pub(crate) async fn for_another(&self) -> Stage {
         loop {
             match Cluster::connect(&self.address, "transactions").await {
@@ -87,22 +87,22 @@ impl Stage {
         work(&mut self.history.lock().unwrap())
     }
 
-    /// Somebody is in this phase now.
+    /// Signals that a producer has entered `phase`.
     pub(crate) fn is_in(&self, phase: Phase) {
         self.phases[phase as usize].notify_waiters();
     }
 
-    /// Returns when somebody comes into this phase.
+    /// Waits until a producer enters `phase`.
     pub(crate) async fn until(&self, phase: Phase) {
         self.phases[phase as usize].notified().await;
     }
 
-    /// Asks whichever broker lives now, once.
+    /// Sends a request once to the current broker.
     pub(crate) async fn ask<R: Request>(&self, request: &R, version: i16) -> Result<R::Response, ClientError> {
         self.cluster.any().await?.send_version(request, version).await
     }
 
-    /// Asks until somebody answers.
+    /// Retries a request until it gets a response.
     pub(crate) async fn ask_on<R: Request>(&self, request: &R, version: i16) -> R::Response {
         loop {
             match self.ask(request, version).await {
@@ -114,10 +114,10 @@ impl Stage {
     }
 }
 
-/// A consumer's next record, if one comes within `wait` of a broker that lives. By itself it gives up after ten attempts, and each
-/// of them may meet another kill.
+/// Polls for the next record for up to `wait`, retrying on connection loss. The consumer's own ten attempts are not
+/// enough, because each may coincide with a kill.
 pub(crate) async fn read_on(consumer: &mut Consumer, wait: Duration) -> Option<FetchedRecord> {
-    /// No broker is away for so long: then it is the broker that closes connections.
+    /// No restart takes this long, so a longer outage means that the broker itself is closing connections.
     const LOST_MAX: Duration = Duration::from_secs(30);
     let begun = Instant::now();
     loop {
@@ -129,7 +129,7 @@ pub(crate) async fn read_on(consumer: &mut Consumer, wait: Duration) -> Option<F
     }
 }
 
-/// Before the next attempt.
+/// Retry backoff.
 pub(crate) async fn pause() {
     tokio::time::sleep(Duration::from_millis(3)).await;
 }

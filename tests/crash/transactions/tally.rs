@@ -1,23 +1,23 @@
-//! What happened, in counts: a run in which nothing happened proves nothing.
+//! Event counts, used to check that a run exercised enough behavior to be meaningful.
 
 use super::history::History;
 use super::stage::{PHASES, Phase};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tally {
-    /// By phase; the last are those that came while nobody was where they should hit.
+    /// Kills per phase. The last entry counts kills for which no producer reached the target phase.
     pub(crate) kills: [u64; PHASES.len() + 1],
-    /// Of the whole logs, each compared.
+    /// Records in the final logs, all of which were checked.
     pub(crate) records: u64,
-    /// Told to readers while it went on.
+    /// Records consumed during the run.
     pub(crate) reads: u64,
     pub(crate) probes: u64,
     pub(crate) instances: u64,
     pub(crate) committed: u64,
     pub(crate) aborted: u64,
-    /// Asked to be committed, and nobody knows.
+    /// Transactions whose commit outcome is unknown.
     pub(crate) unknown: u64,
-    /// Nobody asked.
+    /// Transactions without an EndTxn request.
     pub(crate) left: u64,
     pub(crate) transfers: u64,
     pub(crate) copied: u64,
@@ -61,7 +61,7 @@ impl Tally {
         self.copied += other.copied;
     }
 
-    /// Of one world alone not everything can be asked.
+    /// Asserts that the run did enough work. Full phase coverage is required only with several seeds.
     pub(crate) fn was_worth_it(&self, worlds: u64) {
         let each = [self.aborted, self.left, self.transfers, self.copied, self.reads, self.probes];
         assert!(each.iter().all(|count| *count >= worlds) && self.committed > 20 * worlds, "only {self:?}");

@@ -1,4 +1,4 @@
-//! Those who look on: readers of committed records, and somebody who asks how far they may go.
+//! Observers: `read_committed` consumers and a prober of the last stable offset.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::stage::{Stage, pause, read_on};
 const LATEST: i64 = -1;
 const LIST_OFFSETS_VERSION: i16 = 7;
 
-/// Reads all committed records from the beginning on, until it is over.
+/// Consumes all committed records from the beginning until stopped.
 pub(crate) async fn read_along(stage: Stage, reader: u32, places: &[Place]) {
     let assigned: Vec<TopicPartition> =
         places.iter().map(|(topic, index)| TopicPartition::new(*topic, *index)).collect();
@@ -32,7 +32,7 @@ pub(crate) fn value_of(record: &FetchedRecord) -> Option<Value> {
     Value::parse(text).map(|(value, _)| value)
 }
 
-/// Asks for last stable offsets, one after the other, until it is over.
+/// Repeatedly queries last stable offsets until stopped.
 pub(crate) async fn probe(stage: Stage, places: &[Place], mut random: fastrand::Rng) {
     while !stage.is_over() {
         let place = places[random.usize(..places.len())];
@@ -44,7 +44,7 @@ pub(crate) async fn probe(stage: Stage, places: &[Place], mut random: fastrand::
     }
 }
 
-/// The end of what such readers may read; nothing while the partition is not led.
+/// Returns the end offset for the isolation level, or `None` while the partition has no leader.
 pub(crate) async fn latest(stage: &Stage, (topic, partition_index): Place, isolation: Isolation) -> Option<i64> {
     let partition = ListOffsetsPartition { partition_index, timestamp: LATEST, ..Default::default() };
     let request = ListOffsetsRequest {

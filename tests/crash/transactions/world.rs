@@ -1,4 +1,4 @@
-//! The programs of one world, the brokers that live and die under them, and what is left when all is over.
+//! One seeded run: starts the applications, kills and restarts the broker, and checks the final state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,9 +24,9 @@ use crate::world::{assert_calm, free_port};
 
 const APPENDERS: u32 = 3;
 const READERS: u32 = 2;
-/// How long a broker is waited for to be where it is to be killed.
+/// Timeout for a producer to reach the phase in which the broker is to be killed.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// Damages between a kill and a restart are fewer than this.
+/// Exclusive upper bound on the file damages between a kill and a restart.
 const DAMAGES: u32 = 3;
 const INTERNAL: [&str; 3] = ["__transaction_state-0", "__transaction_state-1", "__consumer_offsets-0"];
 
@@ -38,15 +38,15 @@ fn places() -> Vec<Place> {
 pub(crate) struct World {
     seed: u64,
     random: fastrand::Rng,
-    /// Nobody only while one is being replaced.
+    /// `None` only during a restart.
     broker: Option<BrokerProcess>,
     stage: Stage,
     actors: JoinSet<()>,
     feeder: JoinHandle<u64>,
-    /// Set when nothing is fed any more.
+    /// Set when the feeder has finished.
     dry: Arc<AtomicBool>,
     tally: Tally,
-    /// What happened, for the one who looks for the cause.
+    /// Event log for diagnosing failures.
     story: Vec<String>,
 }
 
@@ -86,10 +86,10 @@ impl World {
         World { seed, random, broker, stage, actors, feeder, dry, tally, story }
     }
 
-    /// The broker works, is killed somewhere, suffers, and starts again; now and then it does not get far.
+    /// Lets the broker run, kills it, damages its files and restarts it. Sometimes it is killed again during startup.
     pub(crate) async fn life(&mut self) {
         let (work_ms, phase) = (self.random.u64(20..300), PHASES[self.random.usize(..PHASES.len())]);
-        // Short enough to hit what is under way, mostly.
+        // Usually short enough to hit a request in flight.
         let later_max_us = 1 << self.random.u32(1..13);
         let later = Duration::from_micros(self.random.u64(..later_max_us));
         tokio::time::sleep(Duration::from_millis(work_ms)).await;
@@ -125,7 +125,7 @@ impl World {
         self.broker = Some(broker.restart());
     }
 
-    /// Everybody ends what they can, what is left open is ended by others, and everything is compared.
+    /// Stops the clients, completes any open transactions and runs all checks.
     pub(crate) async fn end(mut self) -> Tally {
         self.stage.end();
         self.tally.copied = (&mut self.feeder).await.unwrap();
@@ -190,7 +190,8 @@ impl Drop for World {
     }
 }
 
-/// Last stable offset and end, when they are the same; or as they are after a while, which is for the checker to judge.
+/// Waits until the last stable offset equals the end offset and returns both. On timeout, returns them for the checker
+/// to report.
 async fn settled(stage: &Stage, place: Place) -> (i64, i64) {
     let begun = Instant::now();
     loop {
@@ -206,7 +207,7 @@ async fn settled(stage: &Stage, place: Place) -> (i64, i64) {
     }
 }
 
-/// Everything that such readers find, from the first record on.
+/// Reads all records visible at the isolation level.
 async fn read(stage: &Stage, (topic, index): Place, isolation: Isolation) -> Vec<(i64, String)> {
     let mut consumer = Consumer::new(&stage.cluster).isolation(isolation);
     consumer.assign(&[TopicPartition::new(topic, index)], StartOffset::Earliest).await.unwrap();

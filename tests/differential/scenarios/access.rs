@@ -1,5 +1,5 @@
-//! What each API says to somebody who may not: of a topic, a group and a transactional id that are closed to him, of a topic
-//! that he may not even know not to exist, and of the cluster.
+//! Each API's authorization errors: for a denied topic, group and transactional ID, for a denied topic that does not
+//! exist, and for the cluster.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -30,11 +30,11 @@ use crate::side::Answer;
 
 const LIMIT: Duration = Duration::from_secs(20);
 const ANONYMOUS: &str = "User:ANONYMOUS";
-/// A topic, a group and a transactional id, which nobody may use.
+/// A topic, group and transactional ID that are denied to all users.
 const CLOSED: &str = "access.closed";
-/// The same for everybody.
+/// The same resources, allowed for all users.
 const OPEN: &str = "access.open";
-/// The name of a topic that there is not, and which nobody may use.
+/// A denied topic that does not exist.
 const ABSENT: &str = "access.absent";
 const TOPICS: [&str; 3] = [CLOSED, OPEN, ABSENT];
 
@@ -53,7 +53,7 @@ pub(crate) fn run(pair: &mut Pair) {
     let all = AclCreation { principal: "User:*".into(), operation: ALL, ..acl(CLUSTER, THE_CLUSTER) };
     let mut creations = vec![AclCreation { permission_type: ALLOW, ..all }];
     creations.extend(closed.map(|(kind, name)| denial(kind, name, ALL)));
-    // Whoever may make or delete topics in the cluster may do so with any, the closed ones included.
+    // Create or Delete on the cluster would permit the operation on every topic, including denied ones.
     creations.extend([CREATE, DELETE].map(|what| denial(CLUSTER, THE_CLUSTER, what)));
     change(pair, &CreateAclsRequest { creations }, 3);
     wait(pair, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
@@ -86,7 +86,8 @@ fn change<R: Request>(pair: &mut Pair, request: &R, version: i16) {
     }
 }
 
-/// Waits until both say that of the closed topic: in Apache Kafka the broker and the controller each in their own time.
+/// Waits until both brokers return `code` for the denied topic. Kafka's broker and controller apply ACLs
+/// independently.
 fn wait(pair: &mut Pair, code: ErrorCode) {
     let more = CreatePartitionsTopic { name: CLOSED.into(), count: 2, assignments: None };
     let grow = CreatePartitionsRequest { topics: vec![more], timeout_ms: 5000, validate_only: true };
@@ -333,7 +334,7 @@ fn transactions(pair: &mut Pair) {
     pair.every_version("describe", |_| DescribeTransactionsRequest { transactional_ids: vec![id(), OPEN.into()] });
 }
 
-/// Who may do everything but look: whoever looks at less is told so.
+/// Denies describing the cluster and accessing its configs, while other operations stay allowed.
 fn cluster(pair: &mut Pair) {
     let denials = [DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS].map(|what| denial(CLUSTER, THE_CLUSTER, what));
     change(pair, &CreateAclsRequest { creations: denials.into() }, 3);

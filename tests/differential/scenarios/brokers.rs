@@ -1,4 +1,4 @@
-//! ApiVersions, DescribeCluster, FindCoordinator, DescribeLogDirs, and frames that are no requests.
+//! ApiVersions, DescribeCluster, FindCoordinator, DescribeLogDirs and malformed frames.
 
 use protocol::messages::describe_log_dirs::DescribableLogDirTopic;
 use protocol::messages::*;
@@ -20,7 +20,7 @@ pub(crate) fn run(pair: &mut Pair) {
     pair.scenario("brokers");
     frames(pair);
     cluster(pair);
-    // Asking makes Apache Kafka create the topic of the offsets, which may take a while.
+    // The first lookup makes Apache Kafka create the offsets topic, which can take a while.
     super::wait_for_coordinator(pair);
     coordinators(pair);
     log_dirs(pair);

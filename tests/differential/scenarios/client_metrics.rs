@@ -1,6 +1,6 @@
-//! Subscriptions to clients' metrics: DescribeConfigs, AlterConfigs, IncrementalAlterConfigs, ListConfigResources.
+//! Client metrics subscriptions: DescribeConfigs, AlterConfigs, IncrementalAlterConfigs, ListConfigResources.
 //!
-//! What clients ask and push cannot be compared: without a plug-in Apache Kafka does not serve it.
+//! The telemetry APIs cannot be compared, because Apache Kafka serves them only with a plugin.
 
 use protocol::messages::describe_configs::DescribeConfigsResource;
 use protocol::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};

@@ -51,7 +51,7 @@ fn quorum(pair: &mut Pair) {
     }
 }
 
-/// Not of a living broker: Kafka lets go of it.
+/// Uses only unknown broker IDs, because Kafka would unregister a live broker.
 fn unregister(pair: &mut Pair) {
     for broker_id in [7, -1, i32::MAX] {
         pair.every_version(&format!("unregister broker {broker_id}"), |_| UnregisterBrokerRequest { broker_id });
@@ -110,7 +110,7 @@ fn elections(pair: &mut Pair) {
             });
         }
     }
-    // What topics there are depends on the areas before, and Kafka counts its own.
+    // The set of topics depends on earlier scenarios, and Kafka includes its internal topics.
     for election_type in [0, 1] {
         for version in pair.versions::<ElectLeadersRequest>() {
             let all = pair.ask(&format!("election {election_type} of all"), version, |_| ElectLeadersRequest {
@@ -191,7 +191,7 @@ fn config_resources(pair: &mut Pair) {
     }
 }
 
-/// Replicas that are told where to be. Each broker has one log directory.
+/// AlterReplicaLogDirs. Each broker has one log directory.
 fn log_dirs(pair: &mut Pair) {
     const OURS: &str = "the log directory";
     for side in [&mut pair.kafka, &mut pair.ottla] {
@@ -203,7 +203,7 @@ fn log_dirs(pair: &mut Pair) {
     let long = "l".repeat(249);
     let fits = "l".repeat(213);
     create(pair, &fits, 1, &[]);
-    /// A directory, what is below it, and what shall be there.
+    /// A directory, a path suffix and the partitions to move there.
     type Dir<'a> = (&'a str, &'a str, &'a [(&'a str, &'a [i32])]);
     let cases: &[(&str, &[Dir<'_>])] = &[
         ("where they are", &[(OURS, "", &[("moved", &[0, 1])])]),

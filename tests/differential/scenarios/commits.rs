@@ -12,7 +12,7 @@ use super::{create, groups};
 use crate::pair::Pair;
 use crate::side::{Answer, Side};
 
-/// Names, and the partitions of each.
+/// Topic names with their partitions.
 pub(crate) type Topics<'a> = &'a [(&'a str, &'a [i32])];
 
 const LIMIT: Duration = Duration::from_secs(20);
@@ -25,7 +25,7 @@ pub(crate) fn run(pair: &mut Pair) {
     deleted(pair);
 }
 
-/// Waits until both coordinate groups.
+/// Waits until the group coordinators of both brokers are ready.
 pub(crate) fn wait_for_coordinator(pair: &mut Pair) {
     for side in [&mut pair.kafka, &mut pair.ottla] {
         let deadline = Instant::now() + LIMIT;
@@ -162,7 +162,7 @@ fn fetched(pair: &mut Pair) {
     for (label, topics) in cases {
         for group in ["simple", "nobody", ""] {
             for version in pair.versions::<OffsetFetchRequest>() {
-                // Below version 2 null is no list.
+                // The topic list is not nullable before version 2.
                 if version < 2 && topics.is_none() {
                     continue;
                 }
@@ -196,7 +196,7 @@ fn fetched(pair: &mut Pair) {
     }
 }
 
-/// What a group with members takes, and from whom.
+/// Which commits a non-empty group accepts, by member and generation.
 fn with_members(pair: &mut Pair) {
     let group = "busy";
     let both = pair.ask("busy: join", 3, |side| groups::join(side, group, ""));

@@ -79,7 +79,7 @@ fn changes(resource_type: i8, name: &str, changes: &[Change<'_>]) -> AlterConfig
     AlterConfigsResource { resource_type, resource_name: name.into(), configs: changes.iter().map(change).collect() }
 }
 
-/// What would be right at the start. None of it stays, so that whatever comes next finds the defaults.
+/// Values that are valid at startup but rejected as dynamic updates, so later scenarios still see the defaults.
 const REFUSED_WHILE_RUNNING: &[(&str, &str)] = &[
     ("background.threads", "21"),
     ("listener.name.plaintext.max.connections", "0"),
@@ -185,7 +185,7 @@ fn replace(pair: &mut Pair) {
         ("an unknown topic", vec![with(TOPIC, "missing", &[("retention.ms", Some("1"))])]),
         ("an unknown broker", vec![with(BROKER, "77", &[("message.max.bytes", Some("1"))])]),
         ("a type nobody knows", vec![with(99, "x", &[("a", Some("1"))])]),
-        // Not one topic twice: Apache Kafka gives no answer at all to that.
+        // A duplicate topic is not tested, because Apache Kafka sends no response to it.
         ("nothing", Vec::new()),
     ];
     for (label, resources) in cases {

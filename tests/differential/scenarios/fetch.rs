@@ -25,7 +25,7 @@ pub(crate) fn run(pair: &mut Pair) {
     session_errors(pair);
 }
 
-/// A fetch of one partition that waits for nothing.
+/// A single-partition fetch with no wait.
 pub(crate) fn fetch(side: &Side, topic: &str, partition: i32, fetch_offset: i64) -> FetchRequest {
     FetchRequest {
         max_wait_ms: 0,
@@ -74,7 +74,7 @@ fn limits(pair: &mut Pair) {
     for (max_bytes, partition_max_bytes) in
         [(0, 0), (1, 1), (1 << 20, 1), (1, 1 << 20), (150, 1 << 20), (1 << 20, 150), (200, 200), (-1, -1), (400, 400)]
     {
-        // Versions that cut batches in two give clients a tail to ignore, so positions and errors are what counts.
+        // Some versions return a truncated last batch, which clients ignore, so only offsets and errors are compared.
         pair.every_version(&format!("at most {max_bytes} bytes, {partition_max_bytes} of a partition"), |side| {
             let mut request = fetch(side, "out", 0, 0);
             request.max_bytes = max_bytes;
@@ -126,7 +126,7 @@ fn requests(pair: &mut Pair) {
     });
 }
 
-/// A session of each kind from its first request to its last.
+/// The lifecycle of a fetch session, in several versions.
 fn sessions(pair: &mut Pair) {
     for version in [7, 11, 12, 13, pair.latest::<FetchRequest>()] {
         create(pair, &format!("out.session.{version}"), 2, &[]);
@@ -183,7 +183,7 @@ fn session_errors(pair: &mut Pair) {
             });
         }
     }
-    // A session by name goes on by id, and the other way around.
+    // A session created with topic names continues with topic IDs, and vice versa.
     for (first, second) in [(12, 13), (13, 12)] {
         let both = pair
             .ask("session: begin to mix", first, |side| FetchRequest { session_epoch: 0, ..fetch(side, "out", 0, 0) });

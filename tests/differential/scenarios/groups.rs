@@ -10,7 +10,7 @@ use crate::pair::{Both, Pair};
 use crate::side::Side;
 
 pub(crate) fn run(pair: &mut Pair) {
-    // The first request to a coordinator makes Apache Kafka create and load the topic of the offsets.
+    // The first coordinator request makes Apache Kafka create and load the offsets topic.
     super::commits::wait_for_coordinator(pair);
     join_errors(pair);
     for version in pair.versions::<JoinGroupRequest>() {
@@ -35,14 +35,15 @@ pub(crate) fn join(side: &Side, group: &str, member: &str) -> JoinGroupRequest {
     }
 }
 
-/// A subscription to the topic "read", version 0. Apache Kafka never answers a join whose subscription it cannot read.
+/// A version 0 subscription to the topic "read". Apache Kafka never responds to a join whose subscription it cannot
+/// parse.
 const SUBSCRIPTION: &[u8] = b"\0\0\0\0\0\x01\0\x04read\xff\xff\xff\xff";
 
 fn protocol(name: &str) -> JoinGroupRequestProtocol {
     JoinGroupRequestProtocol { name: name.into(), metadata: Bytes::from_static(SUBSCRIPTION) }
 }
 
-/// Takes down the member ids that were given out.
+/// Stores each broker's generated member ID under `alias`.
 pub(crate) fn name_member(pair: &mut Pair, alias: &str, both: &Both<JoinGroupResponse>) {
     for (side, answer) in [(&mut pair.kafka, &both.kafka), (&mut pair.ottla, &both.ottla)] {
         if let Some(answer) = answer {
@@ -104,7 +105,7 @@ fn leave(side: &Side, group: &str, member: &str) -> LeaveGroupRequest {
     LeaveGroupRequest { group_id: group.into(), member_id: side.name(member), members: vec![identity] }
 }
 
-/// A member that is alone from its first request to its last.
+/// The lifecycle of a group's only member.
 fn life_of_one(pair: &mut Pair, version: i16) {
     let (group, me) = (format!("one.{version}"), format!("one.{version}.member"));
     let both = pair.ask("alone: join", version, |side| join(side, &group, ""));
@@ -231,7 +232,7 @@ fn static_member(pair: &mut Pair) {
     }
 }
 
-/// A second member makes the first join again.
+/// A second member triggers a rebalance.
 fn two_members(pair: &mut Pair) {
     let group = "two";
     let version = 3;
@@ -240,7 +241,7 @@ fn two_members(pair: &mut Pair) {
     pair.once("two: the first syncs", |side| sync(side, group, 1, "two.a", &["two.a"]));
     pair.send(1, version, |side| join(side, group, ""));
     let mut beaten = 0;
-    // The join travels on another connection: wait until both have seen it.
+    // The join uses another connection, so wait until both brokers have processed it.
     while beaten < 200 && !rebalances(pair, group) {
         beaten += 1;
         std::thread::sleep(std::time::Duration::from_millis(5));

@@ -8,7 +8,7 @@ use protocol::messages::*;
 use super::create;
 use crate::pair::Pair;
 
-/// What to call it, the topics, the most partitions, and where to begin.
+/// A label, the topics, the partition limit and the cursor.
 type Page<'a> = (&'a str, &'a [&'a str], i32, Option<(&'a str, i32)>);
 
 pub(crate) fn run(pair: &mut Pair) {
@@ -57,7 +57,7 @@ fn ids(pair: &mut Pair) {
     ];
     for (label, name, id_of) in cases {
         for version in 10..=pair.latest::<MetadataRequest>() {
-            // No version below 12 lets a name be null.
+            // The name is not nullable before version 12.
             let name = if version < 12 { Some(name.unwrap_or("")) } else { *name };
             pair.ask(label, version, |side| MetadataRequest {
                 topics: Some(vec![MetadataRequestTopic { topic_id: side.topic_id(id_of), name: name.map(Into::into) }]),

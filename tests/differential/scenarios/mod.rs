@@ -1,4 +1,4 @@
-//! What is asked on purpose, an area a file.
+//! Hand-written scenarios, one area per file.
 
 mod access;
 mod brokers;
@@ -23,10 +23,10 @@ use crate::pair::Pair;
 pub(crate) use commits::wait_for_coordinator;
 pub(crate) use setup::{create, produce_to};
 
-/// Its name, and what asks.
+/// An area's name and entry point.
 type Area = (&'static str, fn(&mut Pair));
 
-/// One area after the other; each creates its own topics and groups.
+/// Runs the areas in order. Each creates its own topics and groups.
 pub(crate) fn run(pair: &mut Pair) {
     let areas: &[Area] = &[
         ("api_versions", brokers::run),

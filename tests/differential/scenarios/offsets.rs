@@ -28,7 +28,7 @@ fn wanted(name: &str, partition_index: i32, epoch: i32, timestamp: i64) -> ListO
     ListOffsetsTopic { name: name.into(), partitions: vec![partition] }
 }
 
-/// Records of producers that give no time.
+/// Records without timestamps.
 fn without_times(pair: &mut Pair) {
     create(pair, "timeless", 1, &[]);
     pair.once("a record without a time", |side| produce_to(side, "timeless", 0, &batch::at(-1)));
@@ -48,7 +48,7 @@ fn list(pair: &mut Pair) {
         [0, start - 1, start, start + 1, start + 3, start + 4, i64::MAX, -1, -2, -3, -4, -5, -6, -7, i64::MIN];
     for timestamp in moments {
         for partition in [0, 1] {
-            // A moment is not the same in every run, its place is.
+            // Label timestamps relative to the start, so that labels are stable across runs.
             let moment = if timestamp > 0 && timestamp < i64::MAX {
                 format!("start{:+}", timestamp - start)
             } else {

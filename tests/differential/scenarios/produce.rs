@@ -12,10 +12,10 @@ use crate::batch;
 use crate::pair::Pair;
 use crate::side::Side;
 
-/// Below it the formats are not those of record batches; Apache Kafka no longer serves them.
+/// The first version with record batches. Apache Kafka no longer supports earlier ones.
 const FIRST_VERSION: i16 = 3;
 const DAY_MS: i64 = 86_400_000;
-/// Of the topic that takes one batch after another; each case has its own.
+/// Partitions of the main topic. Each case uses its own partition.
 const PARTITIONS: i32 = 100;
 const FIRST_OF_CASES: i32 = 20;
 
@@ -37,7 +37,7 @@ pub(crate) fn run(pair: &mut Pair) {
     producer_ids(pair);
 }
 
-/// The same in every version that is about record batches.
+/// Sends a request in every version that uses record batches.
 pub(crate) fn every_version(pair: &mut Pair, label: &str, build: impl Fn(&Side) -> ProduceRequest) {
     for version in FIRST_VERSION..=pair.latest::<ProduceRequest>() {
         pair.ask(label, version, &build);
@@ -48,7 +48,7 @@ fn header_field(at: usize, bytes: &[u8]) -> Bytes {
     batch::patched(batch::plain(3), at, bytes)
 }
 
-/// What to call it, the topic, and the bytes.
+/// A label, the topic and the record data.
 type Case = (&'static str, &'static str, Bytes);
 
 fn batches(pair: &mut Pair) {
@@ -60,7 +60,7 @@ fn batches(pair: &mut Pair) {
     }
 }
 
-/// Bytes that are a batch, more than one, or none.
+/// Record data with one batch, several batches or no valid batch.
 fn frames() -> Vec<Case> {
     let plain = batch::plain(3);
     let two = [batch::plain(1), batch::plain(2)].concat().into();
@@ -89,7 +89,7 @@ fn frames() -> Vec<Case> {
     ]
 }
 
-/// Batches whose header or records say what they should not.
+/// Batches with invalid header or record fields.
 fn fields() -> Vec<Case> {
     let start = *batch::START_MS;
     let record_at = 61;
@@ -126,7 +126,7 @@ fn fields() -> Vec<Case> {
     ]
 }
 
-/// Batches that are right, for topics that ask for something else; and codecs.
+/// Valid batches that violate a topic's config, and the compression codecs.
 fn contents() -> Vec<Case> {
     let plain = batch::plain(3);
     let start = *batch::START_MS;
@@ -172,7 +172,7 @@ fn requests(pair: &mut Pair) {
     every_version(pair, "an invalid topic", |side| produce_to(side, "a/b", 0, &plain));
     every_version(pair, "an unknown partition", |side| produce_to(side, "in", PARTITIONS, &plain));
     every_version(pair, "a negative partition", |side| produce_to(side, "in", -1, &plain));
-    // Apache Kafka gives no answer at all to null records, so these are not compared.
+    // Null records are not tested, because Apache Kafka sends no response to them.
     every_version(pair, "no topics", |_| ProduceRequest { acks: 1, timeout_ms: 100, ..Default::default() });
     every_version(pair, "no partitions", |side| {
         let mut request = produce_to(side, "in", 0, &plain);
@@ -244,7 +244,7 @@ fn sequences(pair: &mut Pair) {
     create(pair, "in.sequence", 1, &[]);
     init_producer(pair, "a");
     init_producer(pair, "b");
-    // The producer, its epoch, the first sequence and the count of each batch.
+    // A label, then the producer, epoch, base sequence and record count of each batch.
     let steps: &[(&str, &str, i16, i32, i64)] = &[
         ("first", "a", 0, 0, 2),
         ("next", "a", 0, 2, 3),

@@ -102,7 +102,7 @@ fn set(pair: &mut Pair) {
     alter(pair, "of all other addresses", ADDRESSES, &[("connection_creation_rate", Some(1e6))]);
 }
 
-/// Entity type, how it is matched, and the name.
+/// Entity type, match type and name.
 type Component<'a> = (&'a str, i8, Option<&'a str>);
 
 fn describe(pair: &mut Pair) {
@@ -145,7 +145,7 @@ fn describe(pair: &mut Pair) {
     }
 }
 
-/// Nothing of it may be left for those who come next.
+/// Removes all quotas so that later scenarios are unaffected.
 fn remove(pair: &mut Pair) {
     let all: [(Entity, &[&str]); 7] = [
         (CLIENT, &["producer_byte_rate", "request_percentage"]),
@@ -163,7 +163,7 @@ fn remove(pair: &mut Pair) {
     pair.every_version("of all, when there are none", |_| DescribeClientQuotasRequest::default());
 }
 
-/// What is asked together with the quotas of users.
+/// DescribeUserScramCredentials, which is requested along with user quotas.
 fn credentials(pair: &mut Pair) {
     let user = |name: &str| UserName { name: name.into() };
     let cases = [

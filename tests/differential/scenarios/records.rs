@@ -1,4 +1,4 @@
-//! What is inside a batch: the same records, right and wrong, in every codec.
+//! Validation of valid and invalid records within a batch, in every codec.
 
 use bytes::Bytes;
 use protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
@@ -10,10 +10,10 @@ use crate::batch::{self, Crafted, crafted, packed, stream};
 use crate::pair::Pair;
 
 const HOUR_MS: i64 = 3_600_000;
-/// Each case has its own.
+/// Each case uses its own partition.
 const PARTITIONS: i32 = 200;
 
-/// What to call it, and the batch.
+/// A label and the batch.
 type Case = (String, Bytes);
 
 pub(crate) fn run(pair: &mut Pair) {
@@ -36,7 +36,7 @@ pub(crate) fn run(pair: &mut Pair) {
     }
 }
 
-/// Whether the second record is found by its time.
+/// Looks up the second record by timestamp.
 fn find(pair: &mut Pair, label: &str, partition_index: i32) {
     let timestamp = *batch::START_MS + 1;
     let partition = ListOffsetsPartition { partition_index, current_leader_epoch: -1, timestamp, ..Default::default() };
@@ -52,7 +52,7 @@ fn case(codec: Codec, label: &str, count: i32, records: &[u8]) -> Case {
     (format!("{label}, {}", codec.name()), packed(codec, count, &compress(codec, None, records)))
 }
 
-/// Records that are not what they should be.
+/// Malformed records.
 fn shapes(codec: Codec) -> Vec<Case> {
     let three = [crafted(0), crafted(1), crafted(2)];
     let all = stream(&three);
@@ -90,7 +90,7 @@ fn shapes(codec: Codec) -> Vec<Case> {
     ]
 }
 
-/// Headers that say something else than their records.
+/// Batch headers that contradict their records.
 fn headers(codec: Codec) -> Vec<Case> {
     let start = *batch::START_MS;
     let right = packed(codec, 3, &compress(codec, None, &stream(&[crafted(0), crafted(1), crafted(2)])));
@@ -110,7 +110,7 @@ fn headers(codec: Codec) -> Vec<Case> {
     ]
 }
 
-/// Streams that are broken, and the rarer forms of sound ones.
+/// Corrupt compressed streams, and valid but unusual ones.
 fn streams(codec: Codec) -> Vec<Case> {
     if codec == Codec::None {
         return Vec::new();
@@ -131,7 +131,7 @@ fn streams(codec: Codec) -> Vec<Case> {
     ]
 }
 
-/// What topics ask of each record.
+/// Per-record validation that depends on topic configs.
 fn rules(pair: &mut Pair, codec: Codec) {
     let old = |place: i64| Crafted { timestamp_delta: -2 * HOUR_MS, ..crafted(place) };
     let future = |place: i64| Crafted { timestamp_delta: 2 * HOUR_MS, ..crafted(place) };
@@ -153,7 +153,7 @@ fn rules(pair: &mut Pair, codec: Codec) {
         let (label, bytes) = case(codec, label, 3, &stream(&records));
         pair.once(&label, |side| produce_to(side, topic, 0, &bytes));
     }
-    // Little when compressed, and more than the topic takes when not.
+    // Small when compressed, but above the topic's size limit when decompressed.
     let value = vec![0; 30_000];
     let mut builder = protocol::records::BatchBuilder::new(0).codec(codec, None);
     builder.append(*batch::START_MS, None, Some(&value), &[]);

@@ -1,5 +1,5 @@
-//! DescribeAcls, CreateAcls, DeleteAcls, AlterUserScramCredentials, DescribeUserScramCredentials, and delegation tokens where
-//! nobody has shown who he is. Everybody may do everything that no rule is about.
+//! DescribeAcls, CreateAcls, DeleteAcls, AlterUserScramCredentials, DescribeUserScramCredentials and delegation
+//! tokens, on an unauthenticated connection. Resources without ACLs are open to all users.
 
 use bytes::Bytes;
 use protocol::messages::alter_user_scram_credentials::{ScramCredentialDeletion, ScramCredentialUpsertion};
@@ -38,7 +38,7 @@ pub(crate) fn run(pair: &mut Pair) {
     tokens(pair);
 }
 
-/// A rule about somebody who is not here.
+/// An ACL for a principal that the test does not use.
 pub(crate) fn acl(resource_type: i8, name: &str) -> AclCreation {
     AclCreation {
         resource_type,
@@ -64,7 +64,7 @@ fn refused(pair: &mut Pair) {
         ("of nobody", AclCreation { principal: "somebody".into(), ..good() }),
     ];
     for (label, creation) in cases {
-        // Version 1 has room for all of them.
+        // Version 1 can express all of these cases.
         for version in 1..=pair.latest::<CreateAclsRequest>() {
             pair.ask(&format!("create a rule {label}"), version, |_| CreateAclsRequest {
                 creations: vec![creation.clone()],
@@ -186,7 +186,7 @@ fn credentials(pair: &mut Pair) {
             users: Some(users(names)),
         });
     }
-    // Nothing of it may be left for those who come next.
+    // Remove all credentials so that later scenarios are unaffected.
     for side in [&mut pair.kafka, &mut pair.ottla] {
         for (name, mechanism) in [("a", 2), ("b=c,d%20", 2), ("e", 1), ("e", 2)] {
             let request =

@@ -1,4 +1,4 @@
-//! What the areas stand on: topics that exist at both brokers, and records in them.
+//! Shared setup: creates topics and produces records on both brokers.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ use crate::side::{Answer, Side};
 
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// Creates a topic at both and waits until both show it with leaders.
+/// Creates a topic on both brokers and waits until its partitions have leaders.
 pub(crate) fn create(pair: &mut Pair, name: &str, partitions: i32, configs: &[(&str, &str)]) {
     let configs = configs
         .iter()
@@ -38,7 +38,7 @@ pub(crate) fn create(pair: &mut Pair, name: &str, partitions: i32, configs: &[(&
     settle(pair, name, partitions);
 }
 
-/// Waits until both show a topic with all its leaders, and takes down its id.
+/// Waits until all partitions have leaders on both brokers, and stores the topic ID.
 pub(crate) fn settle(pair: &mut Pair, name: &str, partitions: i32) {
     for side in [&mut pair.kafka, &mut pair.ottla] {
         let deadline = Instant::now() + LIMIT;
@@ -54,7 +54,7 @@ pub(crate) fn settle(pair: &mut Pair, name: &str, partitions: i32) {
     }
 }
 
-/// Metadata names a leader before it knows that it is one.
+/// Checks leadership with ListOffsets, because Metadata names a leader before that broker has become leader.
 fn leads(side: &mut Side, name: &str, partitions: i32) -> bool {
     let wanted = (0..partitions).map(|partition_index| ListOffsetsPartition {
         partition_index,
@@ -67,7 +67,7 @@ fn leads(side: &mut Side, name: &str, partitions: i32) -> bool {
     answer.topics[0].partitions.iter().all(|partition| !partition.error_code.is_error())
 }
 
-/// Waits until neither shows a topic any more.
+/// Waits until the topic is gone from both brokers.
 pub(crate) fn settle_gone(pair: &mut Pair, name: &str) {
     for side in [&mut pair.kafka, &mut pair.ottla] {
         let deadline = Instant::now() + LIMIT;
@@ -88,7 +88,7 @@ fn describe(side: &mut Side, name: &str) -> (Uuid, usize) {
     (id, topic.partitions.iter().filter(|partition| partition.leader_id >= 0).count())
 }
 
-/// A produce request for one partition, by name and by id alike.
+/// A Produce request for one partition, with both the topic name and ID set.
 pub(crate) fn produce_to(side: &Side, topic: &str, index: i32, batch: &Bytes) -> ProduceRequest {
     let data = PartitionProduceData { index, records: Some(Records::from(batch.clone())) };
     ProduceRequest {
@@ -103,7 +103,7 @@ pub(crate) fn produce_to(side: &Side, topic: &str, index: i32, batch: &Bytes) ->
     }
 }
 
-/// Waits until both give out producer ids, of which Apache Kafka's broker asks its controller for a block first.
+/// Waits until both brokers allocate producer IDs. Kafka's broker must first get a block from its controller.
 pub(crate) fn wait_for_producer_ids(pair: &mut Pair) {
     for side in [&mut pair.kafka, &mut pair.ottla] {
         let deadline = Instant::now() + LIMIT;

@@ -89,7 +89,7 @@ fn refused(pair: &mut Pair) {
     ];
     for (label, topics) in cases {
         for validate_only in [true, false] {
-            // Versions before 1 cannot ask for validation, so every version is asked only where all are refused.
+            // Version 0 has no `validate_only`, so only requests that are always rejected are sent in every version.
             if validate_only || label == "a name that exists but for its punctuation" {
                 let build =
                     |_: &_| CreateTopicsRequest { topics: topics.clone(), timeout_ms: 5000, validate_only: true };
@@ -256,7 +256,7 @@ fn delete_by_id(pair: &mut Pair) {
     settle_gone(pair, "goes.by.id");
 }
 
-/// Whatever the request before made of it, the topic is there afterwards.
+/// Ensures that the topic exists, whatever the previous request did.
 fn create_again(pair: &mut Pair) {
     let request = CreateTopicsRequest { topics: vec![topic("goes.by.id", 1, 1)], ..Default::default() };
     for side in [&mut pair.kafka, &mut pair.ottla] {

@@ -1,4 +1,4 @@
-//! Transactions: their coordinator, what is in them, how they end, and what readers see of them.
+//! Transactions: coordinator lookup, adding partitions and offsets, commit and abort, and visibility to consumers.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -21,7 +21,7 @@ use crate::side::{Answer, Side};
 const LIMIT: Duration = Duration::from_secs(20);
 const TOPIC: &str = "in.transactions";
 
-/// Last of all: asking makes Apache Kafka create the topic of the transactions.
+/// Must run last, because it makes Apache Kafka create the transaction state topic.
 pub(crate) fn run(pair: &mut Pair) {
     create(pair, TOPIC, 3, &[]);
     super::setup::wait_for_producer_ids(pair);
@@ -41,7 +41,7 @@ pub(crate) fn run(pair: &mut Pair) {
 }
 
 fn coordinators(pair: &mut Pair) {
-    // Apache Kafka creates the topic behind the answer.
+    // Apache Kafka creates the topic asynchronously.
     init(pair, "transactional", "transactional");
     pair.every_version("coordinator of a transaction", |_| FindCoordinatorRequest {
         key: "transactional".into(),
@@ -55,7 +55,7 @@ fn coordinators(pair: &mut Pair) {
     });
 }
 
-/// A producer of `id`, whose id and epoch are remembered as those of `alias`.
+/// Initializes a producer for `id` and stores its producer ID and epoch under `alias`.
 pub(crate) fn init(pair: &mut Pair, id: &str, alias: &str) {
     for side in [&mut pair.kafka, &mut pair.ottla] {
         let deadline = Instant::now() + LIMIT;
@@ -84,7 +84,7 @@ pub(crate) fn epoch(side: &Side, alias: &str) -> i16 {
     side.number(&format!("{alias}.epoch")) as i16
 }
 
-/// Waits until both have told all partitions how the transaction of `id` ended.
+/// Waits until both brokers have written all markers of the transaction of `id`.
 fn complete(pair: &mut Pair, id: &str) {
     for side in [&mut pair.kafka, &mut pair.ottla] {
         let deadline = Instant::now() + LIMIT;
@@ -211,7 +211,7 @@ fn transactional(side: &Side, alias: &str, partition: i32, sequence: i32, produc
     request
 }
 
-/// A commit and an abort, with what readers see before and after.
+/// A commit and an abort, with reads before and after each.
 fn whole(pair: &mut Pair, partition: i32, produce: i16, end_version: i16) {
     let id = format!("whole-{produce}");
     init(pair, &id, &id);
@@ -223,7 +223,7 @@ fn whole(pair: &mut Pair, partition: i32, produce: i16, end_version: i16) {
         if produce < 12 {
             pair.ask(&place("add"), 3, |side| add(side, &id, &id, 0, &[(TOPIC, &[partition])]));
         }
-        // Their sequences go on where the epoch does.
+        // Sequence numbers continue if the epoch is not bumped.
         let sequence = if produce < 12 && !committed { 2 } else { 0 };
         pair.ask(&place("records"), produce, |side| transactional(side, &id, partition, sequence, produce));
         pair.ask(&place("the same records"), produce, |side| transactional(side, &id, partition, sequence, produce));
@@ -267,7 +267,7 @@ fn reads(pair: &mut Pair, place: &str, partition: i32) {
     }
 }
 
-/// Offsets in a transaction, and what a reader is told of them.
+/// Transactional offset commits and their visibility to OffsetFetch.
 fn offsets(pair: &mut Pair, id: &str, commit_version: i16, end_version: i16) {
     init(pair, id, id);
     let place = |text: &str| format!("offsets v{commit_version}: {text}");
@@ -319,7 +319,7 @@ fn offsets(pair: &mut Pair, id: &str, commit_version: i16, end_version: i16) {
     pair.ask(&place("committed"), 8, |_| fetch(true));
 }
 
-/// What operators are told and may do.
+/// The transaction admin APIs.
 fn told(pair: &mut Pair) {
     for id in ["whole-12", "nobody", ""] {
         pair.every_version(&format!("describe: {id:?}"), |_| DescribeTransactionsRequest {

@@ -29,7 +29,7 @@ const SHIPPED_PROFILE: &str = "release";
 /// Timeout of the image tests.
 const TEST_TIMEOUT: Duration = Duration::from_secs(900);
 
-/// A machine that the image can be for.
+/// A supported architecture.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Target {
     X86_64,
@@ -49,7 +49,7 @@ impl Target {
         if cfg!(target_arch = "aarch64") { Target::Aarch64 } else { Target::X86_64 }
     }
 
-    /// As `--target` takes it.
+    /// The value of `--target`.
     fn word(self) -> &'static str {
         match self {
             Target::X86_64 => "x86_64",
@@ -64,7 +64,7 @@ impl Target {
         }
     }
 
-    /// Debian's name of the architecture, which is also that of containers.
+    /// The architecture's name in Debian and in container images.
     pub(crate) fn debian(self) -> &'static str {
         match self {
             Target::X86_64 => "amd64",
@@ -72,7 +72,7 @@ impl Target {
         }
     }
 
-    /// What runs a program of another machine here, if it is installed (Debian's qemu-user-static).
+    /// The emulator for a foreign architecture (from Debian's qemu-user-static), or `None` for the native one.
     pub(crate) fn emulator(self) -> Option<&'static str> {
         match self {
             _ if self == Target::of_this_machine() => None,
@@ -85,7 +85,7 @@ impl Target {
         if self == Target::of_this_machine() { "musl-tools" } else { "gcc-aarch64-linux-gnu (or its counterpart)" }
     }
 
-    /// Variables for cargo: who compiles the C parts, and who links.
+    /// Environment variables that select the C compiler and linker for Cargo.
     fn tool_chain(self) -> Result<Vec<(String, String)>, String> {
         let triple = self.triple().replace('-', "_");
         let compiler = format!("CC_{triple}");
@@ -99,8 +99,8 @@ impl Target {
     }
 }
 
-/// Debian has no musl for another machine, so the C parts are compiled against glibc's headers and linked with musl's
-/// library, which rustc brings along.
+/// Debian has no musl cross toolchain, so C code is compiled against glibc's headers and linked with the musl that
+/// rustc bundles.
 fn tools_for_another_machine(triple: &str, compiler: String, target: Target) -> Result<Vec<(String, String)>, String> {
     let gcc = match target {
         Target::X86_64 => "x86_64-linux-gnu-gcc",
@@ -110,7 +110,7 @@ fn tools_for_another_machine(triple: &str, compiler: String, target: Target) -> 
     Ok(vec![(compiler, gcc.to_owned()), (linker, gcc.to_owned())])
 }
 
-/// What the shipped image of this machine runs, once it was built.
+/// Path of the shipped binary for this architecture, once built.
 pub(crate) fn program() -> PathBuf {
     programs::directory(Target::of_this_machine(), SHIPPED_PROFILE).join("ottla")
 }
@@ -121,7 +121,7 @@ pub(crate) fn build_program(target: Target) -> Result<PathBuf, String> {
     Ok(programs::directory(target, SHIPPED_PROFILE).join("ottla"))
 }
 
-/// Builds `package` as the image's program is built, so that both share what they are made of; answers where it is.
+/// Builds `package` with the same settings as the image's binary, so that both share dependencies. Returns its path.
 pub(crate) fn build_beside(package: &str) -> Result<PathBuf, String> {
     let target = Target::of_this_machine();
     let words: Vec<&str> = programs::OTTLA.into_iter().chain(["-p", package, "--bin", package]).collect();

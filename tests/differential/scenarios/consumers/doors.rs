@@ -1,4 +1,4 @@
-//! Requests of the classic protocol to a group of the consumer protocol, and the other way round.
+//! Classic-protocol requests to a consumer-protocol group, and vice versa.
 
 use bytes::Bytes;
 use protocol::messages::join_group::JoinGroupRequestProtocol;
@@ -37,7 +37,7 @@ fn described(pair: &mut Pair, label: &str, group: &str) {
     });
 }
 
-/// A classic client knocks at a group of the consumer protocol.
+/// Sends classic group requests to a consumer-protocol group.
 fn classic_requests(pair: &mut Pair) {
     let one = one(GROUP);
     one.join(pair, "doors: join");
@@ -87,7 +87,7 @@ fn classic_requests(pair: &mut Pair) {
     described(pair, "doors: left", GROUP);
 }
 
-/// An administrator removes members by LeaveGroup.
+/// An admin client removes members with LeaveGroup.
 fn removed(pair: &mut Pair, one: &Seat<'_>) {
     let identity = |member: &str, instance: Option<&str>| MemberIdentity {
         member_id: member.into(),
@@ -128,7 +128,7 @@ fn removed(pair: &mut Pair, one: &Seat<'_>) {
     one.join(pair, "doors: joins at last");
 }
 
-/// A classic member joins, and shares with the one of the consumer protocol.
+/// A classic member joins and shares partitions with the consumer-protocol member.
 fn classic_member(pair: &mut Pair, one: &Seat<'_>) {
     const OLD: &str = "doors.old";
     let both = pair.once("doors: a classic member asks for an id", |side| join(side, GROUP, "", &["range"]));
@@ -168,7 +168,7 @@ fn classic_member(pair: &mut Pair, one: &Seat<'_>) {
     described(pair, "doors: the other is alone", GROUP);
 }
 
-/// Its last consumer has left: a classic client may have it.
+/// After the last consumer-protocol member leaves, a classic client can take over the group.
 fn emptied_by_consumers(pair: &mut Pair) {
     const GROUP: &str = "consumer.doors.emptied";
     const OLD: &str = "doors.emptied.old";
@@ -194,7 +194,7 @@ fn emptied_by_consumers(pair: &mut Pair) {
     described(pair, "emptied: deleted", GROUP);
 }
 
-/// A group that has nothing but offsets, or classic members that are not consumers.
+/// Groups with only committed offsets, or with classic members that are not consumers.
 fn emptied_by_classic_members(pair: &mut Pair) {
     const SIMPLE: &str = "consumer.doors.simple";
     const CONNECT: &str = "consumer.doors.connect";

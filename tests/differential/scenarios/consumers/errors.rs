@@ -1,4 +1,4 @@
-//! Heartbeats that no group takes.
+//! Invalid ConsumerGroupHeartbeat requests.
 
 use protocol::messages::consumer_group_heartbeat::RequestedTopicPartitions;
 use protocol::messages::*;

@@ -1,4 +1,4 @@
-//! Members that come, share, and go.
+//! Members joining, rebalancing and leaving.
 
 use protocol::messages::*;
 
@@ -24,7 +24,7 @@ fn seat<'a>(group: &'a str, member: &'a str) -> Seat<'a> {
     Seat { group, member, topics: &[SHARED] }
 }
 
-/// A member that is alone from its first request to its last.
+/// The lifecycle of a group's only member.
 fn alone(pair: &mut Pair, version: i16) {
     let group = format!("consumer.one.{version}");
     let one = Seat { group: &group, member: "one", topics: &[TOPIC] };
@@ -69,7 +69,7 @@ fn alone(pair: &mut Pair, version: i16) {
     pair.ask("alone: heartbeat when deleted", version, |side| one.beating(side));
 }
 
-/// The first has all, and gives half of it to the second.
+/// The first member owns all partitions and releases half to the second.
 fn two(pair: &mut Pair) {
     const GROUP: &str = "consumer.two";
     let (first, second) = (seat(GROUP, "first"), seat(GROUP, "second"));
@@ -109,7 +109,7 @@ fn two(pair: &mut Pair) {
     delete(pair, "two: deleted", GROUP);
 }
 
-/// A third comes while the first two share, and one goes before all is given back.
+/// A third member joins during reconciliation, and one leaves before revocation completes.
 fn three(pair: &mut Pair) {
     const GROUP: &str = "consumer.three";
     let [first, second, third] = ["first", "second", "third"].map(|member| seat(GROUP, member));
@@ -136,7 +136,7 @@ fn three(pair: &mut Pair) {
     third.leave(pair, "three: the third leaves", -1);
 }
 
-/// Answers that get lost.
+/// Lost heartbeat responses.
 fn missed(pair: &mut Pair) {
     const GROUP: &str = "consumer.missed";
     let (first, second) = (seat(GROUP, "first"), seat(GROUP, "second"));
@@ -173,7 +173,7 @@ fn missed(pair: &mut Pair) {
     }
 }
 
-/// A member that is to give back goes instead.
+/// A member leaves instead of acknowledging a revocation.
 fn slow(pair: &mut Pair) {
     const GROUP: &str = "consumer.slow";
     let (first, second) = (seat(GROUP, "first"), seat(GROUP, "second"));

@@ -1,4 +1,4 @@
-//! Groups that go from the classic protocol to this one and back.
+//! Group migration from the classic protocol to the consumer protocol and back.
 
 use bytes::Bytes;
 use protocol::messages::join_group::JoinGroupRequestProtocol;
@@ -10,12 +10,12 @@ use crate::pair::Pair;
 use crate::scenarios::{commits, groups};
 use crate::side::Side;
 
-/// A subscription to the topic, version 1, owning nothing.
+/// A version 1 subscription to the topic, with no owned partitions.
 pub(super) const SUBSCRIPTION: &[u8] = b"\0\x01\0\0\0\x01\0\x08consumed\xff\xff\xff\xff\0\0\0\0";
-/// Both partitions of the topic, version 1.
+/// A version 1 assignment of both partitions of the topic.
 const ASSIGNMENT: &[u8] = b"\0\x01\0\0\0\x01\0\x08consumed\0\0\0\x02\0\0\0\0\0\0\0\x01\xff\xff\xff\xff";
 
-/// A classic member commits for partitions that it keeps and that it gives away, in every generation near its own.
+/// A classic member commits for retained and revoked partitions, in its own and nearby generations.
 fn commit_in_generations(pair: &mut Pair, group: &str, member: &str) {
     for (partition, generation_id) in [(0, 1), (1, 1), (0, 0), (0, 2), (0, 3)] {
         let label = format!("moves: classic commit of {partition} in generation {generation_id}");
@@ -27,7 +27,7 @@ fn commit_in_generations(pair: &mut Pair, group: &str, member: &str) {
     }
 }
 
-/// Classic, then with a member of the consumer protocol, then classic again.
+/// A classic group gains a consumer-protocol member and then becomes classic again.
 pub(super) fn migration(pair: &mut Pair) {
     const GROUP: &str = "consumer.moves";
     const OLD: &str = "consumer.moves.old";

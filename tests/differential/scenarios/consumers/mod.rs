@@ -1,5 +1,4 @@
-//! ConsumerGroupHeartbeat and ConsumerGroupDescribe: what a group of the consumer protocol (KIP-848) goes through, from
-//! its first member to its last.
+//! ConsumerGroupHeartbeat and ConsumerGroupDescribe over the lifecycle of a consumer-protocol group (KIP-848).
 
 mod doors;
 mod errors;
@@ -63,7 +62,7 @@ fn list(pair: &mut Pair, label: &str) {
     pair.once(label, |_| ListGroupsRequest { types_filter: vec!["consumer".into()], ..Default::default() });
 }
 
-/// Lists the groups of the consumer protocol that are in a state.
+/// Lists the consumer-protocol groups in `state`.
 fn list_in(pair: &mut Pair, label: &str, state: &str) {
     pair.once(&format!("{label}: listed as {state}"), |_| ListGroupsRequest {
         states_filter: vec![state.into()],

@@ -1,4 +1,4 @@
-//! Offsets of a group that has members: who may commit, read and delete them, and when.
+//! Committing, fetching and deleting the offsets of a group with active members.
 
 use protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use protocol::messages::txn_offset_commit::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic};
@@ -10,7 +10,7 @@ use crate::scenarios::{commits, create, transactions};
 use crate::side::Side;
 
 const UNREAD: &str = "unconsumed";
-/// Another one, because that area may be asked alone.
+/// A separate topic, because the transactions area may run on its own.
 const IN_TRANSACTIONS: &str = "consumed.in.transactions";
 
 pub(super) fn run(pair: &mut Pair) {
@@ -24,7 +24,7 @@ fn seat<'a>(group: &'a str, member: &'a str) -> Seat<'a> {
     Seat { group, member, topics: &[TOPIC] }
 }
 
-/// Who commits or asks: a label, a member id, and epochs beyond that of the member, or an epoch below 0 as it is.
+/// Callers: a label, a member ID and an epoch relative to the member's. `i32::MIN` means no epoch.
 const COMMITTERS: &[(&str, &str, i32)] = &[
     ("the member", "one", 0),
     ("the member, an epoch ahead", "one", 1),
@@ -84,7 +84,7 @@ fn alone(pair: &mut Pair) {
     who_may(pair, "offsets: empty", &one);
 }
 
-/// The member's answers are on their way: it has given partitions away, and commits what it read before.
+/// A member commits during reconciliation, including for partitions that it has released.
 fn moved(pair: &mut Pair) {
     const GROUP: &str = "consumer.offsets.moved";
     let (one, two) = (seat(GROUP, "one"), seat(GROUP, "two"));
@@ -95,7 +95,7 @@ fn moved(pair: &mut Pair) {
     who_may(pair, "moved: told", &one);
     one.confirm(pair, "moved: given back");
     who_may(pair, "moved: given back", &one);
-    // One of both is no more its own: what becomes of the other?
+    // Commit two partitions in one request, of which the member still owns only one.
     pair.once("moved: given back: commit of both an epoch behind", |side| {
         let mut request = commit(&one, side, "one", -1, (TOPIC, 0));
         let other = commit(&one, side, "one", -1, (TOPIC, 1)).topics.remove(0);
@@ -140,8 +140,8 @@ fn deleted(pair: &mut Pair) {
     offsets(pair, "deleted: the group is gone");
 }
 
-/// Offsets that a transaction commits for a member. Apart from the rest because the first transaction makes Apache
-/// Kafka create a topic.
+/// Transactional offset commits for a member. They run separately because the first transaction makes Apache Kafka
+/// create a topic.
 pub(crate) fn in_transactions(pair: &mut Pair) {
     const GROUP: &str = "consumer.offsets.transactional";
     const ID: &str = "moves.offsets";

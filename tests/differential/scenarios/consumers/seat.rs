@@ -1,4 +1,4 @@
-//! A member of a consumer group, which says what a real one would: the epoch and the partitions that it was told last.
+//! A simulated group member that, like a real one, reports the last epoch and assignment it received.
 
 use protocol::messages::consumer_group_heartbeat::RequestedTopicPartitions;
 use protocol::messages::*;
@@ -9,17 +9,17 @@ use crate::side::Side;
 
 type Beat = ConsumerGroupHeartbeatRequest;
 
-/// Who it is. What it was told is kept with each side, because the two brokers need not say the same.
+/// A member's identity. Its epoch and assignment are stored per broker, because they may differ.
 #[derive(Clone, Copy)]
 pub(crate) struct Seat<'a> {
     pub(crate) group: &'a str,
     pub(crate) member: &'a str,
-    /// The topics that the member may be given.
+    /// The topics that may be assigned to the member.
     pub(crate) topics: &'a [&'a str],
 }
 
 impl Seat<'_> {
-    /// A request that joins, with a subscription to all topics of the seat.
+    /// A join request that subscribes to all of `topics`.
     pub(crate) fn joining(&self) -> Beat {
         Beat {
             subscribed_topic_names: Some(self.topics.iter().map(ToString::to_string).collect()),
@@ -31,7 +31,7 @@ impl Seat<'_> {
         self.say(pair, label, |_| self.joining());
     }
 
-    /// A heartbeat that says nothing but that the member is there.
+    /// A heartbeat with no optional fields.
     pub(crate) fn beating(&self, side: &Side) -> Beat {
         self.at(side, 0)
     }
@@ -40,12 +40,12 @@ impl Seat<'_> {
         self.say(pair, label, |side| self.beating(side));
     }
 
-    /// A heartbeat so many epochs beyond that of the member.
+    /// A heartbeat with the member's epoch plus `beyond`.
     pub(crate) fn at(&self, side: &Side, beyond: i32) -> Beat {
         alive(self.group, self.member, self.epoch(side) + beyond)
     }
 
-    /// A heartbeat that says that the member has what it was told to have.
+    /// A heartbeat that acknowledges the last assignment.
     pub(crate) fn having(&self, side: &Side) -> Beat {
         let told = |topic: &&str| {
             let mask = side.number(&self.told_of(topic)).max(0);
@@ -60,17 +60,17 @@ impl Seat<'_> {
         self.say(pair, label, |side| self.having(side));
     }
 
-    /// Leaves for good (-1), or for now (-2).
+    /// Leaves permanently (epoch -1) or temporarily (epoch -2).
     pub(crate) fn leave(&self, pair: &mut Pair, label: &str, epoch: i32) {
         pair.once(label, |_| alive(self.group, self.member, epoch));
     }
 
-    /// The epoch that the member was last told.
+    /// The last epoch that the member received.
     pub(crate) fn epoch(&self, side: &Side) -> i32 {
         i32::try_from(side.number(&self.epoch_name())).expect("epochs are of 32 bits")
     }
 
-    /// Asks both, and takes down what they tell the member.
+    /// Sends a heartbeat to both brokers and stores the returned epoch and assignment.
     pub(crate) fn say(&self, pair: &mut Pair, label: &str, build: impl Fn(&Side) -> Beat) {
         self.say_in(pair, label, pair.latest::<Beat>(), build);
     }
@@ -80,7 +80,7 @@ impl Seat<'_> {
         self.learn(pair, &both);
     }
 
-    /// Asks each until it tells the member to have so many partitions.
+    /// Polls each broker until it assigns `partitions` partitions to the member.
     pub(crate) fn wait_for(&self, pair: &mut Pair, label: &str, partitions: usize, build: impl Fn(&Side) -> Beat) {
         pair.once_until(label, build, |side, answer| {
             self.take_down(side, answer);

@@ -1,4 +1,4 @@
-//! Static members (KIP-345) of the consumer protocol: they leave for now, and come back to what they had.
+//! Static members (KIP-345) in the consumer protocol, which leave temporarily and regain their assignment.
 
 use protocol::messages::*;
 
@@ -56,7 +56,7 @@ fn comes_back(pair: &mut Pair) {
     describe(pair, "static: gone", GROUP);
 }
 
-/// It comes back with another subscription, or when it was to give something back.
+/// A static member rejoins with a different subscription, or during a pending revocation.
 fn comes_back_changed(pair: &mut Pair) {
     const GROUP: &str = "consumer.static.changed";
     let (before, after) = (seat(GROUP, "before"), seat(GROUP, "after"));
@@ -72,7 +72,7 @@ fn comes_back_changed(pair: &mut Pair) {
     pair.once("changed: leaves", |_| named(alive(GROUP, "after", -1)));
 }
 
-/// A static and a dynamic member: the partitions of the one that is away stay its own.
+/// A static and a dynamic member. The static member keeps its partitions while it is away.
 fn two(pair: &mut Pair) {
     const GROUP: &str = "consumer.static.two";
     let (stays, back, dynamic) = (seat(GROUP, "stays"), seat(GROUP, "stays.again"), seat(GROUP, "walks"));

@@ -1,5 +1,4 @@
-//! What members subscribe to: topics that they change their minds about, patterns, topics that come, grow and go; and
-//! who divides them.
+//! Subscription changes, regex subscriptions, topics that are created, expanded or deleted, and assignor selection.
 
 use protocol::messages::create_partitions::CreatePartitionsTopic;
 use protocol::messages::*;
@@ -120,7 +119,7 @@ fn patterns(pair: &mut Pair) {
     one.leave(pair, "patterns: leave", -1);
 }
 
-/// What a member says that wants to be told what it has.
+/// A full heartbeat, which makes the coordinator resend the assignment.
 fn full(seat: &Seat<'_>, side: &Side) -> ConsumerGroupHeartbeatRequest {
     ConsumerGroupHeartbeatRequest {
         rebalance_timeout_ms: 60_000,
