@@ -1,8 +1,8 @@
-//! THE DECISIONS: pure state machines.
+//! The broker's pure state machines: cluster metadata, authorization, group and transaction coordination, broker
+//! liveness and partition replication.
 //!
-//! Who owns which partition of a group, what a topic creation means, which configs a topic has, who leads a partition
-//! and what is committed in it. Nothing here does I/O, reads a clock, draws a random number or iterates in random
-//! order: the same inputs give the same outputs, so everything here is tested by simulation from seeds.
+//! This crate does no I/O, reads no clock, uses no randomness and never iterates in a nondeterministic order. The same
+//! inputs always give the same outputs, so it can be tested by seeded simulation.
 
 pub mod acl;
 pub mod authorizer;

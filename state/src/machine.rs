@@ -1,12 +1,12 @@
-//! The shape that every coordinator has: decisions as data.
+//! The interface of the coordinator state machines.
 //!
-//! A machine is told the time, the requests, and what was logged. It answers with records to append and replies to
-//! send; it never does I/O and never asks the time. So its worst race is a unit test, and a run is replayed from a
-//! seed. One async shell in the broker drives them all.
+//! A machine receives the time, requests and logged records, and returns records to append and replies to send. It
+//! does no I/O and reads no clock, so races can be reproduced in unit tests and runs can be replayed from a seed. One
+//! async driver in the broker runs all machines.
 
-/// Milliseconds on a clock that the caller owns.
+/// The current time, supplied by the caller.
 ///
-/// `monotonic_ms` never goes back and drives deadlines; `wall_ms` is the time of day, for timestamps that are stored.
+/// `monotonic_ms` drives deadlines; `wall_ms` is for stored timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Now {
     /// Milliseconds since some moment before the process started.
@@ -15,38 +15,38 @@ pub struct Now {
     pub wall_ms: i64,
 }
 
-/// Whom a reply goes to: a number the caller chose, which the machine only hands back.
+/// An opaque request handle, chosen by the caller and returned with the reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplyTo(pub u64);
 
-/// When a reply may leave.
+/// When a reply may be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
-    /// Once everything the machine had logged at that moment is committed.
+    /// Once everything that the machine has logged so far is committed.
     Committed,
-    /// At once: for pure liveness, so that slow replication cannot expire a whole group.
+    /// Immediately. Used for heartbeats, so that slow replication cannot expire a whole group.
     Now,
 }
 
-/// An answer on its way out.
+/// A response and the condition for sending it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply<R> {
-    /// The request it answers.
+    /// The request that it responds to.
     pub to: ReplyTo,
-    /// The answer.
+    /// The response.
     pub response: R,
-    /// What it waits for.
+    /// When it may be sent.
     pub when: When,
 }
 
-/// What a machine decided: append `records`, apply them, send each reply when it says, and start each effect once
-/// everything the machine had logged at that moment is committed.
+/// The output of one call. The caller appends and applies `records`, sends each reply according to its [`When`], and
+/// starts each effect once everything logged so far is committed.
 pub struct Output<M: Machine + ?Sized> {
     /// To be appended in this order, as one atomic batch.
     pub records: Vec<M::Record>,
-    /// To be sent, each at its own time.
+    /// The replies to send.
     pub replies: Vec<Reply<M::Response>>,
-    /// To be started in this order, none before what was logged up to now is committed.
+    /// To be started in this order, after everything logged so far is committed.
     pub effects: Vec<M::Effect>,
 }
 
@@ -56,31 +56,32 @@ impl<M: Machine + ?Sized> Default for Output<M> {
     }
 }
 
-/// A replicated state machine that decides, and is told what was logged.
+/// A replicated state machine.
 ///
-/// `handle` and `expire` may change only soft state (who waits, who was heard of last). Durable state changes in
-/// `apply` alone, which is also how a log is loaded. If an append fails or leadership moves, the shell drops the
-/// machine and loads a new one.
+/// `handle` and `expire` may change only soft state, such as parked requests and deadlines. Durable state changes only
+/// in `apply`, which also loads the log. If an append fails or leadership moves, the caller drops the machine and
+/// loads a new one.
 pub trait Machine {
-    /// What it is asked.
+    /// The request type.
     type Request;
-    /// What it answers.
+    /// The response type.
     type Response;
-    /// What it logs.
+    /// The log record type.
     type Record;
-    /// What it wants done in the world, whose outcome it is told by a request. [`std::convert::Infallible`] if nothing.
+    /// A side effect for the caller to perform. Its outcome is reported back as a request.
+    /// [`std::convert::Infallible`] if there are none.
     type Effect;
 
-    /// Decides about one request.
+    /// Handles one request.
     fn handle(&mut self, now: Now, from: ReplyTo, request: Self::Request) -> Output<Self>;
 
-    /// Decides about the deadlines that have passed.
+    /// Handles the deadlines that have passed.
     fn expire(&mut self, now: Now) -> Output<Self>;
 
-    /// The next moment (on the monotonic clock) at which `expire` has something to do.
+    /// The monotonic time at which `expire` must be called next.
     fn next_deadline_ms(&self) -> Option<u64>;
 
-    /// Takes a record that is in the log: live, and again when loading.
+    /// Applies a log record, both during operation and while loading.
     fn apply(&mut self, record: &Self::Record);
 
     /// An estimate of the memory that its state takes.
@@ -100,7 +101,7 @@ pub trait Machine {
 /// The estimated heap size of a machine's state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Footprint {
-    /// All of it.
+    /// The total size.
     pub total_bytes: usize,
     /// The largest that a single group or transaction has been.
     pub largest_bytes: usize,
@@ -111,7 +112,7 @@ pub struct Footprint {
 pub struct Headroom {
     /// For a new group, member or transactional id.
     pub new_bytes: usize,
-    /// For one that exists. This is larger, so that running applications continue when new ones are refused.
+    /// For an existing one. This is larger, so that running applications continue when new ones are refused.
     pub existing_bytes: usize,
     /// The size that a single group may reach.
     pub group_max_bytes: usize,

@@ -1,9 +1,9 @@
-//! Texts and what belongs to them, found in a step or two however many there are. Made once, never changed.
+//! An immutable hash table with string keys.
 
-/// The entries lie in the order of their buckets, of which there are about as many.
+/// The entries are sorted by bucket, with about one bucket per entry.
 #[derive(Debug)]
 pub(crate) struct TextTable<V> {
-    /// Where each bucket begins, and where the last one ends. Nothing when there are no entries.
+    /// The start index of each bucket, followed by the end of the last. Empty if there are no entries.
     starts: Box<[u32]>,
     entries: Box<[Entry<V>]>,
 }
@@ -16,7 +16,7 @@ struct Entry<V> {
 }
 
 impl<V> TextTable<V> {
-    /// Of texts that differ.
+    /// Builds the table. The keys must be distinct.
     pub(crate) fn new(texts: Vec<(&str, V)>) -> TextTable<V> {
         if texts.is_empty() {
             return TextTable { starts: Box::default(), entries: Box::default() };
@@ -46,7 +46,7 @@ impl<V> TextTable<V> {
         found.map(|entry| &entry.value)
     }
 
-    /// Every text, in an order that says nothing.
+    /// Iterates over all entries in an unspecified order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], &V)> {
         self.entries.iter().map(|entry| (&*entry.text, &entry.value))
     }
@@ -58,7 +58,8 @@ fn bucket(hash: u64, buckets: usize) -> usize {
     hash as usize & (buckets - 1)
 }
 
-/// Eight bytes at a time. The same everywhere and for ever, unlike those of the standard library.
+/// Hashes eight bytes at a time. Unlike the standard library's hashers, it is deterministic across platforms and
+/// releases.
 #[inline]
 fn hash(text: &[u8]) -> u64 {
     let (words, rest) = text.as_chunks::<8>();

@@ -1,4 +1,4 @@
-//! Who may do what: the authorizer against a plain loop over all rules; which rules, credentials and tokens there may be.
+//! Tests the authorizer against a linear-scan reference, and the validation of ACLs, credentials and tokens.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -13,7 +13,7 @@ use state::cluster::{
     ScramAlteration, StoredScram,
 };
 
-/// Names are made of `a` and `b`; `c` is in none, so a name with one is one that no rule was made for.
+/// ACL names use only `a` and `b`, so no ACL names a resource that contains `c`.
 const LETTERS: [&str; 3] = ["a", "b", "c"];
 const PRINCIPALS: [&str; 4] = ["User:a", "User:b", "Group:a", "User:*"];
 const HOSTS: [&str; 5] = ["*", "10.0.0.1", "0:0:0:0:0:0:0:1", "::ffff:10.0.0.2", "localhost"];
@@ -34,7 +34,7 @@ fn random_acl(random: &mut fastrand::Rng) -> AclBinding {
     }
 }
 
-/// Kafka's rules, one after the other, over all there are.
+/// The reference implementation: Kafka's semantics as a linear scan of all ACLs.
 struct PlainLoop<'a> {
     acls: &'a BTreeSet<AclBinding>,
     everyone_if_no_acl_found: bool,
@@ -81,7 +81,7 @@ fn implies(allowed: Operation, asked: Operation) -> bool {
     }
 }
 
-/// Every name of up to four letters, and two for rules about names that begin with a star.
+/// Every name of up to four letters, plus two names for ACLs whose names start with `*`.
 fn names() -> Vec<String> {
     let mut names = vec![String::new()];
     for start in 0.. {
@@ -96,7 +96,7 @@ fn names() -> Vec<String> {
     names
 }
 
-/// Whatever was added and removed in whatever order, the index decides as a loop over the rules that are left.
+/// After any sequence of additions and deletions, the index agrees with a linear scan of the remaining ACLs.
 #[test]
 fn the_index_decides_as_a_loop_over_all_rules() {
     let (names, super_users) = (names(), BTreeSet::from(["User:root".to_owned()]));
@@ -192,7 +192,7 @@ fn rules_that_cannot_be_are_refused() {
     }
 }
 
-/// One request removes so much or nothing.
+/// A deletion above the limit removes nothing.
 #[test]
 fn a_deletion_has_a_bound() {
     let mut image = Image::default();
@@ -270,7 +270,7 @@ fn a_token_is_renewed_up_to_its_last_day() {
     assert!(!token().is_expired(10) && token().is_expired(11));
 }
 
-/// What stands in logs and snapshots today must be read by every later release.
+/// Every later release must be able to read today's logs and snapshots.
 #[test]
 fn the_written_forms_do_not_change() {
     let mut image = Image::default();
@@ -328,7 +328,7 @@ fn the_written_forms_do_not_change() {
     assert_eq!(rebuilt, image);
 }
 
-/// Whoever logs a command or an image logs no credential.
+/// Logging a command or an image must not reveal credentials.
 #[test]
 fn credentials_are_not_shown() {
     let text = format!("{:?}", credential(4096));

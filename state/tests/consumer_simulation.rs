@@ -1,11 +1,11 @@
-//! Random lives of a group of the consumer protocol, from seeds, with a crash of the coordinator after any record.
+//! Seeded simulation of a consumer protocol group, with coordinator crashes after any record.
 //!
-//! Clients join, are assigned, give back, subscribe to something else, leave, die and come back; requests and answers
-//! get lost, topics grow, and the coordinator is replaced by one that has only a part of what the last request had
-//! decided. At no time may two clients read one partition. When the storm is over, everybody must have an even share
-//! of what they subscribe to; and when all are gone and the group is deleted, nothing may be left.
+//! Clients join, receive and revoke partitions, change subscriptions, leave, crash and return. Requests and responses
+//! are lost, topics grow, and the coordinator is replaced by one that has only part of the last request's records. Two
+//! clients must never own the same partition. Once the faults stop, the assignment must become balanced, and after all
+//! members leave and the group is deleted, no state may remain.
 //!
-//! `CONSUMER_SIM_SEED=n` runs one schedule, `CONSUMER_SIM_RUNS=n` that many.
+//! `CONSUMER_SIM_SEED=n` runs one schedule; `CONSUMER_SIM_RUNS=n` runs `n` schedules.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -36,13 +36,13 @@ struct Outcome {
     fenced: u64,
 }
 
-/// A consumer. It reads what it was assigned, until it is told otherwise or dies.
+/// A simulated consumer. It owns its assigned partitions until it gets a new assignment or crashes.
 struct Client {
     member_id: String,
     epoch: i32,
     reads: BTreeSet<(Uuid, i32)>,
     subscription: Subscription,
-    /// What it reads or wants has changed since it was last heard.
+    /// Whether the next heartbeat must be a full request, because the owned partitions or the subscription changed.
     says_everything: bool,
 }
 
@@ -162,7 +162,7 @@ impl World {
         self.topics = Topics::new(Arc::new(self.image.clone()));
     }
 
-    /// A coordinator that has all of the log but its end.
+    /// Restarts the coordinator from the log without its last `lost` records.
     fn crash(&mut self, lost: usize) {
         self.outcome.crashes += 1;
         self.outcome.records_lost += lost as u64;
@@ -174,7 +174,7 @@ impl World {
         self.machine.on_loaded(self.now);
     }
 
-    /// Takes what was decided; false if the coordinator crashed on the way, and no answer left.
+    /// Applies a call's output. Returns false if the coordinator crashed before sending the response.
     fn take(&mut self, out: &Output<GroupCoordinator>, may_crash: bool) -> bool {
         for record in &out.records {
             self.machine.apply(record);
@@ -195,7 +195,7 @@ impl World {
             self.take(&out, false);
         }
         self.set_clock(until_ms);
-        // Whoever was silent for too long has noticed that itself.
+        // A client whose session has expired notices that itself.
         let members = self.members();
         for client in &mut self.clients {
             if client.epoch > 0 && !members.contains(&client.member_id) {
@@ -240,7 +240,7 @@ impl World {
         let answer = self.heartbeat(request, stormy);
         let client = &mut self.clients[index];
         let Some(answer) = answer else {
-            // It does not know what was heard of this, and says everything again.
+            // The client does not know whether the request was applied, so it sends a full request next.
             client.says_everything = true;
             return;
         };
@@ -257,7 +257,7 @@ impl World {
         let Some(assignment) = answer.assignment else { return };
         let assigned: BTreeSet<(Uuid, i32)> =
             assignment.iter().flat_map(|(topic, partitions)| partitions.iter().map(|index| (*topic, *index))).collect();
-        // What it gives back, it says at once.
+        // The client reports revoked partitions in its next heartbeat.
         client.says_everything = !client.reads.is_subset(&assigned);
         self.outcome.handed_over += u64::from(!joined && client.says_everything);
         client.reads = assigned;
@@ -281,7 +281,7 @@ impl World {
         }
     }
 
-    /// The storm is over: everybody is heard of as often as they are told to be.
+    /// Runs without faults, with every client heartbeating on time.
     fn settle(&mut self) {
         for _ in 0..60 {
             for client in 0..self.clients.len() {
@@ -340,7 +340,7 @@ impl Client {
         self.says_everything = true;
     }
 
-    /// The topics it subscribes to, by index.
+    /// The indexes of the subscribed topics.
     fn topics(&self) -> Vec<usize> {
         let matches = |name: &str| match &self.subscription {
             Subscription::Names(names) => names.iter().any(|known| known == name),
@@ -400,7 +400,7 @@ fn random_schedules_keep_every_promise() {
     });
     println!("{runs} schedules: {total:?}");
     if runs >= SIMULATION.runs {
-        // What the checks are about must have happened, and often.
+        // Verify that the scenarios under test occurred often enough.
         assert!(total.crashes > 5 * runs && total.records_lost > runs && total.handed_over > 2 * runs, "{total:?}");
         assert!(total.fenced > runs / 20, "{total:?}");
     }

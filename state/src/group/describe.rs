@@ -1,4 +1,4 @@
-//! DescribeGroups, ListGroups, and the numbers for metrics: looking without touching.
+//! Read-only queries: DescribeGroups, ListGroups and the counts for metrics.
 
 use bytes::Bytes;
 
@@ -7,11 +7,11 @@ use super::consumer::{ConsumerGroup, ConsumerGroupState};
 use super::registry::Registry;
 use super::{DescribedGroup, DescribedMember, GroupCounts, ListRequest, ListedGroup};
 
-/// What Kafka calls the types of groups (KIP-848).
+/// Kafka's group type names (KIP-848).
 const CLASSIC: &str = "classic";
 const CONSUMER: &str = "consumer";
 
-/// Describes a group. One that does not exist, or is of the consumer protocol, is Dead.
+/// Describes a classic group. A missing group or a consumer protocol group is reported as Dead.
 pub(super) fn describe(groups: &Registry, group_id: &str) -> DescribedGroup {
     let Some(classic) = groups.get(group_id).filter(|entry| entry.consumer.is_none()).map(|entry| &entry.classic)
     else {
@@ -23,7 +23,7 @@ pub(super) fn describe(groups: &Registry, group_id: &str) -> DescribedGroup {
             members: Vec::new(),
         };
     };
-    // What members say about themselves is settled only once the protocol is.
+    // Member metadata is reported only once the protocol is final.
     let protocol = classic.protocol().filter(|_| classic.state() == ClassicGroupState::Stable);
     DescribedGroup {
         group_id: group_id.to_owned(),
@@ -46,7 +46,7 @@ fn describe_members(classic: &ClassicGroup, protocol: Option<&str>) -> Vec<Descr
     members.collect()
 }
 
-/// Lists the groups that pass the filters. Names that no state or type has match nothing.
+/// Lists the groups that match the filters. Unknown state or type names match nothing.
 pub(super) fn list(groups: &Registry, request: &ListRequest) -> Vec<ListedGroup> {
     let matches =
         |filter: &[String], name: &str| filter.is_empty() || filter.iter().any(|f| f.eq_ignore_ascii_case(name));

@@ -1,4 +1,4 @@
-//! Which offsets have outlived their use, and which groups with them.
+//! Expires unused offsets, and groups that are left without members and offsets.
 
 use std::sync::Arc;
 
@@ -9,12 +9,12 @@ use super::record::OffsetValue;
 use super::registry::{GroupEntry, Registry};
 use super::turn::Turn;
 
-/// The search for expired offsets: all groups, every now and then, in steps that hold nobody up.
+/// The periodic scan for expired offsets. It runs in bounded steps so that it does not delay requests.
 #[derive(Default)]
 pub(crate) struct Sweep {
     /// When the next step is due, on the monotonic clock. `None` until the log is loaded.
     next_ms: Option<u64>,
-    /// Where the running search goes on. `None` if none is running.
+    /// The group at which the current scan resumes; `None` between scans.
     cursor: Option<Arc<str>>,
 }
 
@@ -23,12 +23,12 @@ impl Sweep {
         self.next_ms
     }
 
-    /// Schedules the first search, unless one is scheduled.
+    /// Schedules the first scan unless one is already scheduled.
     pub(crate) fn start(&mut self, monotonic_ms: u64, interval_ms: u64) {
         self.next_ms.get_or_insert(monotonic_ms.saturating_add(interval_ms));
     }
 
-    /// Does a step if one is due. If the search is not through then, the next step is due at once.
+    /// Runs one step if it is due. If the scan is incomplete, the next step is due immediately.
     pub(crate) fn step(&mut self, groups: &Registry, turn: &mut Turn<'_>) {
         if self.next_ms.is_none_or(|next_ms| next_ms > turn.now.monotonic_ms) {
             return;
@@ -43,7 +43,7 @@ impl Sweep {
                 return;
             }
             if !sweep_group(group_id, entry, records_before + SWEEP_TOMBSTONES_PER_STEP, turn) {
-                // The group has more. What was found is gone from it when the next step looks again.
+                // Resume at this group. The tombstones logged so far will have been applied by then.
                 self.cursor = Some(Arc::clone(group_id));
                 self.next_ms = Some(turn.now.monotonic_ms);
                 return;
@@ -54,8 +54,8 @@ impl Sweep {
     }
 }
 
-/// Logs tombstones for a group's expired offsets, and for the group if nobody and nothing is left in it. Returns
-/// false if it stopped because of too many.
+/// Logs tombstones for a group's expired offsets, and for the group itself if no members or offsets remain. Returns
+/// false if it stopped at `max_records`.
 fn sweep_group(group_id: &str, entry: &GroupEntry, max_records: usize, turn: &mut Turn<'_>) -> bool {
     let mut all_expired = !entry.offsets.is_pending();
     if entry.offsets.committed_len() > 0 {
@@ -88,16 +88,16 @@ fn sweep_group(group_id: &str, entry: &GroupEntry, max_records: usize, turn: &mu
     true
 }
 
-/// Since when an offset counts as unused (KIP-211).
+/// The point from which an offset's retention is measured (KIP-211).
 enum Age {
-    /// Since the group lost its last member.
+    /// From when the group became empty.
     SinceEmpty(i64),
-    /// Since it was committed.
+    /// From the offset's commit time.
     SinceCommit,
 }
 
 impl Age {
-    /// `None` where nothing may expire: while members rebalance, and where it is not known what they read.
+    /// Returns `None` if no offset may expire: during a rebalance, or if the members' subscriptions are unknown.
     fn of(entry: &GroupEntry) -> Option<Age> {
         if entry.consumer.is_some() {
             return Some(Age::SinceCommit);
@@ -105,24 +105,24 @@ impl Age {
         let classic = &entry.classic;
         let is_empty = classic.state() == ClassicGroupState::Empty;
         match (classic.protocol_type(), classic.state_timestamp_ms()) {
-            // Nobody ever joined: consumers that come and go unseen.
+            // A simple group, whose consumers never join.
             (None, _) => Some(Age::SinceCommit),
             (Some(_), Some(empty_since_ms)) if is_empty => Some(Age::SinceEmpty(empty_since_ms)),
             (Some(_), None) if is_empty => Some(Age::SinceCommit),
-            // The group is alive, and has stopped reading a topic.
+            // An active group: only offsets of unsubscribed topics can expire.
             (Some(_), _) => (classic.state() == ClassicGroupState::Stable && classic.uses_consumer_protocol())
                 .then_some(Age::SinceCommit),
         }
     }
 
-    /// A wall clock that went back makes nothing expire.
+    /// Whether the offset has expired. A backward step of the wall clock expires nothing.
     fn is_expired(&self, value: &OffsetValue, turn: &Turn<'_>) -> bool {
         let now_ms = turn.now.wall_ms;
         if let Some(expire_timestamp_ms) = value.expire_timestamp_ms {
             return now_ms >= expire_timestamp_ms;
         }
         let since_ms = match self {
-            // Also what an administrator has set since goes with the rest.
+            // Offsets that an administrator committed after the group became empty expire with the rest.
             Age::SinceEmpty(empty_since_ms) => *empty_since_ms,
             Age::SinceCommit => value.commit_timestamp_ms,
         };

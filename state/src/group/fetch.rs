@@ -1,4 +1,4 @@
-//! OffsetFetch: what a group has committed.
+//! Handles OffsetFetch.
 
 use protocol::{ErrorCode, Uuid};
 
@@ -7,22 +7,23 @@ use super::record::OffsetValue;
 use super::registry::{GroupEntry, Registry};
 use super::{FetchedGroup, FetchedPartition, FetchedTopic, OffsetFetchGroup, PartitionsOfTopic};
 
-/// What decides which offsets are answered.
+/// The request parameters that determine which offsets are returned.
 #[derive(Clone, Copy)]
 pub(super) struct Wanted<'a> {
     pub(super) require_stable: bool,
-    /// The topics there are.
+    /// The current topic metadata.
     pub(super) topics: &'a Topics,
 }
 
 impl Wanted<'_> {
-    /// Whether the offset is for the topic that has the name now. One that does not say is taken for it.
+    /// Whether the offset belongs to the topic that currently has this name. An offset without a topic ID is assumed
+    /// to.
     fn is_current(self, name: &str, value: &OffsetValue) -> bool {
         value.topic_id.is_zero() || self.topics.get(name).is_some_and(|(id, _)| id == value.topic_id)
     }
 }
 
-/// Answers for one group. One that does not exist has committed nothing; that is no error.
+/// Fetches one group's offsets. An unknown group has no offsets, which is not an error.
 pub(super) fn fetch(groups: &Registry, request: OffsetFetchGroup, wanted: Wanted<'_>) -> FetchedGroup {
     let entry = groups.get(&request.group_id);
     if let Some(group) = entry.and_then(|entry| entry.consumer.as_ref())

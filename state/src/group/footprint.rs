@@ -46,12 +46,12 @@ fn protocols_bytes(protocols: &[(String, Bytes)]) -> usize {
     protocols.iter().map(|(name, metadata)| 192 + text_bytes(3 * name.len() + metadata.len())).sum()
 }
 
-/// A member with these ids. Several maps are keyed by them.
+/// A member and its IDs, which are also stored as keys of several maps.
 pub(super) fn member_bytes(member_id: &str, instance_id: Option<&str>, client_id: &str) -> usize {
     MEMBER_BYTES + text_bytes(4 * member_id.len() + 2 * instance_id.map_or(0, str::len) + client_id.len())
 }
 
-/// What a member of a consumer group has said about itself, apart from its ids.
+/// The subscription and protocols of a consumer protocol member, excluding its IDs.
 pub(super) fn subscription_bytes(metadata: &ConsumerMemberMetadata) -> usize {
     let texts = [&metadata.rack_id, &metadata.subscribed_topic_regex];
     names_bytes(&metadata.subscribed_topic_names)
@@ -72,12 +72,12 @@ pub(super) fn classic_bytes(group: &ClassicGroup) -> usize {
     maps + members.chain(pending).chain(names).sum::<usize>()
 }
 
-/// The protocols of a member of a classic group, if it is one.
+/// The protocols of a classic group's member, or `None` if there is no such member.
 pub(super) fn classic_protocols_bytes(group: &ClassicGroup, member_id: &str) -> Option<usize> {
     group.member(member_id).map(|member| protocols_bytes(member.protocols()))
 }
 
-/// What a JoinGroup adds. `old_bytes` is the size of the member's subscription, if it is in the group.
+/// The memory that a JoinGroup adds. `old_bytes` is the size of an existing member's subscription.
 pub(super) fn join_growth(request: &JoinRequest, old_bytes: Option<usize>) -> usize {
     let new_bytes = protocols_bytes(&request.protocols);
     let instance_id = request.group_instance_id.as_deref();
@@ -91,7 +91,7 @@ pub(super) fn join_growth(request: &JoinRequest, old_bytes: Option<usize>) -> us
     }
 }
 
-/// What a ConsumerGroupHeartbeat adds, apart from the assignment that it leads to.
+/// The memory that a ConsumerGroupHeartbeat adds, excluding the resulting assignment.
 pub(super) fn heartbeat_growth(request: &ConsumerHeartbeatRequest, old_bytes: Option<usize>) -> usize {
     let texts = [&request.rack_id, &request.subscribed_topic_regex];
     let new_bytes = names_bytes(request.subscribed_topic_names.as_deref().unwrap_or_default())
@@ -102,7 +102,7 @@ pub(super) fn heartbeat_growth(request: &ConsumerHeartbeatRequest, old_bytes: Op
     }
 }
 
-/// What the leader's SyncGroup adds.
+/// The memory that the leader's SyncGroup adds.
 pub(super) fn sync_growth(group: &ClassicGroup, request: &SyncRequest) -> usize {
     let growth = |(member_id, assignment): &(String, Bytes)| {
         group.member(member_id).map_or(0, |member| assignment.len().saturating_sub(member.logged_assignment().len()))
@@ -110,14 +110,14 @@ pub(super) fn sync_growth(group: &ClassicGroup, request: &SyncRequest) -> usize 
     text_bytes(request.assignments.iter().map(growth).sum())
 }
 
-/// What committing one offset adds to `offsets`, apart from its topic.
+/// The memory that committing one offset adds to `offsets`, excluding its topic entry.
 pub(super) fn offset_growth(offsets: Option<&GroupOffsets>, topic: &str, partition: &CommitPartition) -> usize {
     let old = offsets.and_then(|offsets| offsets.get(topic, partition.partition_index));
     let new_bytes = offset_bytes(partition.committed_metadata.as_deref().unwrap_or_default());
     new_bytes.saturating_sub(old.map_or(0, |old| offset_bytes(&old.metadata)))
 }
 
-/// What a commit adds to `offsets`.
+/// The memory that a commit adds to `offsets`.
 pub(super) fn commit_growth(offsets: Option<&GroupOffsets>, topics: &[CommitTopic]) -> usize {
     let growth = |topic: &CommitTopic| {
         let is_known = offsets.is_some_and(|offsets| offsets.has_topic(&topic.name));

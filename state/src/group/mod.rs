@@ -1,25 +1,24 @@
-//! Consumer groups: who is in, who owns what, and which offsets are committed.
+//! The group coordinator: group membership, partition assignments and committed offsets.
 //!
-//! [`GroupCoordinator`] is the machine of one partition of `__consumer_offsets` and holds every group whose id hashes
-//! to it. It knows neither topics nor brokers, and looks into what clients say to each other (subscriptions,
-//! assignments) only to keep offsets from expiring under a reader.
+//! [`GroupCoordinator`] is the state machine of one `__consumer_offsets` partition and holds every group whose ID
+//! hashes to that partition. It keeps no cluster metadata of its own. For classic groups it parses subscriptions only
+//! to keep the offsets of subscribed topics from expiring.
 //!
-//! What the log holds is the truth: committed offsets, and each group's latest generation that got an assignment.
-//! Everything else, such as who is parked in JoinGroup or when a session ends, lives in memory. It may be lost, since
-//! clients come back and join again.
+//! The log is the source of truth: it holds the committed offsets and each group's latest assigned generation.
+//! Everything else, such as parked JoinGroup requests and session deadlines, is in memory only. Losing it is safe,
+//! because clients rejoin.
 //!
-//! # The contract with the shell
-//! * The records of a call are applied directly after it, in order, before any other call. So decisions always see
-//!   the state that they lead to, and no request slips in between.
-//! * If an append fails, the machine is dropped and a new one loaded from the log: what was applied but not
-//!   committed is thus forgotten, and no reply that depends on it has left.
-//! * The records of a call are one batch, or part of one: the log takes all of them or none. Most lists would survive
-//!   being torn, and are if no batch is large enough for them; the one that turns a group of one protocol into one of
-//!   the other would not, and a call that has it is never that long.
-//! * Requests still parked in a machine that is dropped are the shell's to answer.
+//! # Contract with the caller
+//! - The records of a call are applied in order immediately after it, before any other call, so every decision sees
+//!   the effects of all earlier ones.
+//! - If an append fails, the machine is dropped and reloaded from the log. This discards state that was applied but
+//!   not committed; no response that depends on it has been sent.
+//! - The records of a call are appended atomically in one batch. A list too large for any batch is split, which most
+//!   lists tolerate. A protocol migration does not, and its records always fit in one batch.
+//! - When the machine is dropped, the caller must answer the requests still parked in it.
 //!
-//! Start with `Machine::handle` below: each request goes to one function of `classic/` (membership), `commit`,
-//! `fetch` or `describe`; time goes through `expire` to the groups that are due and to `expiry`.
+//! `Machine::handle` dispatches each request to `classic/` (membership), `commit`, `fetch` or `describe`. `expire`
+//! runs the timers of due groups and the offset expiration in `expiry`.
 
 mod classic;
 mod commit;
@@ -64,20 +63,20 @@ use expiry::Sweep;
 use registry::{GroupEntry, Growth, Registry};
 use turn::Turn;
 
-/// Once groups whose moment came have logged so much, in bytes, the others' come in another call. With what one more group
-/// logs, which is `max_record_bytes` or little more, it fits into a batch of the smallest log.
+/// Once one `expire` call has logged this many bytes, the remaining due groups are left to the next call. Together
+/// with one more group's records (about `max_record_bytes`), this fits in a batch of the smallest log.
 const EXPIRY_BYTES_MAX: usize = 32 * 1024;
 
 /// All groups of one partition of `__consumer_offsets`.
 #[derive(Default)]
 pub struct GroupCoordinator {
     config: GroupConfig,
-    /// `None` knows no patterns.
+    /// `None` rejects regular expression subscriptions.
     compile_pattern: Option<PatternCompiler>,
     groups: Registry,
     /// Groups with pending offsets, by the producer of the transaction.
     open_transactions: BTreeMap<i64, BTreeSet<Arc<str>>>,
-    /// Records applied so far: orders commits of one partition as the log does.
+    /// The number of records applied so far. Orders the commits of a partition by log position.
     sequence: u64,
     skipped_records: u64,
     sweep: Sweep,
@@ -85,21 +84,21 @@ pub struct GroupCoordinator {
 }
 
 impl GroupCoordinator {
-    /// A coordinator that knows nothing yet. Load the log into it, then call [`GroupCoordinator::on_loaded`].
+    /// Creates an empty coordinator. Load the log into it, then call [`GroupCoordinator::on_loaded`].
     pub fn new(config: GroupConfig) -> GroupCoordinator {
         GroupCoordinator { config, ..GroupCoordinator::default() }
     }
 
-    /// Gives the coordinator what understands regular expressions in subscriptions. Without it they are refused.
+    /// Sets the compiler for regular expression subscriptions. Without one they are rejected.
     pub fn with_patterns(mut self, compile: PatternCompiler) -> GroupCoordinator {
         self.compile_pattern = Some(compile);
         self
     }
 
-    /// Takes a record from the log while loading. What cannot be read (a newer Kafka's records, say) is counted and
-    /// otherwise passed over: it must not keep all other groups from working.
+    /// Applies a record while loading. An unreadable record, such as one from a newer Kafka, is counted and skipped so
+    /// that other groups keep working.
     ///
-    /// `producer` is the producer id and epoch of the batch, if it is transactional.
+    /// `producer` is the batch's producer ID and epoch, if the batch is transactional.
     pub fn load_record(&mut self, key: &[u8], value: Option<&[u8]>, producer: Option<(i64, i16)>) {
         match GroupRecord::decode(key, value, producer) {
             Ok(record) => self.apply(&record),
@@ -107,7 +106,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// The log has been read to its end: gives every member a full session to be heard of.
+    /// Finishes loading: gives every member a full session timeout.
     pub fn on_loaded(&mut self, now: Now) {
         let group_ids: Vec<Arc<str>> = self.groups.iter().map(|(id, _)| Arc::clone(id)).collect();
         for group_id in group_ids {
@@ -121,27 +120,27 @@ impl GroupCoordinator {
         self.sweep.start(now.monotonic_ms, self.config.offsets_retention_check_interval_ms);
     }
 
-    /// Takes new settings. Those of members that are in already stay as they were agreed.
+    /// Replaces the settings. Values already negotiated with existing members are unchanged.
     pub fn set_config(&mut self, config: GroupConfig) {
         self.config = config;
     }
 
-    /// Describes groups, in the order asked for. One that does not exist is Dead.
+    /// Describes groups in request order. An unknown group is reported as Dead.
     pub fn describe(&self, group_ids: &[String]) -> Vec<DescribedGroup> {
         group_ids.iter().map(|group_id| describe::describe(&self.groups, group_id)).collect()
     }
 
-    /// Lists the groups that pass the filters, by id.
+    /// Lists the groups that match the filters, in ID order.
     pub fn list(&self, request: &ListRequest) -> Vec<ListedGroup> {
         describe::list(&self.groups, request)
     }
 
-    /// What is held now. Looks at every group and member.
+    /// Counts the current groups, members and offsets by scanning all of them.
     pub fn counts(&self) -> GroupCounts {
         describe::count(&self.groups)
     }
 
-    /// What was done since loading.
+    /// The cumulative counters since loading.
     pub fn totals(&self) -> GroupTotals {
         self.totals
     }
@@ -151,7 +150,7 @@ impl GroupCoordinator {
         self.skipped_records
     }
 
-    /// One turn about one group that exists, of either protocol. `None` if it does not.
+    /// Runs `decide` on one existing group of either protocol. Returns `None` if the group does not exist.
     fn in_entry<F>(&mut self, now: Now, group_id: &str, decide: F) -> Option<Output<Self>>
     where
         F: FnOnce(&mut GroupEntry, &mut Turn<'_>),
@@ -167,7 +166,7 @@ impl GroupCoordinator {
         Some(out)
     }
 
-    /// One turn about all groups, for requests that do not touch membership.
+    /// Runs `decide` on the whole registry, for requests that do not change membership.
     fn in_all<F>(&mut self, now: Now, from: ReplyTo, decide: F) -> Output<Self>
     where
         F: FnOnce(&mut Registry, &mut Turn<'_>) -> GroupResponse,
@@ -192,7 +191,7 @@ impl GroupCoordinator {
         }
         self.in_entry(now, &request.group_id, |entry, turn| {
             if let Some(group) = &entry.consumer {
-                // Its last consumer has left: it is whoever's comes first.
+                // An empty consumer protocol group is converted to the protocol of the first member that joins.
                 group.log_end(turn);
             }
             entry.classic.join(from, request, turn);
@@ -203,7 +202,7 @@ impl GroupCoordinator {
         })
     }
 
-    /// A member of the classic protocol comes into a group of the consumer protocol, or is in it.
+    /// Handles a classic JoinGroup for a consumer protocol group.
     fn join_consumers(&mut self, now: Now, from: ReplyTo, request: &JoinRequest) -> Output<Self> {
         let compile = self.compile_pattern.unwrap_or(no_patterns);
         let has_room = self.groups.member_count() < self.config.max_members;
@@ -227,7 +226,7 @@ impl GroupCoordinator {
         .unwrap_or_default()
     }
 
-    /// What can be said about a JoinGroup without looking at the group.
+    /// Runs the JoinGroup checks that do not depend on the group's state.
     fn validate_join(&self, request: &JoinRequest) -> Result<(), ErrorCode> {
         let session_timeouts_ms = self.config.min_session_timeout_ms..=self.config.max_session_timeout_ms;
         let is_new = request.member_id.is_empty();
@@ -258,7 +257,7 @@ impl GroupCoordinator {
 
     fn sync(&mut self, now: Now, from: ReplyTo, request: SyncRequest) -> Output<Self> {
         let group_id = request.group_id.clone();
-        // Offsets may be kept under the empty name, but a group with members has another.
+        // The empty group ID may store offsets but cannot have members.
         if group_id.is_empty() {
             let refused = sync_failed(ErrorCode::INVALID_GROUP_ID);
             return self.in_all(now, from, |_, _| GroupResponse::Sync(refused));
@@ -280,7 +279,7 @@ impl GroupCoordinator {
         })
     }
 
-    /// Answered without waiting for the log: it changes nothing there, and slow replication must not kill a group.
+    /// Responds without waiting for the log: a heartbeat writes nothing, and slow replication must not expire members.
     fn heartbeat(&mut self, now: Now, from: ReplyTo, request: &HeartbeatRequest) -> Output<Self> {
         let no_group = request.group_id.is_empty();
         let mut error = if no_group { ErrorCode::INVALID_GROUP_ID } else { ErrorCode::UNKNOWN_MEMBER_ID };
@@ -339,7 +338,8 @@ impl GroupCoordinator {
         let compile = self.compile_pattern.unwrap_or(no_patterns);
         let response = consumer::consumer_heartbeat(&mut self.groups, request, compile, &mut turn)
             .unwrap_or_else(consumer::heartbeat_refused);
-        // What the member knows already was committed when it was told.
+        // A response with no new state need not wait for the log, because the state was committed before it was first
+        // sent.
         let says_nothing_new = turn.out.records.is_empty()
             && !response.error.is_error()
             && response.assignment.is_none()
@@ -401,7 +401,7 @@ impl GroupCoordinator {
     }
 }
 
-/// What a coordinator without patterns makes of one.
+/// The default pattern compiler, which rejects every pattern.
 fn no_patterns(_: &str) -> Result<TopicMatcher, String> {
     Err("regular expression subscriptions are not supported".to_owned())
 }
@@ -475,7 +475,7 @@ impl Machine for GroupCoordinator {
                 all.replies.extend(out.replies);
                 all.effects.extend(out.effects);
             }
-            // The groups that are left are due as before. See the contract: what one group logs is not to be torn.
+            // The remaining groups stay due. One group's records must not be split; see the module's contract.
             if all.records.iter().map(GroupRecord::size_bytes).sum::<usize>() > EXPIRY_BYTES_MAX {
                 break;
             }

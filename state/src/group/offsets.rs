@@ -1,4 +1,4 @@
-//! The offsets that one group has committed, and those that open transactions are about to commit.
+//! A group's committed offsets and the pending offsets of open transactions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use protocol::Uuid;
 use super::footprint::{offset_bytes, topic_bytes};
 use super::record::{OffsetKey, OffsetValue};
 
-/// A committed offset, and when in the order of the log it was committed.
+/// An offset and the log position of its commit.
 struct Committed {
     value: OffsetValue,
     sequence: u64,
@@ -20,7 +20,7 @@ type Offsets = BTreeMap<String, BTreeMap<i32, Committed>>;
 #[derive(Default)]
 pub(crate) struct GroupOffsets {
     committed: Offsets,
-    /// By producer. No producer's are empty, unless a tombstone emptied them while the transaction is open.
+    /// Keyed by producer ID. An entry is empty only if tombstones emptied it while the transaction is open.
     pending: BTreeMap<i64, Offsets>,
     count: usize,
     pending_count: usize,
@@ -38,12 +38,12 @@ impl GroupOffsets {
         self.committed.contains_key(topic)
     }
 
-    /// Committed offsets.
+    /// The number of committed offsets.
     pub(crate) fn committed_len(&self) -> usize {
         self.count
     }
 
-    /// Offsets of open transactions.
+    /// The number of pending transactional offsets.
     pub(crate) fn pending_len(&self) -> usize {
         self.pending_count
     }
@@ -62,14 +62,14 @@ impl GroupOffsets {
         self.committed.get(topic)?.get(&partition).map(|committed| &committed.value)
     }
 
-    /// Everything that is committed, by topic and partition.
+    /// The committed offsets, by topic and partition.
     pub(crate) fn topics(&self) -> impl Iterator<Item = (&String, impl Iterator<Item = (i32, &OffsetValue)>)> {
         self.committed.iter().map(|(topic, partitions)| {
             (topic, partitions.iter().map(|(partition, committed)| (*partition, &committed.value)))
         })
     }
 
-    /// Every partition with a committed or pending offset, ascending; some twice.
+    /// Every partition with a committed or pending offset. May contain duplicates.
     pub(crate) fn partitions(&self) -> impl Iterator<Item = (&str, i32)> {
         std::iter::once(&self.committed)
             .chain(self.pending.values())
@@ -77,8 +77,8 @@ impl GroupOffsets {
             .flat_map(|(topic, partitions)| partitions.keys().map(|partition| (topic.as_str(), *partition)))
     }
 
-    /// Partitions of one topic with a committed or pending offset. Not those for which one was committed since another
-    /// topic has the name.
+    /// Returns the partitions of a topic that have a committed or pending offset, except those with an offset for a
+    /// recreated topic of the same name.
     pub(crate) fn partitions_of(&self, topic: &str, topic_id: Uuid) -> BTreeSet<i32> {
         let offsets = || {
             let all = std::iter::once(&self.committed).chain(self.pending.values());
@@ -101,25 +101,25 @@ impl GroupOffsets {
         self.pending.values().any(|offsets| offsets.get(topic).is_some_and(|found| found.contains_key(&partition)))
     }
 
-    /// Whether there is anything that a tombstone would remove.
+    /// Whether the partition has a committed or pending offset.
     pub(crate) fn contains(&self, topic: &str, partition: i32) -> bool {
         self.get(topic, partition).is_some() || self.is_unstable(topic, partition)
     }
 
-    /// Takes a committed offset from the log.
+    /// Applies an offset commit record.
     pub(crate) fn commit(&mut self, key: &OffsetKey, value: OffsetValue, sequence: u64) {
         let committed = Committed { value, sequence };
         self.count += usize::from(put(&mut self.committed, &key.topic, key.partition, committed, &mut self.bytes));
     }
 
-    /// Takes an offset of an open transaction from the log.
+    /// Applies a transactional offset commit record.
     pub(crate) fn commit_pending(&mut self, producer_id: i64, key: &OffsetKey, value: OffsetValue, sequence: u64) {
         let offsets = self.pending.entry(producer_id).or_default();
         let committed = Committed { value, sequence };
         self.pending_count += usize::from(put(offsets, &key.topic, key.partition, committed, &mut self.bytes));
     }
 
-    /// Takes a tombstone from the log. It ends pending offsets too: a commit that was deleted must not come back.
+    /// Applies a tombstone. Pending offsets are removed too, so that a deleted offset cannot reappear.
     pub(crate) fn delete(&mut self, topic: &str, partition: i32) {
         self.count -= usize::from(remove(&mut self.committed, topic, partition, &mut self.bytes));
         for offsets in self.pending.values_mut() {
@@ -127,8 +127,8 @@ impl GroupOffsets {
         }
     }
 
-    /// Takes the end of a transaction from the log. Where a later commit outside the transaction exists, that one
-    /// stands: the order of the log decides, not the order of the endings.
+    /// Applies a transaction marker. An offset committed later in the log is kept: the order of the commit records
+    /// decides, not the order of the markers.
     pub(crate) fn end_transaction(&mut self, producer_id: i64, committed: bool) {
         for (topic, partitions) in self.pending.remove(&producer_id).unwrap_or_default() {
             self.bytes -= topic_bytes(&topic);

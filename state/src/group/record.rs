@@ -1,4 +1,4 @@
-//! What a group coordinator logs: the records of `__consumer_offsets`, in Kafka's own format.
+//! The group coordinator's log records, stored in `__consumer_offsets` in Kafka's format.
 
 use bytes::Bytes;
 use protocol::Uuid;
@@ -7,51 +7,52 @@ use super::consumer::ConsumerRecord;
 
 /// One record of `__consumer_offsets`.
 ///
-/// Each stands for itself, and only their order matters: a long list of them may be split over several batches.
+/// Records are self-contained and only their order matters, so a long list may be split over several batches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupRecord {
-    /// A committed offset, or (no value) its tombstone.
+    /// A committed offset, or its tombstone if the value is `None`.
     OffsetCommit {
-        /// Whose offset.
+        /// The group and partition.
         key: OffsetKey,
         /// The offset.
         value: Option<OffsetValue>,
     },
-    /// An offset that counts once the transaction commits. Belongs into a transactional batch of this producer.
+    /// An offset that takes effect when the transaction commits. Must be written in a transactional batch of this
+    /// producer.
     TxnOffsetCommit {
         /// The producer of the batch.
         producer_id: i64,
-        /// Its epoch.
+        /// The producer epoch.
         producer_epoch: i16,
-        /// Whose offset.
+        /// The group and partition.
         key: OffsetKey,
-        /// The offset, or (no value) its tombstone.
+        /// The offset, or `None` for a tombstone.
         value: Option<OffsetValue>,
     },
     /// A transaction marker: a control batch, written on WriteTxnMarkers and not by this machine.
     TxnEnd {
         /// The transaction's producer.
         producer_id: i64,
-        /// Whether it committed.
+        /// Whether the transaction committed.
         committed: bool,
     },
-    /// A group as its latest generation left it, or (no value) its tombstone.
+    /// A classic group's latest generation, or its tombstone if the value is `None`.
     GroupMetadata {
-        /// The group.
+        /// The group ID.
         group_id: String,
-        /// The group.
+        /// The group's metadata.
         value: Option<GroupMetadata>,
     },
-    /// A group of the consumer protocol.
+    /// A record of a consumer protocol group.
     Consumer {
-        /// The group.
+        /// The group ID.
         group_id: String,
-        /// What about it.
+        /// The record's content.
         record: ConsumerRecord,
     },
 }
 
-/// Whose offset in which partition.
+/// The key of a committed offset.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OffsetKey {
     /// The group.
@@ -69,59 +70,59 @@ pub struct OffsetValue {
     pub offset: i64,
     /// -1 if unknown.
     pub leader_epoch: i32,
-    /// The topic for which it was committed: another may have the name by now. Zero if unknown.
+    /// The topic ID at commit time, which detects a recreated topic. Zero if unknown.
     pub topic_id: Uuid,
-    /// Whatever the client wanted to remember.
+    /// Opaque client metadata.
     pub metadata: String,
-    /// Wall clock.
+    /// The wall-clock commit time.
     pub commit_timestamp_ms: i64,
-    /// Wall clock; only when an old client asked for its own retention.
+    /// The wall-clock expiry time. Set only if an old client requested its own retention.
     pub expire_timestamp_ms: Option<i64>,
 }
 
-/// A group as its latest generation left it.
+/// The latest generation of a classic group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupMetadata {
     /// Empty for a group that never had members.
     pub protocol_type: String,
     /// The generation.
     pub generation_id: i32,
-    /// The chosen strategy.
+    /// The selected assignment protocol.
     pub protocol: Option<String>,
     /// The leader's member id.
     pub leader: Option<String>,
-    /// Wall clock at the last change of state, `None` in records older than Kafka 2.1.
+    /// The wall-clock time of the last state change; `None` in records older than Kafka 2.1.
     pub current_state_timestamp_ms: Option<i64>,
-    /// The members. None means the group is empty.
+    /// The members; empty for an empty group.
     pub members: Vec<MemberMetadata>,
 }
 
 /// A member of a stable group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberMetadata {
-    /// The member.
+    /// The member ID.
     pub member_id: String,
-    /// Its static name.
+    /// The instance ID of a static member.
     pub group_instance_id: Option<String>,
-    /// The client id it joined with.
+    /// The member's client ID.
     pub client_id: String,
-    /// Where it connects from.
+    /// The member's client host.
     pub client_host: String,
-    /// How long a rebalance waits for it.
+    /// How long a rebalance waits for the member.
     pub rebalance_timeout_ms: i32,
-    /// Silence after which it is taken for dead.
+    /// The member's session timeout.
     pub session_timeout_ms: i32,
-    /// What it said about itself for the chosen strategy.
+    /// The member's metadata for the selected protocol.
     pub subscription: Bytes,
-    /// What it was given.
+    /// The member's assignment.
     pub assignment: Bytes,
 }
 
-/// What the fixed fields of a record and its framing take, at most.
+/// An upper bound on a record's fixed-size fields and framing.
 const FIXED_BYTES: usize = 128;
 
 impl GroupRecord {
-    /// How large the record gets, at most: to know before it is logged whether the log will take it.
+    /// An upper bound on the encoded size, for checking in advance that the log will accept the record.
     pub fn size_bytes(&self) -> usize {
         let offset = |key: &OffsetKey, value: &Option<OffsetValue>| {
             key.group_id.len() + key.topic.len() + value.as_ref().map_or(0, |value| value.metadata.len())

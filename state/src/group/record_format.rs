@@ -1,4 +1,4 @@
-//! How a record stands in `__consumer_offsets`: in the versions that Kafka writes, read in every version it ever wrote.
+//! Encodes and decodes `__consumer_offsets` records. Writes the versions that Kafka writes and reads all earlier ones.
 
 use bytes::Bytes;
 use protocol::internal::{self, GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
@@ -8,8 +8,8 @@ use super::record::{GroupMetadata, GroupRecord, MemberMetadata, OffsetKey, Offse
 
 const OFFSET_KEY_VERSION: i16 = 1;
 const OFFSET_VALUE_VERSION: i16 = 4;
-/// The last version with an expiry of its own, written only for clients that asked for one (OffsetCommit v2-4). It has no
-/// place for the topic's id.
+/// The last version with an expiry timestamp, written only if the client requested one (OffsetCommit v2-4). It has no
+/// topic ID field.
 const OFFSET_VALUE_VERSION_WITH_EXPIRY: i16 = 1;
 const GROUP_KEY_VERSION: i16 = 2;
 const GROUP_VALUE_VERSION: i16 = 3;
@@ -19,7 +19,8 @@ const GROUP_VALUE_VERSION: i16 = 3;
 pub struct UnknownRecord;
 
 impl GroupRecord {
-    /// Key and value; no value is a tombstone. `None` for a transaction marker, which is a control batch.
+    /// Returns the key and the value, which is `None` for a tombstone. Returns `None` for a transaction marker, which
+    /// is a control batch.
     pub fn encode(&self) -> Option<(Bytes, Option<Bytes>)> {
         match self {
             GroupRecord::OffsetCommit { key, value } | GroupRecord::TxnOffsetCommit { key, value, .. } => {
@@ -34,10 +35,10 @@ impl GroupRecord {
         }
     }
 
-    /// Reads key and value; `producer` is the producer id and epoch of the batch if it is transactional.
+    /// Decodes a record. `producer` is the batch's producer ID and epoch, if the batch is transactional.
     ///
     /// # Errors
-    /// [`UnknownRecord`] for kinds of other releases (share groups and streams groups) and for broken bytes.
+    /// [`UnknownRecord`] for unsupported record types (share groups and streams groups) and malformed bytes.
     pub fn decode(
         key: &[u8],
         value: Option<&[u8]>,
@@ -132,7 +133,7 @@ fn read_group(value: GroupMetadataValue) -> GroupMetadata {
         group_instance_id: member.group_instance_id,
         client_id: member.client_id,
         client_host: member.client_host,
-        // Version 0 knew one time-out only.
+        // Version 0 has only the session timeout.
         rebalance_timeout_ms: match member.rebalance_timeout {
             -1 => member.session_timeout,
             rebalance_timeout => rebalance_timeout,

@@ -1,4 +1,4 @@
-//! All groups of one coordinator, and which of them time will ask for next.
+//! All groups of one coordinator, with their wake-up index and memory accounting.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -11,37 +11,38 @@ use super::footprint::{classic_bytes, classic_protocols_bytes, group_bytes, subs
 use super::offsets::GroupOffsets;
 use crate::machine::{Footprint, Headroom};
 
-/// Measuring a group visits every member, so a large group is measured less often: once per this many members, on average.
+/// Measuring a group's size visits every member, so large groups are measured less often: each change pays for this
+/// many members on average.
 const MEASURED_PER_CHANGE: usize = 8;
-/// Growth of this size is measured at once.
+/// Growth of at least this size forces an immediate measurement.
 const MEASURED_GROWTH_BYTES: usize = 16 * 1024;
 
 /// Which part of the [`Headroom`] a request may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Growth {
-    /// It adds a group or a member, or comes from a client that is not a member.
+    /// The request adds a group or a member, or comes from a non-member.
     New(usize),
-    /// It comes from a member.
+    /// The request comes from an existing member.
     Existing(usize),
 }
 
-/// A group: its members and its offsets.
+/// A group's members and offsets.
 ///
-/// It is either of the classic protocol or of the consumer protocol; `classic` has no members then.
+/// A group uses either the classic or the consumer protocol. If `consumer` is set, `classic` has no members.
 pub(crate) struct GroupEntry {
     pub(crate) classic: ClassicGroup,
     pub(crate) consumer: Option<Box<ConsumerGroup>>,
     pub(crate) offsets: GroupOffsets,
-    /// Whether offsets were committed in it. A group that has lost the last of them is Empty, as in Kafka, until somebody
-    /// deletes it or the next search for expired offsets comes by.
+    /// Whether the group has had offsets. As in Kafka, a group that loses its last offset stays Empty until it is
+    /// deleted or the next expiration scan removes it.
     had_offsets: bool,
-    /// Where the group stands in `Registry::wakes`.
+    /// The group's key in `Registry::wakes`.
     indexed_wake_ms: Option<u64>,
-    /// What the group contributes to `Registry::member_count`.
+    /// The group's contribution to `Registry::member_count`.
     counted_members: usize,
     /// The size of the group apart from its offsets, when it was last measured.
     measured_bytes: usize,
-    /// How many more changes may happen before it is measured again.
+    /// The number of changes until the next measurement.
     unmeasured_changes: usize,
 }
 
@@ -58,27 +59,27 @@ impl GroupEntry {
         self.measured_bytes + self.offsets.bytes()
     }
 
-    /// Whether Kafka calls it Empty. It may have offsets, and members that were told to come.
+    /// Whether the group is Empty in Kafka's sense. It may still have offsets and pending members.
     pub(crate) fn is_empty_group(&self) -> bool {
         self.consumer.as_ref().map_or(self.classic.state() == ClassicGroupState::Empty, |group| group.is_empty())
     }
 
-    /// Whether nobody is in, and nobody was told to come.
+    /// Whether the group has neither members nor pending members.
     pub(crate) fn is_deserted(&self) -> bool {
         self.consumer.as_ref().map_or(self.classic.is_deserted(), |group| group.is_empty())
     }
 
-    /// Whether the log holds something of this group, besides offsets, that tombstones must end.
+    /// Whether deleting the group needs tombstones besides those of its offsets.
     pub(crate) fn is_logged(&self) -> bool {
         self.consumer.is_some() || self.classic.is_logged() || self.had_offsets
     }
 
-    /// Whether members say what they read in a way that can be understood.
+    /// Whether the members are consumers, whose subscriptions the coordinator can parse.
     pub(crate) fn is_of_consumers(&self) -> bool {
         self.consumer.is_some() || self.classic.uses_consumer_protocol()
     }
 
-    /// The topics that members read, if they can be known.
+    /// The subscribed topics, or `None` if they cannot be determined.
     pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<String>> {
         match &self.consumer {
             Some(group) => Some(group.subscribed_topics()),
@@ -86,18 +87,18 @@ impl GroupEntry {
         }
     }
 
-    /// Committed and pending offsets.
+    /// The number of committed and pending offsets.
     pub(crate) fn offset_count(&self) -> usize {
         self.offsets.committed_len() + self.offsets.pending_len()
     }
 
-    /// Whether members read a topic, given [`GroupEntry::subscribed_topics`]. If a consumer's subscription cannot
-    /// be read, it may read anything.
+    /// Whether the group subscribes to `topic`, given [`GroupEntry::subscribed_topics`]. A consumer with an unparsable
+    /// subscription is assumed to subscribe to every topic.
     pub(crate) fn is_subscribed(&self, subscribed: Option<&BTreeSet<String>>, topic: &str) -> bool {
         subscribed.map_or_else(|| self.is_of_consumers(), |topics| topics.contains(topic))
     }
 
-    /// Whether nothing is left that anybody could ask for, and the log knows of nothing either.
+    /// Whether the group has no state left in memory or in the log.
     fn is_forgotten(&self) -> bool {
         let members_are = match &self.consumer {
             Some(group) => group.is_forgotten(),
@@ -109,11 +110,11 @@ impl GroupEntry {
 
 /// All groups of one coordinator.
 ///
-/// After whatever may have changed a group, [`Registry::settle`] brings the index and the counts up to date.
+/// Call [`Registry::settle`] after any change to a group, to update the index and the counts.
 #[derive(Default)]
 pub(crate) struct Registry {
     groups: BTreeMap<Arc<str>, GroupEntry>,
-    /// One entry for each group that waits for something: a moment not after its earliest deadline.
+    /// One entry for each group with a deadline, keyed by a time no later than its earliest deadline.
     wakes: BTreeSet<(u64, Arc<str>)>,
     member_count: usize,
     pub(crate) footprint: Footprint,
@@ -135,7 +136,7 @@ impl Registry {
         self.groups.iter()
     }
 
-    /// The groups from this id on.
+    /// Iterates over the groups from `start` (inclusive) in ID order.
     pub(crate) fn iter_from(&self, start: Option<&Arc<str>>) -> impl Iterator<Item = (&Arc<str>, &GroupEntry)> {
         let start = start.map_or(Bound::Unbounded, |id| Bound::Included(Arc::clone(id)));
         self.groups.range((start, Bound::Unbounded))
@@ -172,7 +173,7 @@ impl Registry {
         self.groups.get_mut(group_id).expect("it was there, or has just been put there")
     }
 
-    /// Whether the group exists, or one more may.
+    /// Whether the group exists or the group limit allows another one.
     pub(crate) fn has_room_for(&self, group_id: &str, config: &GroupConfig) -> bool {
         self.groups.len() < config.max_groups || self.groups.contains_key(group_id)
     }
@@ -198,7 +199,7 @@ impl Registry {
         fits
     }
 
-    /// Brings index and counts up to date, and forgets a group of which nothing is left.
+    /// Updates the index and the counts after a change, and removes the group if it has no state left.
     pub(crate) fn settle(&mut self, group_id: &str) {
         let Some((id, entry)) = self.groups.get_key_value(group_id) else { return };
         let (id, is_forgotten) = (Arc::clone(id), entry.is_forgotten());
@@ -249,7 +250,7 @@ impl Registry {
         self.change_offsets(group_id, add);
     }
 
-    /// Forgets a group, as its tombstone says. Offsets have tombstones of their own.
+    /// Applies a classic group's tombstone. Offsets have their own tombstones.
     pub(crate) fn forget(&mut self, group_id: &str) {
         if let Some((id, _)) = self.groups.get_key_value(group_id) {
             let id = Arc::clone(id);
@@ -260,12 +261,13 @@ impl Registry {
         }
     }
 
-    /// The group, if it is one of the consumer protocol.
+    /// Returns the group if it uses the consumer protocol.
     pub(crate) fn consumer(&self, group_id: &str) -> Option<&ConsumerGroup> {
         self.groups.get(group_id)?.consumer.as_deref()
     }
 
-    /// The group as one of the consumer protocol, which it becomes if it is not: a record of one is in the log.
+    /// Returns the group as a consumer protocol group, creating or converting it if needed. Used when applying such a
+    /// group's record.
     pub(crate) fn make_consumer(&mut self, group_id: &str) -> &mut ConsumerGroup {
         let id: Arc<str> = Arc::from(group_id);
         let entry = self.get_or_create(group_id);
@@ -275,12 +277,12 @@ impl Registry {
         entry.consumer.get_or_insert_with(|| Box::new(ConsumerGroup::new(id)))
     }
 
-    /// The earliest moment at which a group may have something to do.
+    /// The earliest wake-up time of any group.
     pub(crate) fn next_wake_ms(&self) -> Option<u64> {
         self.wakes.first().map(|(wake_ms, _)| *wake_ms)
     }
 
-    /// The groups whose moment has come.
+    /// The groups whose wake-up time has passed.
     pub(crate) fn due(&self, monotonic_ms: u64) -> Vec<Arc<str>> {
         let due = self.wakes.iter().take_while(|(wake_ms, _)| *wake_ms <= monotonic_ms);
         due.map(|(_, id)| Arc::clone(id)).collect()

@@ -1,7 +1,7 @@
-//! What a group coordinator is asked, independent of wire versions.
+//! Requests to the group coordinator, independent of protocol versions.
 //!
-//! A handler translates a request of any version into these; where a version changes behaviour, and not only
-//! layout, a field says so.
+//! The broker's handlers translate every request version into these types. Where a version changes behavior and not
+//! only the layout, a field represents the difference.
 
 use bytes::Bytes;
 use protocol::Uuid;
@@ -13,9 +13,9 @@ use super::consumer::Topics;
 pub enum GroupRequest {
     /// JoinGroup. Parked until the rebalance completes.
     Join(JoinRequest),
-    /// SyncGroup. Followers are parked until the leader's arrives.
+    /// SyncGroup. Followers are parked until the leader's request arrives.
     Sync(SyncRequest),
-    /// Heartbeat. Answered at once.
+    /// Heartbeat. Never parked.
     Heartbeat(HeartbeatRequest),
     /// LeaveGroup.
     Leave(LeaveRequest),
@@ -27,7 +27,7 @@ pub enum GroupRequest {
     OffsetFetch(OffsetFetchRequest),
     /// OffsetDelete.
     OffsetDelete(OffsetDeleteRequest),
-    /// ConsumerGroupHeartbeat. Answered at once.
+    /// ConsumerGroupHeartbeat. Never parked.
     ConsumerHeartbeat(Box<ConsumerHeartbeatRequest>),
     /// ConsumerGroupDescribe: the group ids.
     ConsumerDescribe(Vec<String>),
@@ -37,9 +37,9 @@ pub enum GroupRequest {
     List(ListRequest),
     /// DeleteGroups: the group ids.
     DeleteGroups(Vec<String>),
-    /// What is held, and what was done since loading.
+    /// The current counts and the cumulative counters since loading.
     Totals,
-    /// Topics that no longer exist, each with its id: every offset committed for them is forgotten.
+    /// Deleted topics by name and ID. All offsets committed for them are removed.
     TopicsDeleted(Vec<(String, Uuid)>),
 }
 
@@ -50,30 +50,30 @@ pub struct JoinRequest {
     pub group_id: String,
     /// Empty for a member that has no id yet.
     pub member_id: String,
-    /// The id to give to a member that has none: `<client id>-<uuid>`, or `<instance id>-<uuid>` for a static
-    /// member. Drawn by the caller for every request, because nothing here draws random numbers.
+    /// The ID for a member that has none: `<client id>-<uuid>`, or `<instance id>-<uuid>` for a static member. The
+    /// caller generates it for every request, because the state machine uses no randomness.
     pub fresh_member_id: String,
-    /// Names a static member (KIP-345, version 5 and up).
+    /// The instance ID of a static member (KIP-345, version 5 and up).
     pub group_instance_id: Option<String>,
     /// The client id of the request header, empty if it had none.
     pub client_id: String,
-    /// Where the client connects from, as Kafka prints it: `/192.0.2.1`.
+    /// The client's address in Kafka's format: `/192.0.2.1`.
     pub client_host: String,
-    /// Silence after which the member is taken for dead.
+    /// The member's session timeout.
     pub session_timeout_ms: i32,
     /// How long a rebalance waits for this member. Version 0 has none: pass the session timeout.
     pub rebalance_timeout_ms: i32,
     /// `consumer`, `connect`, `sr` and so on.
     pub protocol_type: String,
-    /// Assignment strategies and what each needs to know about the member, in order of preference.
+    /// The assignment protocols in order of preference, each with its metadata.
     pub protocols: Vec<(String, Bytes)>,
-    /// Whether a new member must come back with the id it is given (KIP-394): version 4 and up.
+    /// Whether a new member must rejoin with its assigned ID (KIP-394, version 4 and up).
     pub require_known_member_id: bool,
-    /// Whether a leader may be told not to assign (KIP-814): version 9 and up.
+    /// Whether a leader can be told to skip the assignment (KIP-814, version 9 and up).
     pub supports_skipping_assignment: bool,
-    /// Why the client joins (KIP-800), for people who read logs.
+    /// The client's reason for joining (KIP-800), for logging.
     pub reason: Option<String>,
-    /// The topics there are, for a group of the consumer protocol.
+    /// The current topic metadata, needed by consumer protocol groups.
     pub topics: Topics,
 }
 
@@ -86,15 +86,15 @@ pub struct SyncRequest {
     pub generation_id: i32,
     /// The member.
     pub member_id: String,
-    /// Its static name, if it has one.
+    /// The instance ID of a static member.
     pub group_instance_id: Option<String>,
-    /// What the member thinks the group's protocol type is (version 5 and up); `None` is not checked.
+    /// The protocol type that the member expects (version 5 and up). `None` is not checked.
     pub protocol_type: Option<String>,
-    /// The same for the chosen strategy.
+    /// The protocol name that the member expects. `None` is not checked.
     pub protocol_name: Option<String>,
-    /// From the leader: member id and what it gets. Empty from followers.
+    /// The leader's assignment for each member ID. Empty for followers.
     pub assignments: Vec<(String, Bytes)>,
-    /// The topics there are, for a group of the consumer protocol.
+    /// The current topic metadata, needed by consumer protocol groups.
     pub topics: Topics,
 }
 
@@ -107,7 +107,7 @@ pub struct HeartbeatRequest {
     pub generation_id: i32,
     /// The member.
     pub member_id: String,
-    /// Its static name, if it has one.
+    /// The instance ID of a static member.
     pub group_instance_id: Option<String>,
 }
 
@@ -116,7 +116,7 @@ pub struct HeartbeatRequest {
 pub struct LeaveRequest {
     /// The group.
     pub group_id: String,
-    /// Who leaves.
+    /// The members that leave.
     pub members: Vec<LeavingMember>,
 }
 
@@ -125,78 +125,78 @@ pub struct LeaveRequest {
 pub struct LeavingMember {
     /// Empty when an administrator removes a static member by its instance id alone.
     pub member_id: String,
-    /// The static name.
+    /// The instance ID of a static member.
     pub group_instance_id: Option<String>,
-    /// Why (KIP-800), for people who read logs.
+    /// The reason for leaving (KIP-800), for logging.
     pub reason: Option<String>,
 }
 
-/// ConsumerGroupHeartbeat (KIP-848). The handler has checked what can be said without looking at the group. What is
-/// `None` has not changed.
+/// ConsumerGroupHeartbeat (KIP-848). The handler has already run the checks that need no group state. A `None` field
+/// is unchanged since the last heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerHeartbeatRequest {
     /// The group.
     pub group_id: String,
-    /// Empty only in version 0, of a member that has no id yet.
+    /// Empty only in version 0, for a member that has no ID yet.
     pub member_id: String,
-    /// The id to give to a member that has none, drawn by the caller.
+    /// The ID for a member that has none, generated by the caller.
     pub fresh_member_id: String,
-    /// 0 joins, −1 leaves, −2 leaves for now as a static member.
+    /// 0 joins, -1 leaves, and -2 leaves temporarily as a static member.
     pub member_epoch: i32,
-    /// Names a static member.
+    /// The instance ID of a static member.
     pub instance_id: Option<String>,
-    /// Where the member stands.
+    /// The member's rack.
     pub rack_id: Option<String>,
-    /// How long it may take to give partitions back.
+    /// The time within which the member must revoke partitions.
     pub rebalance_timeout_ms: Option<i32>,
-    /// Topics by name.
+    /// The subscribed topic names.
     pub subscribed_topic_names: Option<Vec<String>>,
-    /// Topics by a regular expression (version 1 and up); empty for none.
+    /// The subscribed regular expression (version 1 and up); empty for none.
     pub subscribed_topic_regex: Option<String>,
-    /// The assignor that it would like; one of those that are configured.
+    /// The preferred assignor, which must be one of the configured ones.
     pub server_assignor: Option<String>,
-    /// What it reads.
+    /// The partitions that the member owns.
     pub owned_partitions: Option<Vec<(Uuid, Vec<i32>)>>,
     /// The client id of the request header, empty if it had none.
     pub client_id: String,
-    /// Where the client connects from, as Kafka prints it: `/192.0.2.1`.
+    /// The client's address in Kafka's format: `/192.0.2.1`.
     pub client_host: String,
-    /// The topics there are.
+    /// The current topic metadata.
     pub topics: Topics,
-    /// Silence after which it is taken for dead, where the group has a setting of its own.
+    /// The group's session timeout override, if any.
     pub session_timeout_ms: Option<i32>,
-    /// How often it is to be heard of, likewise.
+    /// The group's heartbeat interval override, if any.
     pub heartbeat_interval_ms: Option<i32>,
 }
 
-/// Who commits: a member in a generation, or (generation -1, no member) somebody outside the group protocol.
+/// The sender of a commit: a group member, or a client outside the group protocol (generation -1 and no member ID).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Committer {
-    /// Or the member's epoch; -1 when the group protocol is not used.
+    /// The generation ID or member epoch; -1 when the group protocol is not used.
     pub generation_id: i32,
     /// Empty when the group protocol is not used.
     pub member_id: String,
-    /// The static name.
+    /// The instance ID of a static member.
     pub group_instance_id: Option<String>,
 }
 
 /// OffsetCommit. The handler has checked topics, partitions and authorization before.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetCommitRequest {
-    /// The group. May be empty, as ancient clients have it.
+    /// The group ID. May be empty, as very old clients send it.
     pub group_id: String,
-    /// Who commits.
+    /// The sender of the commit.
     pub committer: Committer,
     /// How long to keep the offsets (versions 2 to 4). `None`, 0 and below mean the coordinator's own retention.
     pub retention_time_ms: Option<i64>,
-    /// Whether the client understands GROUP_ID_NOT_FOUND for a group that does not exist (version 9 and up);
-    /// older ones get ILLEGAL_GENERATION. It understands STALE_MEMBER_EPOCH then, too.
+    /// Whether the client understands `GROUP_ID_NOT_FOUND` and `STALE_MEMBER_EPOCH` (version 9 and up). Older clients
+    /// get `ILLEGAL_GENERATION` for an unknown group.
     pub knows_group_id_not_found: bool,
-    /// What is committed.
+    /// The offsets to commit.
     pub topics: Vec<CommitTopic>,
 }
 
-/// TxnOffsetCommit (KIP-98, KIP-447): offsets that count once the transaction commits.
+/// TxnOffsetCommit (KIP-98, KIP-447): offsets that take effect when the transaction commits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TxnOffsetCommitRequest {
     /// The group.
@@ -205,9 +205,9 @@ pub struct TxnOffsetCommitRequest {
     pub producer_id: i64,
     /// The epoch of the producer; the log checks it on append.
     pub producer_epoch: i16,
-    /// Who commits. Versions 0 to 2 have no member: generation -1 and an empty id.
+    /// The sender of the commit. Versions 0 to 2 have no member: generation -1 and an empty ID.
     pub committer: Committer,
-    /// What is committed.
+    /// The offsets to commit.
     pub topics: Vec<CommitTopic>,
 }
 
@@ -216,7 +216,7 @@ pub struct TxnOffsetCommitRequest {
 pub struct CommitTopic {
     /// The topic's name.
     pub name: String,
-    /// The topic's id, whatever names it in the request.
+    /// The topic ID, even if the request identified the topic by name.
     pub topic_id: Uuid,
     /// The partitions.
     pub partitions: Vec<CommitPartition>,
@@ -231,9 +231,9 @@ pub struct CommitPartition {
     pub committed_offset: i64,
     /// The leader epoch of the last consumed record, -1 if unknown.
     pub committed_leader_epoch: i32,
-    /// Version 1 lets the client date its commit. `None` and -1 mean now.
+    /// The client-supplied commit time (version 1). `None` and -1 mean the current time.
     pub commit_timestamp_ms: Option<i64>,
-    /// Whatever the client wants to remember.
+    /// Opaque client metadata.
     pub committed_metadata: Option<String>,
 }
 
@@ -242,22 +242,23 @@ pub struct CommitPartition {
 pub struct OffsetFetchRequest {
     /// The groups.
     pub groups: Vec<OffsetFetchGroup>,
-    /// Whether an offset that an open transaction may change is answered with UNSTABLE_OFFSET_COMMIT (version 7).
+    /// Whether to return `UNSTABLE_OFFSET_COMMIT` for an offset that an open transaction may change (version 7 and
+    /// up).
     pub require_stable: bool,
-    /// The topics there are: what was committed for one that had a name before is not answered for it.
+    /// The current topic metadata, used to hide the offsets of an earlier topic with the same name.
     pub topics: Topics,
 }
 
-/// What is asked about one group.
+/// The part of an OffsetFetch request for one group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetFetchGroup {
     /// The group.
     pub group_id: String,
-    /// The member that asks (version 9 and up); `None` for an administrator.
+    /// The requesting member (version 9 and up); `None` for an admin client.
     pub member_id: Option<String>,
-    /// Its epoch, -1 if the group protocol is not used.
+    /// The member epoch, or -1 if the group protocol is not used.
     pub member_epoch: i32,
-    /// `None` asks for everything the group has committed.
+    /// `None` requests all of the group's committed offsets.
     pub topics: Option<Vec<PartitionsOfTopic>>,
 }
 
@@ -266,7 +267,7 @@ pub struct OffsetFetchGroup {
 pub struct PartitionsOfTopic {
     /// The topic's name.
     pub name: String,
-    /// The topic's id, handed back in the response; zero when the version has none.
+    /// The topic ID, echoed in the response; zero in versions without one.
     pub topic_id: Uuid,
     /// The partitions.
     pub partition_indexes: Vec<i32>,
@@ -277,15 +278,15 @@ pub struct PartitionsOfTopic {
 pub struct OffsetDeleteRequest {
     /// The group.
     pub group_id: String,
-    /// What to forget.
+    /// The partitions whose offsets are deleted.
     pub topics: Vec<PartitionsOfTopic>,
 }
 
 /// ListGroups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListRequest {
-    /// State names in any case (KIP-518); empty means all.
+    /// State names, case-insensitive (KIP-518); empty means all.
     pub states_filter: Vec<String>,
-    /// Type names in any case (KIP-848); empty means all.
+    /// Type names, case-insensitive (KIP-848); empty means all.
     pub types_filter: Vec<String>,
 }

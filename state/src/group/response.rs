@@ -1,4 +1,4 @@
-//! What a group coordinator answers, independent of wire versions.
+//! Responses of the group coordinator, independent of protocol versions.
 
 use bytes::Bytes;
 use protocol::{ErrorCode, Uuid};
@@ -6,7 +6,7 @@ use protocol::{ErrorCode, Uuid};
 use super::classic::ClassicGroupState;
 use super::consumer::{Assignment, Assignor, ConsumerGroupState, ConsumerMemberMetadata};
 
-/// The answer to the request of the same name.
+/// The response to the request variant of the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupResponse {
     /// JoinGroup.
@@ -21,93 +21,93 @@ pub enum GroupResponse {
     OffsetCommit(Vec<CommitTopicResult>),
     /// TxnOffsetCommit.
     TxnOffsetCommit(Vec<CommitTopicResult>),
-    /// OffsetFetch: one entry for each group asked for, in their order.
+    /// OffsetFetch: one entry per requested group, in request order.
     OffsetFetch(Vec<FetchedGroup>),
     /// OffsetDelete.
     OffsetDelete(OffsetDeleteResponse),
     /// ConsumerGroupHeartbeat.
     ConsumerHeartbeat(ConsumerHeartbeatResponse),
-    /// ConsumerGroupDescribe: one entry for each group asked for, in their order. `None` for one that is not there, or
-    /// not of the consumer protocol.
+    /// ConsumerGroupDescribe: one entry per requested group, in request order. `None` if the group does not exist or
+    /// does not use the consumer protocol.
     ConsumerDescribe(Vec<Option<DescribedConsumerGroup>>),
-    /// DescribeGroups: one entry for each group asked for, in their order.
+    /// DescribeGroups: one entry per requested group, in request order.
     Describe(Vec<DescribedGroup>),
     /// ListGroups.
     List(Vec<ListedGroup>),
-    /// DeleteGroups: one entry for each group asked for, in their order.
+    /// DeleteGroups: one entry per requested group, in request order.
     DeleteGroups(Vec<(String, ErrorCode)>),
-    /// What is held, and what was done since loading.
+    /// The current counts and the cumulative counters since loading.
     Totals(GroupCounts, GroupTotals),
-    /// The offsets of deleted topics are gone.
+    /// The offsets of the deleted topics were removed.
     TopicsDeleted,
 }
 
 /// JoinGroup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinResponse {
-    /// NONE, or why the member is not in.
+    /// `NONE`, or the reason the join failed.
     pub error: ErrorCode,
     /// -1 on errors.
     pub generation_id: i32,
     /// On success, the group's protocol type.
     pub protocol_type: Option<String>,
-    /// On success, the chosen strategy. (Versions below 7 cannot say null: send an empty string.)
+    /// On success, the selected protocol. Versions below 7 have no null, so the handler sends an empty string.
     pub protocol_name: Option<String>,
     /// The leader's member id, empty on errors.
     pub leader: String,
-    /// Whether the leader keeps the assignment as it is (version 9 and up).
+    /// Whether the leader must skip computing an assignment (version 9 and up).
     pub skip_assignment: bool,
-    /// The member's id: its own, or with MEMBER_ID_REQUIRED the one to come back with.
+    /// The member's ID. With `MEMBER_ID_REQUIRED`, the ID to rejoin with.
     pub member_id: String,
-    /// Everybody, for the leader; nobody, for followers.
+    /// All members for the leader; empty for followers.
     pub members: Vec<JoinedMember>,
 }
 
-/// What the leader learns about a member.
+/// A member as reported to the group leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinedMember {
     /// The member.
     pub member_id: String,
-    /// Its static name.
+    /// The instance ID of a static member.
     pub group_instance_id: Option<String>,
-    /// What it said about itself for the chosen strategy.
+    /// The member's metadata for the selected protocol.
     pub metadata: Bytes,
 }
 
 /// SyncGroup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncResponse {
-    /// NONE, or why there is no assignment.
+    /// `NONE`, or the reason there is no assignment.
     pub error: ErrorCode,
     /// On success, the group's protocol type.
     pub protocol_type: Option<String>,
-    /// On success, the chosen strategy.
+    /// On success, the selected protocol.
     pub protocol_name: Option<String>,
-    /// What the leader gave to this member; empty on errors.
+    /// The member's assignment; empty on errors.
     pub assignment: Bytes,
 }
 
-/// LeaveGroup. Versions 0 to 2 have no members: send the error of the first.
+/// LeaveGroup. Versions 0 to 2 have no member list, so the handler sends the first member's error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaveResponse {
-    /// An error of the request as a whole.
+    /// The request-level error.
     pub error: ErrorCode,
-    /// One entry for each member named, in their order.
+    /// One entry per member, in request order.
     pub members: Vec<LeftMember>,
 }
 
-/// How one member's leaving went.
+/// The LeaveGroup result for one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeftMember {
     /// As in the request.
     pub member_id: String,
     /// As in the request.
     pub group_instance_id: Option<String>,
-    /// NONE, or why it did not leave.
+    /// `NONE`, or the reason the member was not removed.
     pub error: ErrorCode,
 }
 
-/// How the commits for one topic went.
+/// The commit results for one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommitTopicResult {
     /// As in the request.
@@ -118,23 +118,23 @@ pub struct CommitTopicResult {
     pub partitions: Vec<(i32, ErrorCode)>,
 }
 
-/// What one group has committed.
+/// The committed offsets of one group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchedGroup {
     /// As in the request.
     pub group_id: String,
-    /// An error of the group as a whole.
+    /// The group-level error.
     pub error: ErrorCode,
-    /// Every partition asked for, or everything there is.
+    /// The requested partitions, or all committed ones if none were specified.
     pub topics: Vec<FetchedTopic>,
 }
 
-/// What a group has committed for one topic.
+/// A group's committed offsets for one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchedTopic {
     /// The topic's name.
     pub name: String,
-    /// As in the request; zero when everything was asked for, so that the handler fills it in.
+    /// As in the request. Zero if all topics were requested; the handler then fills it in.
     pub topic_id: Uuid,
     /// The partitions.
     pub partitions: Vec<FetchedPartition>,
@@ -156,7 +156,7 @@ pub struct FetchedPartition {
 }
 
 impl FetchedPartition {
-    /// Nothing is committed, or it cannot be told.
+    /// The result for a partition whose offset is absent or unavailable.
     pub fn missing(partition_index: i32, error: ErrorCode) -> FetchedPartition {
         FetchedPartition {
             partition_index,
@@ -171,26 +171,26 @@ impl FetchedPartition {
 /// OffsetDelete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetDeleteResponse {
-    /// An error of the request as a whole.
+    /// The request-level error.
     pub error: ErrorCode,
-    /// Topic, and for each partition how it went.
+    /// The result of each partition, by topic.
     pub topics: Vec<(String, Vec<(i32, ErrorCode)>)>,
 }
 
 /// ConsumerGroupHeartbeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerHeartbeatResponse {
-    /// NONE, or why it was refused.
+    /// `NONE`, or the reason the heartbeat was rejected.
     pub error: ErrorCode,
-    /// The same for people.
+    /// The human-readable error message.
     pub error_message: Option<String>,
     /// The member's id.
     pub member_id: Option<String>,
-    /// The epoch that it is at now.
+    /// The member's current epoch.
     pub member_epoch: i32,
-    /// When to be heard of again. Sooner than configured while the member waits for partitions.
+    /// The time until the next heartbeat. Shorter than configured while the member waits for partitions.
     pub heartbeat_interval_ms: i32,
-    /// What it may read; `None` if it knows.
+    /// The member's assignment; `None` if unchanged.
     pub assignment: Option<Assignment>,
 }
 
@@ -199,30 +199,30 @@ pub struct ConsumerHeartbeatResponse {
 pub struct DescribedConsumerGroup {
     /// The group.
     pub group_id: String,
-    /// Where it stands.
+    /// The group state.
     pub state: ConsumerGroupState,
-    /// Its epoch.
+    /// The group epoch.
     pub epoch: i32,
-    /// The epoch that the target assignment is for.
+    /// The epoch of the target assignment.
     pub assignment_epoch: i32,
-    /// Who made it.
+    /// The group's assignor.
     pub assignor: Assignor,
     /// The members.
     pub members: Vec<DescribedConsumer>,
 }
 
-/// A member of a consumer group, as an administrator sees it.
+/// A member in a ConsumerGroupDescribe response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribedConsumer {
     /// The member.
     pub member_id: String,
-    /// The epoch it is at.
+    /// The member epoch.
     pub member_epoch: i32,
-    /// Who it is and what it wants to read.
+    /// The member's identity and subscription.
     pub metadata: ConsumerMemberMetadata,
-    /// What it may read.
+    /// The partitions that the member currently owns.
     pub assignment: Assignment,
-    /// What it shall have in the end.
+    /// The member's target assignment.
     pub target_assignment: Assignment,
 }
 
@@ -231,47 +231,47 @@ pub struct DescribedConsumer {
 pub struct DescribedGroup {
     /// The group.
     pub group_id: String,
-    /// `Dead` exactly when there is no such group of the classic protocol. (Version 6 also says GROUP_ID_NOT_FOUND then.)
+    /// `Dead` if and only if there is no such classic group. Version 6 then also returns `GROUP_ID_NOT_FOUND`.
     pub state: ClassicGroupState,
     /// Empty if none.
     pub protocol_type: String,
-    /// The chosen strategy, only in state `Stable`.
+    /// The selected protocol, only in state `Stable`.
     pub protocol_data: String,
     /// The members.
     pub members: Vec<DescribedMember>,
 }
 
-/// A member, as an administrator sees it.
+/// A member in a DescribeGroups response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribedMember {
     /// The member.
     pub member_id: String,
-    /// Its static name.
+    /// The instance ID of a static member.
     pub group_instance_id: Option<String>,
-    /// The client id it joined with.
+    /// The member's client ID.
     pub client_id: String,
-    /// Where it connects from.
+    /// The member's client host.
     pub client_host: String,
-    /// What it said about itself, only in state `Stable`.
+    /// The member's protocol metadata, only in state `Stable`.
     pub metadata: Bytes,
-    /// What it was given.
+    /// The member's assignment.
     pub assignment: Bytes,
 }
 
-/// One line of ListGroups.
+/// One group in a ListGroups response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedGroup {
     /// The group.
     pub group_id: String,
     /// Empty if none.
     pub protocol_type: String,
-    /// The name of its state.
+    /// The name of the group's state.
     pub state: &'static str,
     /// `classic` or `consumer`, as Kafka writes a group type.
     pub group_type: &'static str,
 }
 
-/// How much a coordinator holds, for metrics.
+/// The current size of a coordinator's state, for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GroupCounts {
     /// All groups (`NumGroups`).
@@ -284,19 +284,19 @@ pub struct GroupCounts {
     pub groups_completing_rebalance: usize,
     /// Groups in state Stable.
     pub groups_stable: usize,
-    /// Groups of the consumer protocol, in whichever state; they are among all groups.
+    /// Consumer protocol groups in any state. Included in `groups`.
     pub consumer_groups: usize,
     /// Groups of the consumer protocol without members.
     pub consumer_groups_empty: usize,
     /// Groups of the consumer protocol whose target assignment is out of date.
     pub consumer_groups_assigning: usize,
-    /// Groups of the consumer protocol with members on their way.
+    /// Groups of the consumer protocol in state Reconciling.
     pub consumer_groups_reconciling: usize,
-    /// Groups of the consumer protocol where everybody has what they shall have.
+    /// Groups of the consumer protocol in state Stable.
     pub consumer_groups_stable: usize,
     /// Members of all groups.
     pub members: usize,
-    /// Member ids handed out and not yet used.
+    /// Member IDs that were issued but have not been used yet.
     pub pending_members: usize,
     /// Requests parked in JoinGroup or SyncGroup.
     pub parked_requests: usize,
@@ -306,19 +306,19 @@ pub struct GroupCounts {
     pub pending_transactional_offsets: usize,
 }
 
-/// What a coordinator has done since it was loaded, for metrics. Only grows.
+/// Cumulative counters since the coordinator was loaded, for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GroupTotals {
     /// Offsets committed.
     pub offset_commits: u64,
-    /// Offsets that outlived their retention.
+    /// Offsets expired by retention.
     pub offset_expirations: u64,
     /// Offsets deleted by request, with their group or with their topic.
     pub offset_deletions: u64,
     /// Rebalances that ended with an assignment.
     pub completed_rebalances: u64,
-    /// Times that a consumer group's epoch was raised (`consumer-group-rebalance-count`).
+    /// Group epoch bumps of consumer protocol groups (`consumer-group-rebalance-count`).
     pub consumer_rebalances: u64,
-    /// Members removed because they were silent or late.
+    /// Members removed after a session or rebalance timeout.
     pub expired_members: u64,
 }

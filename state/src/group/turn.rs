@@ -1,4 +1,4 @@
-//! One call into the machine: what time it is, what is configured, and what came out so far.
+//! The context of one call into the state machine: the time, the configuration and the output so far.
 
 use protocol::ErrorCode;
 
@@ -6,7 +6,7 @@ use super::classic::{join_failed, sync_failed};
 use super::{GroupConfig, GroupCoordinator, GroupRecord, GroupResponse, GroupTotals, RebalanceEvent, RebalanceStage};
 use crate::machine::{Now, Output, Reply, ReplyTo, When};
 
-/// Handed down to whatever decides, so that no function takes six arguments.
+/// The per-call context, bundled to keep argument lists short.
 pub(crate) struct Turn<'a> {
     pub(crate) now: Now,
     pub(crate) config: &'a GroupConfig,
@@ -15,22 +15,22 @@ pub(crate) struct Turn<'a> {
 }
 
 impl Turn<'_> {
-    /// Answers once everything logged so far is committed.
+    /// Responds once everything logged so far is committed.
     pub(crate) fn reply(&mut self, to: ReplyTo, response: GroupResponse) {
         self.out.replies.push(Reply { to, response, when: When::Committed });
     }
 
-    /// Answers at once.
+    /// Responds immediately.
     pub(crate) fn reply_now(&mut self, to: ReplyTo, response: GroupResponse) {
         self.out.replies.push(Reply { to, response, when: When::Now });
     }
 
-    /// Refuses a JoinGroup.
+    /// Sends a JoinGroup error response.
     pub(crate) fn refuse_join(&mut self, to: ReplyTo, error: ErrorCode, member_id: &str) {
         self.reply(to, GroupResponse::Join(join_failed(error, member_id)));
     }
 
-    /// Refuses a SyncGroup.
+    /// Sends a SyncGroup error response.
     pub(crate) fn refuse_sync(&mut self, to: ReplyTo, error: ErrorCode) {
         self.reply(to, GroupResponse::Sync(sync_failed(error)));
     }
@@ -44,7 +44,7 @@ impl Turn<'_> {
         self.out.effects.push(RebalanceEvent { group_id: group_id.to_owned(), stage, epoch, members });
     }
 
-    /// The monotonic moment `ms` from now. A negative duration, which a client may send, counts as none.
+    /// The monotonic time `ms` from now. A negative duration, which a client may send, counts as zero.
     pub(crate) fn after_ms(&self, ms: i32) -> u64 {
         self.now.monotonic_ms.saturating_add(u64::try_from(ms).unwrap_or(0))
     }

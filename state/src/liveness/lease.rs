@@ -1,23 +1,24 @@
-//! A broker's view of its own session.
+//! The broker's side of its session with the controller.
 
 use super::LivenessConfig;
 
-/// Whether a broker may still be what the last image says.
+/// The period for which a broker may trust the leaderships in its latest image.
 ///
-/// One that was paused or cut off does not know that others lead now. While its lease does not hold, it takes no
-/// records and shows none as the leader; acks=all would be safe without, acks=1 would be lost.
+/// A paused or partitioned broker does not know that it has been replaced. Without a valid lease it neither accepts
+/// nor serves records as a leader. acks=all would be safe without the lease, but acks=1 writes would be lost.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Lease {
     until_ms: u64,
 }
 
 impl Lease {
-    /// The controller has answered a heartbeat that was sent at `sent_ms`, and does not have this broker fenced.
+    /// Extends the lease after the controller responded to a heartbeat sent at `sent_ms` and did not report the broker
+    /// as fenced.
     pub fn renew(&mut self, sent_ms: u64, config: &LivenessConfig) {
         self.until_ms = self.until_ms.max(sent_ms + config.session_timeout_ms);
     }
 
-    /// Whether it holds.
+    /// Whether the lease is valid.
     pub fn holds(&self, now_ms: u64) -> bool {
         now_ms < self.until_ms
     }

@@ -1,8 +1,7 @@
-//! Which brokers are alive: sessions as the controller keeps them, and a broker's view of its own.
+//! Broker liveness: the controller's heartbeat sessions and each broker's lease.
 //!
-//! Nothing here is logged. [`Sessions`] belongs to the active controller and begins anew with the next one; what it
-//! decides are commands, and the cluster's image says what came of them. Times are milliseconds of a clock that never
-//! goes back.
+//! This state is not logged. [`Sessions`] lives on the active controller and starts afresh after a failover. It
+//! proposes commands and observes their outcome in the metadata image. Times are milliseconds on a monotonic clock.
 
 mod lease;
 mod sessions;
@@ -10,13 +9,13 @@ mod sessions;
 pub use lease::Lease;
 pub use sessions::{Heartbeat, Sessions, Standing, Wish};
 
-/// How fast a silent broker is given up.
+/// The timeouts for detecting a failed broker.
 #[derive(Clone, Copy, Debug)]
 pub struct LivenessConfig {
-    /// `broker.heartbeat.interval.ms`: how often brokers say that they live, and the controller looks at who did.
+    /// `broker.heartbeat.interval.ms`: how often brokers send heartbeats and the controller checks sessions.
     pub heartbeat_interval_ms: u64,
-    /// `broker.session.timeout.ms`: a broker that says nothing for so long is fenced.
+    /// `broker.session.timeout.ms`: a broker that sends no heartbeat for this long is fenced.
     pub session_timeout_ms: u64,
-    /// The same for a broker whose connections have broken.
+    /// The timeout after which a broker whose connection has broken is fenced.
     pub suspicion_timeout_ms: u64,
 }

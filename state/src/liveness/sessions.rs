@@ -1,4 +1,4 @@
-//! Brokers' sessions with the active controller.
+//! The active controller's heartbeat sessions with the brokers.
 
 use std::collections::BTreeMap;
 
@@ -8,36 +8,36 @@ use serde::{Deserialize, Serialize};
 use super::LivenessConfig;
 use crate::cluster::{BrokerRegistration, BrokerRun, Change, Command, Image, changes};
 
-/// What a broker says of itself, every `broker.heartbeat.interval.ms`.
+/// The heartbeat that a broker sends every `broker.heartbeat.interval.ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
-    /// Who.
+    /// The sending broker's incarnation.
     pub run: BrokerRun,
-    /// The last entry of the metadata log that it has applied.
+    /// The last metadata log entry that the broker has applied.
     pub applied_index: u64,
-    /// What it wants.
+    /// The broker's target state.
     pub wish: Wish,
 }
 
-/// What a broker wants to be.
+/// The state that a broker requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Wish {
-    /// Fenced: its logs are not open yet, or its disk is stalled.
+    /// Fenced, because its logs are not open yet or its disk is stalled.
     Wait,
-    /// In service.
+    /// Unfenced and serving.
     Serve,
-    /// Stopped, once others lead what it led.
+    /// Controlled shutdown: stop once its leaderships have moved.
     Stop,
 }
 
-/// What a broker hears.
+/// The controller's response to a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Standing {
-    /// Whether it has applied its own registration and every change that took a leadership from it.
+    /// Whether the broker has applied its own registration and every change that took a leadership from it.
     pub is_caught_up: bool,
-    /// Whether it leads nothing and is in no ISR.
+    /// Whether the broker is fenced.
     pub is_fenced: bool,
-    /// Whether nobody needs it any more.
+    /// Whether the controlled shutdown is complete, so that the broker may stop.
     pub may_stop: bool,
 }
 
@@ -51,40 +51,40 @@ impl Standing {
 #[derive(Clone, Copy, Debug)]
 struct Session {
     broker_epoch: i64,
-    /// Where the metadata log was when its registration, or its latest loss of a leadership, was seen.
+    /// The log index at which the broker's registration or latest loss of a leadership was seen.
     required_index: u64,
     applied_index: u64,
     wish: Wish,
     heard_ms: u64,
-    /// When a connection with it broke, if nothing was heard since.
+    /// When a connection to the broker broke, unless a heartbeat has arrived since.
     disconnected_ms: Option<u64>,
-    /// Whether nobody listens where it did.
+    /// Whether a connection to the broker was refused.
     is_gone: bool,
-    /// Where the metadata log was when others had taken over what it led.
+    /// The log index at which the broker's controlled shutdown took effect.
     stopped_index: Option<u64>,
-    /// When a command about it was last proposed, if none came into force since.
+    /// When a command for this broker was last proposed, unless its registration has changed since.
     proposed_ms: Option<u64>,
 }
 
-/// The sessions of all brokers, in the memory of the active controller.
+/// The sessions of all brokers, held in memory by the active controller.
 ///
-/// Tell it of heartbeats when they arrive, not when the controller gets round to them, and of each new image before
-/// anything else. A controller that did not run itself for a while, or whose machine did not, has not heard anybody,
-/// and must not hold that against them: of the time between two calls at most one heartbeat interval counts.
+/// Report heartbeats as they arrive, not when the controller gets around to processing them, and report each new image
+/// before anything else. At most one heartbeat interval is counted between two calls, so that a paused controller does
+/// not fence brokers for heartbeats that it could not receive.
 #[derive(Clone, Debug)]
 pub struct Sessions {
     config: LivenessConfig,
     /// The caller's clock at the last call.
     called_ms: u64,
-    /// The time that this controller was awake; all else is measured by it.
+    /// The time for which this controller has been running, excluding pauses. All session times use this clock.
     awake_ms: u64,
     image: Image,
     sessions: BTreeMap<i32, Session>,
 }
 
 impl Sessions {
-    /// A new controller: every broker gets a full session, for it was another that they told they live. The controller
-    /// before it, if that is known, is the one that most likely does not.
+    /// Starts tracking on a new controller. Every broker gets a full session, because its heartbeats went to the
+    /// previous controller. That controller (`replaced`) has probably failed, so it starts as disconnected.
     pub fn new(now_ms: u64, config: LivenessConfig, index: u64, image: &Image, replaced: Option<i32>) -> Sessions {
         let image = image.clone();
         let sessions = BTreeMap::new();
@@ -96,10 +96,10 @@ impl Sessions {
         all
     }
 
-    /// Takes the image as it is after entry `index` of the metadata log.
+    /// Updates the sessions from the image as of log entry `index`.
     pub fn follow(&mut self, now_ms: u64, index: u64, image: &Image) {
         let awake_ms = self.pass(now_ms);
-        // Who was unregistered hears so when it comes back.
+        // An unregistered broker gets an error on its next heartbeat.
         self.sessions.retain(|id, _| image.broker(*id).is_some());
         for broker in image.brokers() {
             let is_known = self.sessions.get(&broker.broker_id).is_some_and(|old| old.broker_epoch == broker.epoch);
@@ -108,7 +108,7 @@ impl Sessions {
             }
             let Some(session) = self.sessions.get_mut(&broker.broker_id) else { continue };
             if broker.in_controlled_shutdown {
-                // The first time: later entries are not about it, and it would never stop.
+                // Keep the first index. If it moved with every later entry, the broker could never stop.
                 session.stopped_index.get_or_insert(index);
             }
             if self.image.broker(broker.broker_id) != Some(broker) {
@@ -133,10 +133,10 @@ impl Sessions {
         }
     }
 
-    /// A broker lives.
+    /// Records a heartbeat and returns the response.
     ///
     /// # Errors
-    /// STALE_BROKER_EPOCH or BROKER_ID_NOT_REGISTERED: it has to register.
+    /// `STALE_BROKER_EPOCH` or `BROKER_ID_NOT_REGISTERED` if the broker has to register.
     pub fn heard(&mut self, now_ms: u64, heartbeat: &Heartbeat) -> Result<Standing, ErrorCode> {
         let awake_ms = self.pass(now_ms);
         let BrokerRun { broker_id, broker_epoch } = heartbeat.run;
@@ -158,8 +158,8 @@ impl Sessions {
         })
     }
 
-    /// A connection with a broker broke. Perhaps the network did, or the broker closed it; perhaps the broker is dead.
-    /// Connect again: if it lives, it will be heard.
+    /// Records that a connection to a broker broke. The cause may be the network, a deliberate close or a crash. The
+    /// caller should reconnect; a live broker will then send a heartbeat.
     pub fn disconnected(&mut self, now_ms: u64, run: BrokerRun) {
         let awake_ms = self.pass(now_ms);
         if let Some(session) = self.session_of(run) {
@@ -167,7 +167,7 @@ impl Sessions {
         }
     }
 
-    /// The machine of a broker says that nobody listens where it did: its process is gone.
+    /// Records that the broker's host refused a connection, which means that its process is gone.
     pub fn refused(&mut self, now_ms: u64, run: BrokerRun) {
         self.pass(now_ms);
         if let Some(session) = self.session_of(run) {
@@ -175,8 +175,8 @@ impl Sessions {
         }
     }
 
-    /// What to propose now: ask at every hint, and otherwise at each heartbeat interval. Brokers that died together are
-    /// fenced one after the other, each from the state that the one before it left.
+    /// Returns the commands to propose. Call it after every liveness event, and otherwise once per heartbeat interval.
+    /// Brokers that failed together are fenced by separate commands, each applied to the result of the previous one.
     pub fn decide(&mut self, now_ms: u64) -> Vec<Command> {
         let awake_ms = self.pass(now_ms);
         let (config, image) = (self.config, &self.image);
@@ -194,16 +194,16 @@ impl Sessions {
         commands
     }
 
-    /// For how long each broker has not been heard, milliseconds. Nothing is said of those that were gone before this
-    /// controller came.
+    /// Returns the milliseconds since each broker's last heartbeat. Brokers that were already down when this
+    /// controller took over are omitted.
     pub fn silences(&self) -> BTreeMap<i32, u64> {
         let is_known = |session: &Session| session.applied_index > 0 || session.wish != Wish::Wait;
         let known = self.sessions.iter().filter(|(_, session)| is_known(session));
         known.map(|(id, session)| (*id, self.awake_ms.saturating_sub(session.heard_ms))).collect()
     }
 
-    /// Up to which entry of the metadata log all brokers serve by it. One that has not been heard for longer than it may
-    /// take does not count: it would hold up everybody until it is fenced.
+    /// Returns the highest log index that all active brokers have applied. Unresponsive brokers are ignored, because
+    /// they would block the others until they are fenced.
     pub fn served_index(&self) -> u64 {
         let counts = |(id, session): &(&i32, &Session)| {
             let silence_ms = self.awake_ms.saturating_sub(session.heard_ms);
@@ -217,7 +217,7 @@ impl Sessions {
         self.sessions.get_mut(&run.broker_id).filter(|session| session.broker_epoch == run.broker_epoch)
     }
 
-    /// Whether others lead what it led, and all of them know.
+    /// Whether the broker's leaderships have moved and every other active broker has applied that change.
     fn is_dispensable(&self, broker_id: i32, session: &Session) -> bool {
         let Some(stopped_index) = session.stopped_index else { return false };
         let knows = |(id, other): (&i32, &Session)| {
@@ -248,7 +248,7 @@ impl Session {
         }
     }
 
-    /// By the entries that concern it, not by the end of the log: that moves on.
+    /// Compares with the entries that concern this broker, not with the log end, which keeps advancing.
     fn is_caught_up(&self) -> bool {
         self.applied_index >= self.required_index
     }

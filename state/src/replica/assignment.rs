@@ -1,37 +1,38 @@
-//! What the cluster's image says of a partition, as its leader needs it.
+//! The partition metadata that a leader needs.
 
 use crate::cluster::{BrokerRun, Image, PartitionState, Topic};
 
-/// One image's view of a partition: who may join the ISR, and in which run, is looked up once and stays together.
+/// A partition's metadata from one image. Replica eligibility and broker epochs are looked up together, so they are
+/// consistent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assignment {
-    /// The epoch of its leader.
+    /// The leader epoch.
     pub leader_epoch: i32,
-    /// The epoch of its state.
+    /// The partition epoch.
     pub partition_epoch: i32,
-    /// All who hold it.
+    /// All assigned replicas.
     pub replicas: Vec<Replica>,
-    /// Who is in sync.
+    /// The in-sync replicas.
     pub isr: Vec<i32>,
-    /// How many must be.
+    /// The effective minimum ISR size.
     pub min_isr: usize,
-    /// Whether its leader may lack records, and has not taken note of it.
+    /// Whether the leader may lack committed records and has not acknowledged that with an ISR change yet.
     pub is_recovering: bool,
     /// Whether the leader must confirm its ISR with the controller before it commits records.
     pub awaits_confirmation: bool,
 }
 
-/// A broker that holds a partition.
+/// A broker that hosts a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Replica {
-    /// Its registration; the epoch is -1 when it has none.
+    /// The broker's incarnation; the epoch is -1 if it is not registered.
     pub run: BrokerRun,
-    /// Whether it may be in an ISR.
+    /// Whether the broker is eligible for the ISR.
     pub is_active: bool,
 }
 
 impl Assignment {
-    /// How things are in `image`, where `partition` is one of `topic`.
+    /// Extracts the state of `partition`, which belongs to `topic`, from `image`.
     pub fn new(image: &Image, topic: &Topic, partition: &PartitionState) -> Assignment {
         let replica = |id: &i32| {
             let broker_epoch = image.broker(*id).map_or(-1, |broker| broker.epoch);

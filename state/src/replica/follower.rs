@@ -1,46 +1,48 @@
-//! A partition's follower.
+//! The follower's side of replication: handles fetch responses and decides when to truncate.
 
 use super::leader::FollowerFetch;
 use super::log_range::{EpochEnd, LogRange};
 use crate::cluster::{BrokerRun, Image, MetadataVersion, PartitionState};
 
-/// What a leader answers to a fetch.
+/// The leader's response to a fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaderAnswer {
-    /// Records, or none that are new.
+    /// A successful fetch, possibly without records.
     Records {
-        /// The first offset of the leader's log.
+        /// The leader's log start offset.
         log_start: i64,
-        /// Up to where records are committed.
+        /// The leader's high watermark.
         high_watermark: i64,
     },
-    /// The logs are different from somewhere before this end on.
+    /// The logs diverge at or before this epoch's end offset.
     Diverging(EpochEnd),
-    /// The leader's log does not have the offset; it has these (ListOffsets tells).
+    /// The fetch offset is outside the leader's log. The bounds come from ListOffsets.
     OutOfRange {
-        /// Its first offset.
+        /// The leader's log start offset.
         log_start: i64,
-        /// The offset after its last record.
+        /// The leader's log end offset.
         log_end: i64,
     },
 }
 
-/// What a follower does next with its log.
+/// The action that a follower takes on its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FollowerStep {
-    /// Nothing: the answer is for a log that is another one by now, or it says nothing new.
+    /// No action: the log has changed since the fetch, or the response has no new information.
     Nothing,
-    /// Append the records, but no batch of an epoch above this one: a leader that truncates while it reads sends some.
+    /// Append the records, except batches with an epoch above `epoch_max`. A leader whose log is truncated during the
+    /// read can return such batches.
     ///
-    /// The log may remember a later epoch that began at its end and wrote nothing. It has to forget that one, or it says
-    /// when it leads that the epoch of these records ended before them, and others cut them off.
+    /// The log's epoch cache may hold a later epoch that started at the log end and wrote nothing. That entry must be
+    /// removed. Otherwise, as a leader, this replica would report that these records' epoch ended before them, and
+    /// followers would truncate them.
     Append {
-        /// The epoch that was asked.
+        /// The leader epoch of the fetch.
         epoch_max: i32,
     },
-    /// Drop everything from this offset on.
+    /// Truncate the log to this offset.
     TruncateTo(i64),
-    /// Drop everything, and begin at this offset.
+    /// Discard the whole log and restart it at this offset.
     BeginAt(i64),
     /// Keep the log and report the leader to the controller: it lacks the records from this offset on, which are or may be
     /// committed.
@@ -50,14 +52,15 @@ pub enum FollowerStep {
 /// Which records a follower refuses to truncate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TruncationGuard {
-    /// None: metadata version 1 neither records unclean elections nor accepts disputes.
+    /// No records: metadata version 1 neither records unclean elections nor accepts disputes.
     Off,
-    /// Those below the high watermark, unless an unclean election followed the log's last record.
+    /// Records below the high watermark, unless an unclean election followed the log's last record.
     Committed {
         /// The leader epoch of the last unclean election.
         unclean_epoch: Option<i32>,
     },
-    /// All: the leader was elected from restarted replicas without this one, and a checkpointed high watermark lags.
+    /// All records: the leader was elected from restarted replicas without this one, and a checkpointed high watermark
+    /// lags.
     All,
 }
 
@@ -74,10 +77,10 @@ impl TruncationGuard {
     }
 }
 
-/// One epoch of following a leader.
+/// A follower's state for one leader epoch.
 ///
-/// It fetches with the end of its log, after a flush if it answers for flushed records only. Where the logs part is
-/// found by epochs, never by the high watermark: that of a follower is old.
+/// The follower fetches from its log end, after flushing if the topic acknowledges only flushed records. Divergence is
+/// detected by leader epochs, never by the high watermark, because a follower's high watermark lags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionFollower {
     leader_epoch: i32,
@@ -87,7 +90,7 @@ pub struct PartitionFollower {
 }
 
 impl PartitionFollower {
-    /// Follows the leader of an epoch, with the high watermark that this replica had until now.
+    /// Starts following in `leader_epoch` with the replica's current high watermark.
     pub fn new(leader_epoch: i32, high_watermark: i64) -> PartitionFollower {
         let guard = TruncationGuard::Committed { unclean_epoch: None };
         PartitionFollower { leader_epoch, leader_high_watermark: high_watermark, leader_log_start: 0, guard }
@@ -104,27 +107,27 @@ impl PartitionFollower {
         self.leader_high_watermark = self.leader_high_watermark.min(log_end);
     }
 
-    /// The epoch of the leader it follows.
+    /// The leader epoch being followed.
     pub fn leader_epoch(&self) -> i32 {
         self.leader_epoch
     }
 
-    /// Up to where its records are committed, as far as it knows.
+    /// The follower's high watermark: the leader's, clamped to the local log.
     pub fn high_watermark(&self, log: LogRange) -> i64 {
         self.leader_high_watermark.clamp(log.start, log.end)
     }
 
-    /// Where its log shall begin: with the leader's, but not beyond what it knows to be committed.
+    /// The log start offset to adopt: the leader's, capped at the follower's high watermark.
     pub fn log_start(&self, log: LogRange) -> i64 {
         self.leader_log_start.min(self.high_watermark(log)).max(log.start)
     }
 
-    /// What it asks its leader for.
+    /// Builds the next fetch request.
     pub fn fetch(&self, replica: BrokerRun, log: LogRange) -> FollowerFetch {
         FollowerFetch { replica, leader_epoch: self.leader_epoch, offset: log.end, last_epoch: log.last_epoch }
     }
 
-    /// What to do about the answer to `asked`, with the log as it is now. `end_of_epoch` asks this log.
+    /// Decides how to handle the response to `asked`, given the current `log`. `end_of_epoch` queries the local log.
     pub fn answered(
         &mut self,
         asked: &FollowerFetch,
@@ -138,12 +141,12 @@ impl PartitionFollower {
         match answer {
             LeaderAnswer::Records { log_start, high_watermark } => {
                 self.leader_log_start = log_start;
-                // A new leader's high watermark may lag, which makes no record uncommitted.
+                // A new leader's high watermark may lag, but committed records stay committed.
                 self.leader_high_watermark = self.leader_high_watermark.min(log.end).max(high_watermark);
                 FollowerStep::Append { epoch_max: self.leader_epoch }
             }
-            // If this log has that epoch, it is right up to the shorter end. If not, whatever it has after the epoch
-            // before is wrong, and the next fetch tells whether more is.
+            // If this log contains that epoch, it matches up to the smaller end offset. Otherwise everything after the
+            // preceding epoch has diverged, and the next fetch shows whether more has.
             LeaderAnswer::Diverging(theirs) => self.truncate(theirs.end.min(end_of_epoch(theirs.epoch).end), log),
             LeaderAnswer::OutOfRange { log_end, .. } if log_end < log.end => self.truncate(log_end, log),
             LeaderAnswer::OutOfRange { log_start, .. } if log_start > log.end => FollowerStep::BeginAt(log_start),

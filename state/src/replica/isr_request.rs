@@ -1,39 +1,40 @@
-//! An ISR that a leader has asked for, until it knows what became of it.
+//! Tracks a leader's proposed ISR change until its outcome is known.
 
 use protocol::ErrorCode;
 
 use crate::cluster::IsrChange;
 
-/// Between an answer that settles nothing and the next try.
+/// The backoff after an inconclusive response.
 const RETRY_MS: u64 = 50;
-/// An accepted change is seen in the metadata well before; if not, asking again does no harm.
+/// The time to wait for a metadata update that resolves the proposal. It normally arrives much sooner, and a resend is
+/// harmless.
 const METADATA_MS: u64 = 2_000;
 
-/// At most one request is under way, and it is sent as it was until it is settled: by metadata with a newer partition
-/// epoch, or by a refusal that proves that it can never be accepted.
+/// At most one proposal is in flight. It is resent unchanged until it is resolved, either by metadata with a newer
+/// partition epoch or by a rejection that proves it can never be accepted.
 #[derive(Clone, Debug, Default)]
 pub(super) struct IsrRequest {
     change: Option<IsrChange>,
-    /// Everybody who is in the ISR if any of what was asked for was accepted, or will be.
+    /// The brokers that are in the ISR if any attempt has been or will be accepted.
     possible: Vec<i32>,
     is_under_way: bool,
-    /// Whether the fate of an earlier try is unknown: it may arrive after later ones.
+    /// Whether an earlier attempt has an unknown outcome. It may still arrive after later attempts.
     is_astray: bool,
     next_try_ms: u64,
 }
 
 impl IsrRequest {
-    /// Whether something was asked for that is not settled.
+    /// Whether a proposal is unresolved.
     pub(super) fn is_open(&self) -> bool {
         self.change.is_some()
     }
 
-    /// Whether a broker may be in the ISR without the leader having heard of it.
+    /// Whether the broker may already be in the ISR without the leader knowing.
     pub(super) fn may_include(&self, broker_id: i32) -> bool {
         self.possible.contains(&broker_id)
     }
 
-    /// What to send now, if anything.
+    /// Returns the proposal to send now, if any.
     pub(super) fn next(&mut self, now_ms: u64, wanted: impl FnOnce() -> Option<IsrChange>) -> Option<IsrChange> {
         if self.is_under_way || now_ms < self.next_try_ms {
             return None;
@@ -47,7 +48,7 @@ impl IsrRequest {
         self.change.clone()
     }
 
-    /// Takes the answer to what was last sent. `unchanged` asks for the ISR as it is.
+    /// Handles the response to the last attempt. `unchanged` builds a proposal for the current ISR.
     pub(super) fn answered(
         &mut self,
         now_ms: u64,
@@ -71,8 +72,8 @@ impl IsrRequest {
                 | ErrorCode::UNKNOWN_TOPIC_ID
                 | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             ) => self.next_try_ms = now_ms + METADATA_MS,
-            // A try that went astray would be accepted if it came when the member is eligible again. A request that
-            // changes nothing but the epoch makes it void.
+            // A delayed attempt could still be accepted once the replica is eligible again. Fence it with a proposal
+            // that only bumps the partition epoch.
             Err(ErrorCode::INELIGIBLE_REPLICA) if self.is_astray => self.change = Some(unchanged()),
             Err(ErrorCode::INELIGIBLE_REPLICA) => {
                 self.change = None;

@@ -1,4 +1,4 @@
-//! A partition's leader.
+//! The leader's side of replication: follower progress, the high watermark and ISR changes.
 
 use protocol::ErrorCode;
 
@@ -7,49 +7,49 @@ use super::isr_request::IsrRequest;
 use super::log_range::{EpochEnd, LogRange, check_leader_epoch};
 use crate::cluster::{BrokerRun, IsrChange};
 
-/// Who leads, and how patiently.
+/// The leader's settings.
 #[derive(Clone, Copy, Debug)]
 pub struct LeaderConfig {
     /// The node.id of this broker.
     pub broker_id: i32,
-    /// `replica.lag.time.max.ms`: who has not caught up for so long leaves the ISR.
+    /// `replica.lag.time.max.ms`: a follower that has not caught up for this long is removed from the ISR.
     pub lag_max_ms: u64,
 }
 
-/// What a follower asks for.
+/// A follower's fetch request for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FollowerFetch {
-    /// Who it is, in which run.
+    /// The follower's broker ID and epoch.
     pub replica: BrokerRun,
-    /// The epoch of the leader it follows.
+    /// The leader epoch that the follower knows.
     pub leader_epoch: i32,
-    /// The end of its log: it answers for all before.
+    /// The fetch offset, which acknowledges all records below it.
     pub offset: i64,
-    /// The epoch of its last record, or -1 if it has none.
+    /// The epoch of the follower's last record, or -1 if it has none.
     pub last_epoch: i32,
 }
 
-/// What a follower's fetch gets.
+/// The leader's decision on a follower's fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FetchVerdict {
-    /// Records from its offset on, up to the end of the log.
+    /// Return the records from the fetch offset up to the log end.
     Read,
-    /// No records: its log is another one from somewhere before this end.
+    /// Return no records: the follower's log diverges at or before this epoch's end offset.
     Diverging(EpochEnd),
     /// An error.
     Refused(ErrorCode),
 }
 
-/// One epoch of leading a partition.
+/// A leader's state for one leader epoch.
 ///
-/// Whoever takes office stops fetching first, reads the end of the log then, and has the log remember that the epoch
-/// begins there. Records are committed, and may be shown and acknowledged, below [`PartitionLeader::high_watermark`];
-/// look at it again after every call that is given the time.
+/// To become leader, the caller stops fetching, then reads the log end offset and records the epoch's start in the
+/// log. Records below [`PartitionLeader::high_watermark`] are committed and may be served and acknowledged. Every
+/// method that takes the time may advance the high watermark.
 #[derive(Clone, Debug)]
 pub struct PartitionLeader {
     config: LeaderConfig,
     assignment: Assignment,
-    /// Where the log ended when the epoch began.
+    /// The log end offset at the start of this epoch.
     epoch_start: i64,
     log: LogRange,
     high_watermark: i64,
@@ -57,14 +57,14 @@ pub struct PartitionLeader {
     request: IsrRequest,
 }
 
-/// How far a follower is.
+/// A follower's replication progress.
 #[derive(Clone, Debug)]
 struct Progress {
     replica: Replica,
     fetched: Option<Fetched>,
-    /// When it last had all that the leader had.
+    /// When the follower was last caught up with the leader's log end.
     caught_up_ms: Option<u64>,
-    /// When it was taken out of the ISR although it lives and we did not ask for that: its disk may have failed.
+    /// When the follower left the ISR while alive and without this leader proposing it. Its disk may have failed.
     gave_up_ms: Option<u64>,
 }
 
@@ -82,8 +82,9 @@ impl Progress {
         is_at_end || self.caught_up_ms.is_some_and(|caught_up_ms| caught_up_ms >= since_ms)
     }
 
-    /// Whether it is known to be the run of the broker that the cluster knows, and may be in sync. Who gave up has to show
-    /// first that it still follows; who has nothing to fetch cannot, and is believed after a while.
+    /// Whether the follower may join the ISR: it is active and has fetched with its registered broker epoch. A
+    /// follower that gave up the partition must fetch again first, or wait out the lag time if it has nothing to
+    /// fetch.
     fn is_eligible(&self, since_ms: u64) -> bool {
         let run = self.replica.run;
         let follows = |fetched: Fetched| {
@@ -95,8 +96,8 @@ impl Progress {
 }
 
 impl PartitionLeader {
-    /// Takes office with the high watermark that this replica had as a follower. It stays there until every member of
-    /// the ISR has fetched.
+    /// Becomes leader with the high watermark that this replica had as a follower. The high watermark does not advance
+    /// until every ISR member has fetched.
     pub fn new(
         now_ms: u64,
         config: LeaderConfig,
@@ -117,18 +118,18 @@ impl PartitionLeader {
         leader
     }
 
-    /// The epoch it leads in.
+    /// The leader epoch.
     pub fn leader_epoch(&self) -> i32 {
         self.assignment.leader_epoch
     }
 
-    /// Up to where records are committed. It never goes back.
+    /// The high watermark. It never decreases.
     pub fn high_watermark(&self) -> i64 {
         self.high_watermark
     }
 
-    /// Takes what the image says now, of this partition or of the brokers that hold it. Another leader epoch is another
-    /// [`PartitionLeader`]; what is older than what it knows is passed over.
+    /// Applies new metadata about the partition or its brokers. Stale metadata is ignored, as is a different leader
+    /// epoch, which needs a new [`PartitionLeader`].
     pub fn follow(&mut self, now_ms: u64, assignment: Assignment) {
         let old = &self.assignment;
         if assignment.leader_epoch != old.leader_epoch || assignment.partition_epoch < old.partition_epoch {
@@ -148,7 +149,7 @@ impl PartitionLeader {
                 true => Some(now_ms),
                 false => known.and_then(|known| known.gave_up_ms),
             };
-            // Who joins gets its time to catch up.
+            // A new ISR member gets the full lag time to catch up.
             let joins = assignment.isr.contains(&id) && !old.isr.contains(&id);
             let caught_up_ms = if joins { Some(now_ms) } else { caught_up_ms };
             Progress { replica: *replica, fetched, caught_up_ms, gave_up_ms }
@@ -158,7 +159,7 @@ impl PartitionLeader {
         self.advance(now_ms);
     }
 
-    /// Takes note of how far its own log is: after an append, a flush, or when its start has moved.
+    /// Updates the local log's offsets after an append, a flush or a change of the log start offset.
     pub fn grown(&mut self, now_ms: u64, log: LogRange) {
         // An incremental fetch session does not name an idle partition, so no fetch has refreshed `caught_up_ms`. An
         // ISR member at the old log end was caught up until this moment: its lag starts now.
@@ -172,8 +173,8 @@ impl PartitionLeader {
         self.advance(now_ms);
     }
 
-    /// Judges a follower's fetch, and learns from it how far the follower is. Call it when the fetch arrives, not when
-    /// a parked one is looked at again. `end_of_epoch` asks the log.
+    /// Validates a follower's fetch and records its progress. Call it when the fetch arrives, not when a delayed fetch
+    /// is re-evaluated. `end_of_epoch` queries the log.
     pub fn fetched(
         &mut self,
         now_ms: u64,
@@ -185,12 +186,12 @@ impl PartitionLeader {
         }
         let id = fetch.replica.broker_id;
         let Some(follower) = self.followers.iter_mut().find(|follower| follower.replica.run.broker_id == id) else {
-            // One of us has old metadata.
+            // The leader or the follower has stale metadata.
             return FetchVerdict::Refused(ErrorCode::UNKNOWN_LEADER_EPOCH);
         };
         let seen = follower.fetched.map_or(-1, |fetched| fetched.broker_epoch);
         if fetch.replica.broker_epoch < follower.replica.run.broker_epoch.max(seen) {
-            // A run that is over: the next one may have lost what this one had.
+            // The fetch is from an old incarnation, whose records the new one may have lost.
             return FetchVerdict::Refused(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
         if fetch.offset < self.log.start {
@@ -207,44 +208,46 @@ impl PartitionLeader {
         let leader_end = self.log.end;
         let caught_up_ms = match follower.fetched {
             _ if fetch.offset >= leader_end => Some(now_ms),
-            // It has all that there was when it last asked. Under steady load it never has more.
+            // The follower has reached the log end as of its previous fetch. Under steady load it never gets closer.
             Some(before) if fetch.offset >= before.leader_end => Some(before.at_ms),
             _ => None,
         };
         follower.caught_up_ms = follower.caught_up_ms.max(caught_up_ms);
         let broker_epoch = fetch.replica.broker_epoch;
-        // It may be less than before: the follower has lost records, and says so.
+        // The offset may decrease if the follower has lost records.
         follower.fetched = Some(Fetched { broker_epoch, offset: fetch.offset, at_ms: now_ms, leader_end });
         self.advance(now_ms);
         FetchVerdict::Read
     }
 
-    /// Whether the follower asked for the same offset last time, when there were records for it, and so did not take them.
-    /// Call it before [`PartitionLeader::fetched`].
+    /// Whether the follower repeats its previous fetch offset although records were available, which means that it did
+    /// not append them. Call before [`PartitionLeader::fetched`].
     pub fn is_repeated(&self, fetch: &FollowerFetch) -> bool {
         let follower = self.followers.iter().find(|follower| follower.replica.run.broker_id == fetch.replica.broker_id);
         let before = follower.and_then(|follower| follower.fetched);
         before.is_some_and(|before| before.offset == fetch.offset && before.offset < before.leader_end)
     }
 
-    /// Followers in sync that have all records before `offset`, each with the end of its log.
+    /// Returns the in-sync followers that have all records below `offset`, each with its log end offset.
     pub fn holders(&self, offset: i64) -> impl Iterator<Item = (i32, i64)> {
         let in_sync = move |follower: &&Progress| self.assignment.isr.contains(&follower.replica.run.broker_id);
         let end_of = |follower: &Progress| Some((follower.replica.run.broker_id, follower.fetched?.offset));
         self.followers.iter().filter(in_sync).filter_map(end_of).filter(move |(_, end)| *end >= offset)
     }
 
-    /// Whether acks=all is possible now.
+    /// Checks that the ISR is large enough for an acks=all write.
     ///
     /// # Errors
-    /// NOT_ENOUGH_REPLICAS: nothing is to be written.
+    /// `NOT_ENOUGH_REPLICAS`; the caller must not append the records.
     pub fn check_acks_all(&self) -> Result<(), ErrorCode> {
         if self.is_below_min_isr() { Err(ErrorCode::NOT_ENOUGH_REPLICAS) } else { Ok(()) }
     }
 
-    /// What has become of records that were appended in `leader_epoch` and end at `end`; `None` while they wait.
+    /// Returns the acks=all result for records appended in `leader_epoch` and ending at `end`, or `None` while they
+    /// are uncommitted.
     ///
-    /// By epoch too: another leader may have filled the same offsets meanwhile. A duplicate waits like its first copy.
+    /// The epoch is checked because another leader may have written to the same offsets since. A duplicate batch waits
+    /// just like the original.
     pub fn outcome(&self, leader_epoch: i32, end: i64) -> Option<Result<(), ErrorCode>> {
         if leader_epoch != self.assignment.leader_epoch {
             return Some(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER));
@@ -255,20 +258,21 @@ impl PartitionLeader {
         Some(if self.is_below_min_isr() { Err(ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND) } else { Ok(()) })
     }
 
-    /// The ISR to ask the controller for, if it is time to. [`PartitionLeader::isr_answered`] must follow, also when
-    /// nobody answered.
+    /// Returns the ISR change to propose now, if any. The caller must then call [`PartitionLeader::isr_answered`],
+    /// even if no response arrives.
     pub fn next_isr_change(&mut self, now_ms: u64) -> Option<IsrChange> {
         let mut request = std::mem::take(&mut self.request);
         let next = request.next(now_ms, || self.wanted_isr(now_ms));
         self.request = request;
         if next.is_some() {
-            // A new member counts from here on.
+            // A proposed member counts toward the high watermark from now on.
             self.advance(now_ms);
         }
         next
     }
 
-    /// What came of the change of the state with that epoch. Whatever is unsure is REQUEST_TIMED_OUT.
+    /// Handles the result of the proposal based on `partition_epoch`. Pass `REQUEST_TIMED_OUT` for any unknown
+    /// outcome.
     pub fn isr_answered(&mut self, now_ms: u64, partition_epoch: i32, outcome: Result<(), ErrorCode>) {
         let mut request = std::mem::take(&mut self.request);
         let unchanged = || self.isr_change(|id| self.assignment.isr.contains(&id));
@@ -286,7 +290,8 @@ impl PartitionLeader {
             if self.assignment.isr.contains(&id) {
                 return follower.is_caught_up(self.log.end, since_ms);
             }
-            // Without the second, it could lead next, and lack what is committed and not yet known to be.
+            // The follower must also reach the start of this epoch. Otherwise it could become leader without records
+            // that are committed but still above this leader's high watermark.
             let least = self.high_watermark.max(self.epoch_start);
             follower.is_eligible(since_ms) && follower.fetched.is_some_and(|fetched| fetched.offset >= least)
         };
@@ -309,10 +314,10 @@ impl PartitionLeader {
         self.assignment.isr.len() < self.assignment.min_isr
     }
 
-    /// Records are committed when everybody has them who is in sync, or may be without our knowing.
+    /// Advances the high watermark to the offset reached by all replicas that are, or may be, in the ISR.
     fn advance(&mut self, now_ms: u64) {
         if self.is_below_min_isr() || self.assignment.awaits_confirmation {
-            // Who has left the ISR may lead, as long as nothing is committed without it.
+            // Replicas that left the ISR remain eligible leaders only while nothing is committed without them.
             return;
         }
         let since_ms = now_ms.saturating_sub(self.config.lag_max_ms);
@@ -320,7 +325,8 @@ impl PartitionLeader {
             let id = follower.replica.run.broker_id;
             self.assignment.isr.contains(&id)
                 || self.request.may_include(id)
-                // It would never join if the others ran away from it.
+                // Also wait for a caught-up follower outside the ISR, or it could never reach the high watermark and
+                // join.
                 || (follower.is_eligible(since_ms) && follower.is_caught_up(self.log.end, since_ms))
         };
         let offsets = self.followers.iter().filter(is_waited_for);

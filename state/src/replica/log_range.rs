@@ -1,4 +1,4 @@
-//! What replication knows of a log.
+//! The log offsets and epochs that replication works with.
 
 use protocol::ErrorCode;
 
@@ -7,28 +7,29 @@ use crate::cluster::{EpochStart, LogSummary};
 /// Bounds the size of a log summary in the metadata log.
 const SUMMARY_EPOCHS_MAX: usize = 32;
 
-/// How far a log reaches.
+/// The offsets of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogRange {
-    /// The first offset that it has.
+    /// The log start offset.
     pub start: i64,
-    /// The offset that the next record gets.
+    /// The log end offset.
     pub end: i64,
-    /// Up to where this replica answers for its records: what is flushed, or all, as the topic's durability says.
+    /// The offset up to which this replica acknowledges records: the flushed offset or the log end, depending on the
+    /// topic's durability setting.
     pub kept: i64,
-    /// The leader epoch of its last record, or -1 if it has none. With the end it says which log this is.
+    /// The leader epoch of the last record, or -1 if there is none. Together with `end` it identifies the log's
+    /// content.
     pub last_epoch: i32,
 }
 
 impl LogRange {
-    /// Up to where a consumer may read from `offset` on, at a leader or a follower.
+    /// Returns the offset up to which a consumer at `offset` may read, on a leader or a follower.
     ///
-    /// Between the high watermark and the end there is nothing yet, which is no error: a new leader hears late how far
-    /// the one before it had shown records, and a consumer that is told that its offset does not exist begins
-    /// elsewhere.
+    /// An offset between the high watermark and the log end gives an empty read, not an error. A new leader's high
+    /// watermark can lag behind its predecessor's, and an error would make the consumer reset its offset.
     ///
     /// # Errors
-    /// OFFSET_OUT_OF_RANGE where the log has nothing, now or soon.
+    /// `OFFSET_OUT_OF_RANGE` if `offset` is outside the log.
     pub fn readable_end(&self, offset: i64, high_watermark: i64) -> Result<i64, ErrorCode> {
         if offset < self.start || offset > self.end {
             return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
@@ -53,8 +54,8 @@ impl LogRange {
     }
 }
 
-/// A leader epoch, and where its records end in some log. Asked for an epoch that wrote nothing there, a log names the
-/// largest before it; one older than all that it knows ends where these begin.
+/// A leader epoch and its end offset in a log. For an epoch without records, a log returns the largest earlier epoch.
+/// An epoch older than all known ones ends where the first known epoch starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EpochEnd {
     /// The epoch.
@@ -63,10 +64,10 @@ pub struct EpochEnd {
     pub end: i64,
 }
 
-/// Whether a request that names the leader's epoch, or -1, is for the leader of epoch `current`.
+/// Validates a request's leader epoch against `current`. An epoch of -1 skips the check.
 ///
 /// # Errors
-/// FENCED_LEADER_EPOCH: whoever asks has old metadata. UNKNOWN_LEADER_EPOCH: this broker has.
+/// `FENCED_LEADER_EPOCH` if the requester has stale metadata; `UNKNOWN_LEADER_EPOCH` if this broker does.
 pub fn check_leader_epoch(asked: i32, current: i32) -> Result<(), ErrorCode> {
     match asked {
         -1 => Ok(()),

@@ -1,11 +1,11 @@
-//! The replication of one partition: what its leader decides, and what a follower does with the leader's answers.
+//! The replication logic of one partition, for its leader and its followers.
 //!
-//! A [`PartitionLeader`] is told how far its log is, what followers fetch, and what the cluster's image says. It says
-//! up to where records are committed (the high watermark), what becomes of acks=all, and which ISR it wants. A
-//! [`PartitionFollower`] is told the leader's answers, and says whether to append, to truncate, or to begin elsewhere.
+//! A [`PartitionLeader`] takes the local log's offsets, follower fetches and cluster metadata. It computes the high
+//! watermark, the results of acks=all writes and ISR proposals. A [`PartitionFollower`] takes the leader's responses
+//! and decides whether to append, truncate or reset its log.
 //!
-//! Neither sees a record. A log is told as a [`LogRange`], and what was written when as [`EpochEnd`]s. Times are
-//! milliseconds of a clock that never goes back.
+//! Neither handles records: a log is described by a [`LogRange`] and its epochs by [`EpochEnd`]s. Times are
+//! milliseconds on a monotonic clock.
 
 mod assignment;
 mod follower;

@@ -1,30 +1,30 @@
-//! What an operator may set, and the limits that keep a coordinator's memory bounded.
+//! Transaction coordinator settings, and the limits that bound its memory.
 
 use super::TransactionVersion;
 
-/// Settings of one transaction coordinator; the fields carry Kafka's config keys.
+/// The settings of one transaction coordinator. Each field names its Kafka config key, if it has one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionConfig {
-    /// `transaction.max.timeout.ms`: an InitProducerId that asks for more is refused.
+    /// `transaction.max.timeout.ms`: an InitProducerId with a longer timeout is rejected.
     pub max_timeout_ms: i32,
-    /// `transactional.id.expiration.ms`: how long an id without a transaction is remembered.
+    /// `transactional.id.expiration.ms`: how long an idle transactional ID is retained.
     pub transactional_id_expiration_ms: i64,
-    /// `transaction.abort.timed.out.transaction.cleanup.interval.ms`: pause between two looks for transactions that
-    /// have run too long.
+    /// `transaction.abort.timed.out.transaction.cleanup.interval.ms`: the interval between checks for timed-out
+    /// transactions.
     pub abort_timed_out_interval_ms: u64,
-    /// `transaction.remove.expired.transaction.cleanup.interval.ms`: pause between two searches for expired ids.
+    /// `transaction.remove.expired.transaction.cleanup.interval.ms`: the interval between scans for expired IDs.
     pub remove_expired_interval_ms: u64,
-    /// The finalized level of `transaction.version`: what the coordinator itself does where no client says.
+    /// The finalized level of `transaction.version`, used for actions that the coordinator initiates itself.
     pub transaction_version: TransactionVersion,
-    /// Ids in this coordinator. One more is refused with POLICY_VIOLATION.
+    /// Maximum number of transactional IDs in this coordinator. Exceeding it fails with `POLICY_VIOLATION`.
     pub max_transactional_ids: usize,
-    /// Bytes of one record: what `max.message.bytes` of `__transaction_state` lets through. Partitions that would
-    /// make a record larger are refused with UNKNOWN_SERVER_ERROR, as Kafka refuses them.
+    /// Maximum record size, from `max.message.bytes` of `__transaction_state`. As in Kafka, adding partitions beyond
+    /// it fails with `UNKNOWN_SERVER_ERROR`.
     pub max_record_bytes: usize,
 }
 
 impl Default for TransactionConfig {
-    /// Kafka's defaults, and limits that a 64 MB process survives.
+    /// Kafka's defaults, with limits that fit a 64 MB process.
     fn default() -> Self {
         TransactionConfig {
             max_timeout_ms: 900_000,
@@ -38,17 +38,17 @@ impl Default for TransactionConfig {
     }
 }
 
-/// Bytes of a transactional id: the key of its record has two bytes for the length.
+/// Maximum length of a transactional ID, because the record key stores the length in two bytes.
 pub(crate) const MAX_TRANSACTIONAL_ID_BYTES: usize = i16::MAX as usize;
 
-/// Pause before markers that a partition did not take are sent again; doubled with each failure.
+/// The initial backoff before retrying failed marker writes. It doubles with each failure.
 pub(crate) const MARKER_RETRY_MIN_MS: u64 = 100;
 
-/// The longest such pause.
+/// The maximum backoff for marker writes.
 pub(crate) const MARKER_RETRY_MAX_MS: u64 = 5_000;
 
-/// Transactions handled in one call because their time has come: their records must fit into few batches.
+/// Maximum number of due transactions handled per call, so that their records fit in a few batches.
 pub(crate) const DUE_PER_STEP: usize = 64;
 
-/// Ids looked at in one step of the search for expired ones, so that no step stalls the requests behind it.
+/// IDs scanned per expiration step, so that a step does not stall queued requests.
 pub(crate) const SWEEP_IDS_PER_STEP: usize = 1_000;

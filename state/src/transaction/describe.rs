@@ -5,7 +5,7 @@ use protocol::ErrorCode;
 use super::registry::{Entry, Registry};
 use super::{DescribedState, DescribedTransaction, ListRequest, ListedTransaction};
 
-/// One id.
+/// Describes one transactional ID.
 pub(super) fn describe(registry: &Registry, transactional_id: &str) -> DescribedTransaction {
     let transaction = registry.get(transactional_id).map(state_of);
     let error = match &transaction {
@@ -32,7 +32,8 @@ fn state_of(entry: &Entry) -> DescribedState {
     }
 }
 
-/// The ids that pass the filters, in order. One that never had a transaction counts as running for ever, as in Kafka.
+/// Lists the IDs that match the filters, in order. As in Kafka, an ID that never had a transaction matches any
+/// duration filter.
 pub(super) fn list(registry: &Registry, request: &ListRequest, wall_ms: i64) -> Vec<ListedTransaction> {
     let passes = |entry: &Entry| {
         let metadata = &entry.metadata;

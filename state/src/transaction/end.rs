@@ -1,23 +1,23 @@
-//! EndTxn: how a transaction ends, and whether a request to end it is the repetition of one that did.
+//! Handles EndTxn, including the detection of retries.
 //!
-//! Up to version 4 (KIP-98) a producer keeps its epoch, and a repetition is known by the state alone. From version 5
-//! on (KIP-890) each end gives it the next epoch, and a repetition is known by the epoch before.
+//! Up to version 4 (KIP-98) the producer keeps its epoch, so a retry is recognized by the state alone. From version 5
+//! (KIP-890) every EndTxn bumps the epoch, so a retry is recognized by the previous epoch.
 
 use protocol::ErrorCode;
 
 use super::metadata::{NO_PRODUCER_ID, TransactionMetadata, TransactionState};
 use super::{EndTxnRequest, Refusal, TransactionVersion};
 
-/// What EndTxn leads to.
+/// The outcome of EndTxn.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// The transaction ends like this.
+    /// The transaction moves to this prepared state.
     Prepared(TransactionMetadata),
-    /// It ended before, and the producer did not hear of it.
+    /// The request is a retry for a transaction that has already completed.
     Repeated,
 }
 
-/// What the producer wants.
+/// Validates an EndTxn request and computes its outcome.
 pub(super) fn end(
     current: Option<&TransactionMetadata>,
     request: &EndTxnRequest,
@@ -53,7 +53,7 @@ fn end_with_same_epoch(current: &TransactionMetadata, request: &EndTxnRequest, w
 }
 
 fn end_with_new_epoch(current: &TransactionMetadata, request: &EndTxnRequest, wall_ms: i64) -> Result<End, Refusal> {
-    // Before the producer is checked: it may be about to get another id.
+    // Check this before the producer ID, which may be about to be rotated.
     if current.state.is_prepared() {
         return Err(ErrorCode::CONCURRENT_TRANSACTIONS.into());
     }
@@ -77,7 +77,7 @@ fn end_with_new_epoch(current: &TransactionMetadata, request: &EndTxnRequest, wa
         (TransactionState::CompleteCommit, true) | (TransactionState::CompleteAbort, false) if is_repetition => {
             return Ok(End::Repeated);
         }
-        // An abort without a transaction: the producer cannot know whether its first batch began one.
+        // Allow an abort without a transaction, because the producer cannot know whether its first batch started one.
         (TransactionState::Empty | TransactionState::CompleteAbort, false) => {}
         (TransactionState::CompleteCommit, false) if !is_repetition => {}
         _ => return Err(ErrorCode::INVALID_TXN_STATE.into()),
@@ -91,7 +91,7 @@ fn end_with_new_epoch(current: &TransactionMetadata, request: &EndTxnRequest, wa
     )))
 }
 
-/// The coordinator aborts: the transaction ran too long, or its producer came back without it.
+/// Computes a coordinator-initiated abort, after a timeout or when the producer reinitializes.
 pub(super) fn fence(
     current: &TransactionMetadata,
     version: TransactionVersion,
@@ -102,7 +102,7 @@ pub(super) fn fence(
     Ok(current.fenced(version, next_producer_id, wall_ms))
 }
 
-/// What the producer goes on with when this transaction has ended, if it is not what it has.
+/// Returns the producer ID to rotate to when the transaction completes, or `NO_PRODUCER_ID` if no rotation is needed.
 fn next_producer_id(
     current: &TransactionMetadata,
     version: TransactionVersion,

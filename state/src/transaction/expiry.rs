@@ -1,4 +1,4 @@
-//! Which transactional ids have outlived their use.
+//! Expires idle transactional IDs.
 
 use std::sync::Arc;
 
@@ -8,12 +8,12 @@ use super::record::TransactionRecord;
 use super::registry::Registry;
 use crate::machine::Now;
 
-/// The search for expired ids: all of them, every now and then, in steps that hold nobody up.
+/// The periodic scan for expired IDs. It runs in bounded steps so that it does not delay requests.
 #[derive(Default)]
 pub(crate) struct Sweep {
     /// When the next step is due, on the monotonic clock. `None` until the log is loaded.
     next_ms: Option<u64>,
-    /// Where the running search goes on. `None` if none is running.
+    /// The ID at which the current scan resumes; `None` between scans.
     cursor: Option<Arc<str>>,
 }
 
@@ -22,12 +22,13 @@ impl Sweep {
         self.next_ms
     }
 
-    /// Schedules the first search, unless one is scheduled.
+    /// Schedules the first scan unless one is already scheduled.
     pub(crate) fn start(&mut self, monotonic_ms: u64, config: &TransactionConfig) {
         self.next_ms.get_or_insert(monotonic_ms.saturating_add(config.remove_expired_interval_ms));
     }
 
-    /// Does a step if one is due: the tombstones. If the search is not through then, the next step is due at once.
+    /// Runs one step if it is due and returns its tombstones. If the scan is incomplete, the next step is due
+    /// immediately.
     pub(crate) fn step(&mut self, registry: &Registry, config: &TransactionConfig, now: Now) -> Vec<TransactionRecord> {
         let mut tombstones = Vec::new();
         if self.next_ms.is_none_or(|next_ms| next_ms > now.monotonic_ms) {
@@ -49,7 +50,7 @@ impl Sweep {
     }
 }
 
-/// A wall clock that went back makes nothing expire.
+/// Whether the ID has expired. A backward step of the wall clock expires nothing.
 fn is_expired(metadata: &TransactionMetadata, config: &TransactionConfig, wall_ms: i64) -> bool {
     let unused_ms = wall_ms.saturating_sub(metadata.last_update_timestamp_ms);
     !metadata.state.is_open() && unused_ms >= config.transactional_id_expiration_ms

@@ -1,6 +1,6 @@
-//! InitProducerId: which id and epoch a producer gets, and which older instance of it is thereby fenced.
+//! Handles InitProducerId (KIP-98): assigns a producer ID and epoch, which fences older instances of the producer.
 //!
-//! KIP-98; a producer that brings what it had keeps it with a newer epoch (KIP-360).
+//! A producer that sends its current ID and epoch keeps the ID with a bumped epoch (KIP-360).
 
 use protocol::ErrorCode;
 
@@ -8,16 +8,16 @@ use super::config::{MAX_TRANSACTIONAL_ID_BYTES, TransactionConfig};
 use super::metadata::{NO_PRODUCER_EPOCH, NO_PRODUCER_ID, TransactionMetadata, TransactionState, is_epoch_exhausted};
 use super::{InitProducerIdRequest, Refusal};
 
-/// What InitProducerId leads to.
+/// The outcome of InitProducerId.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Init {
-    /// The producer gets this.
+    /// The producer gets the ID and epoch in this metadata.
     Granted(TransactionMetadata),
-    /// A transaction is in the way: it is aborted, and the producer has to ask again.
+    /// An ongoing transaction must be aborted first, and the producer must retry.
     Fence,
 }
 
-/// What can be said without looking at the id.
+/// Runs the checks that do not depend on the transactional ID's state.
 pub(super) fn validate(request: &InitProducerIdRequest, config: &TransactionConfig) -> Result<(), ErrorCode> {
     let has_id = request.producer_id != NO_PRODUCER_ID;
     let has_epoch = request.producer_epoch != NO_PRODUCER_EPOCH;
@@ -31,13 +31,14 @@ pub(super) fn validate(request: &InitProducerIdRequest, config: &TransactionConf
     }
 }
 
-/// An id that nobody used before. A producer that brings an epoch has been forgotten meanwhile, and may go on.
+/// Initializes an unknown transactional ID. A producer that sends an epoch is accepted, because its ID may have
+/// expired.
 pub(super) fn create(request: &InitProducerIdRequest, wall_ms: i64) -> Result<Init, Refusal> {
     let producer_id = request.fresh_producer_id.ok_or(Refusal::NeedsProducerId)?;
     Ok(Init::Granted(TransactionMetadata::new(producer_id, request.timeout_ms, wall_ms)))
 }
 
-/// An id that is known.
+/// Reinitializes an existing transactional ID.
 pub(super) fn go_on(
     current: &TransactionMetadata,
     request: &InitProducerIdRequest,
@@ -74,15 +75,15 @@ pub(super) fn go_on(
         }
         Ok(Init::Granted(current.with_epoch(last_epoch + 1, last_epoch, timeout_ms, wall_ms)))
     } else if expected_epoch == current.last_producer_epoch {
-        // Its answer was lost, and it asks again. Had another instance come since, there would be no last epoch.
+        // A retry after a lost response. If another instance had initialized since, the last epoch would be unset.
         Ok(Init::Granted(current.with_epoch(current.producer_epoch, expected_epoch, timeout_ms, wall_ms)))
     } else {
         Err(ErrorCode::PRODUCER_FENCED.into())
     }
 }
 
-/// Whether the producer can be the one that is known: by its id, or by the last epoch of the id before, if the answer
-/// with the new one was lost.
+/// Whether the request can come from the current producer: it has the current ID, or the previous ID with an exhausted
+/// epoch if the response with the rotated ID was lost.
 fn is_same_producer(current: &TransactionMetadata, producer_id: i64, epoch: i16) -> bool {
     producer_id == current.producer_id || (producer_id == current.previous_producer_id && is_epoch_exhausted(epoch))
 }

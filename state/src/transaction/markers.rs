@@ -1,8 +1,8 @@
-//! Telling partitions how a transaction ended: in orders, one at a time for each transaction, until every partition
-//! has answered that it knows.
+//! Writes transaction markers, with one attempt in flight per transaction, until every partition has acknowledged its
+//! marker.
 //!
-//! An order is repeated only after it was answered, never because time passed: an order that is still on its way
-//! could otherwise arrive after the next transaction of the same epoch began, and end that.
+//! An attempt is retried only after its result has arrived, never on a timeout. Otherwise a delayed marker could
+//! arrive after the next transaction of the same epoch has started, and end that transaction.
 
 use protocol::ErrorCode;
 
@@ -11,14 +11,14 @@ use super::metadata::{Partitions, TransactionMetadata, TransactionState};
 use super::registry::Open;
 use super::{MarkerAttempt, MarkerResult, Markers, MarkersWritten};
 
-/// What an answer means for one partition.
+/// The meaning of one partition's marker result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
-    /// It knows, or will never need to.
+    /// The marker is written or is not needed.
     Done,
-    /// It has to be told again.
+    /// The write must be retried.
     Again,
-    /// Another coordinator has taken over, and tells it.
+    /// A newer coordinator has taken over and will write the marker.
     Superseded,
 }
 
@@ -26,8 +26,8 @@ fn verdict(result: MarkerResult) -> Verdict {
     let MarkerResult::Answered(error) = result else { return Verdict::Done };
     match error {
         ErrorCode::NONE => Verdict::Done,
-        // It can have no records of this transaction: the producer cannot have written any, or the partition has
-        // heard of a later epoch, and with that ended whatever was open.
+        // The partition has no open records of this transaction: either the producer cannot have written any, or a
+        // later epoch has already ended the transaction there.
         ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT
         | ErrorCode::UNSUPPORTED_VERSION
         | ErrorCode::INVALID_PRODUCER_EPOCH => Verdict::Done,
@@ -36,20 +36,20 @@ fn verdict(result: MarkerResult) -> Verdict {
     }
 }
 
-/// Where telling the partitions stands after an answer.
+/// The state of a transaction's marker writes after a result.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Progress {
-    /// The answer is to an older order.
+    /// The result belongs to an older attempt.
     Stale,
-    /// Everybody knows.
+    /// All markers are written.
     Complete,
-    /// To be told again after this pause.
+    /// Retry after this backoff.
     AgainInMs(u64),
-    /// Nothing is left to do here; the coordinator that took over does it.
+    /// A newer coordinator has taken over and will finish the writes.
     Superseded,
 }
 
-/// Takes the answer to an order.
+/// Processes the result of an attempt.
 pub(super) fn take(open: &mut Open, answer: &MarkersWritten) -> Progress {
     if open.attempt != Some(answer.attempt) {
         return Progress::Stale;
@@ -83,7 +83,7 @@ fn remove(partitions: &mut Partitions, topic: &str, partition: i32) {
     }
 }
 
-/// The order for what is not written yet.
+/// Builds the marker write for the remaining partitions.
 pub(super) fn order(
     transactional_id: &str,
     prepared: &TransactionMetadata,

@@ -1,7 +1,7 @@
-//! One transactional id: its producer, its state, and how each becomes the next.
+//! The state of one transactional ID and its transitions.
 //!
-//! Everything here is a function from what is known to what is to be logged. Whether it may happen is decided
-//! elsewhere.
+//! Each transition is a pure function from the current metadata to the metadata to log. Callers check whether it is
+//! allowed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,29 +15,29 @@ pub(crate) const NO_PRODUCER_EPOCH: i16 = -1;
 /// Topic to partitions. No topic is empty.
 pub type Partitions = BTreeMap<String, BTreeSet<i32>>;
 
-/// Where a transactional id stands.
+/// The state of a transactional ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TransactionState {
-    /// It has a producer, and no transaction yet.
+    /// The producer is initialized but has not started a transaction.
     Empty,
-    /// A transaction has partitions.
+    /// A transaction is in progress.
     Ongoing,
-    /// It is decided that the transaction commits; partitions are being told.
+    /// The commit is decided and its markers are being written.
     PrepareCommit,
-    /// It is decided that the transaction aborts; partitions are being told.
+    /// The abort is decided and its markers are being written.
     PrepareAbort,
-    /// Every partition knows that the transaction committed.
+    /// All commit markers are written.
     CompleteCommit,
-    /// Every partition knows that the transaction aborted.
+    /// All abort markers are written.
     CompleteAbort,
-    /// The id is being forgotten. In Kafka this takes a moment; here nothing is ever seen in it.
+    /// The ID is being removed. A transient state in Kafka that never occurs here.
     Dead,
-    /// The producer is being fenced. In Kafka this takes a moment; here nothing is ever seen in it.
+    /// The producer is being fenced. A transient state in Kafka that never occurs here.
     PrepareEpochFence,
 }
 
 impl TransactionState {
-    /// All of them, by their number in a record.
+    /// All states, indexed by their code in a record.
     pub const ALL: [TransactionState; 8] = [
         TransactionState::Empty,
         TransactionState::Ongoing,
@@ -49,7 +49,7 @@ impl TransactionState {
         TransactionState::PrepareEpochFence,
     ];
 
-    /// As DescribeTransactions and ListTransactions say it.
+    /// The name used by DescribeTransactions and ListTransactions.
     pub fn name(self) -> &'static str {
         match self {
             TransactionState::Empty => "Empty",
@@ -63,56 +63,56 @@ impl TransactionState {
         }
     }
 
-    /// The state of that name, which is case sensitive as in Kafka.
+    /// Parses a state name, which is case-sensitive as in Kafka.
     pub fn from_name(name: &str) -> Option<TransactionState> {
         TransactionState::ALL.into_iter().find(|state| state.name() == name)
     }
 
-    /// Whether the outcome is decided and partitions are being told.
+    /// Whether the outcome is decided and markers are being written.
     pub fn is_prepared(self) -> bool {
         matches!(self, TransactionState::PrepareCommit | TransactionState::PrepareAbort)
     }
 
-    /// Whether a transaction runs, or is ending.
+    /// Whether a transaction is ongoing or prepared.
     pub fn is_open(self) -> bool {
         self == TransactionState::Ongoing || self.is_prepared()
     }
 }
 
-/// A transactional id as its latest change left it: what the log holds.
+/// The logged state of a transactional ID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionMetadata {
     /// The producer's id.
     pub producer_id: i64,
     /// The producer id before this change; −1 if unknown.
     pub previous_producer_id: i64,
-    /// Takes the place of the producer id when the transaction that is ending has ended; −1 for none.
+    /// The producer ID to rotate to when the prepared transaction completes; -1 for none.
     pub next_producer_id: i64,
     /// The producer's epoch.
     pub producer_epoch: i16,
-    /// The epoch before the last change by the producer itself, which may repeat its request. −1 if somebody else
-    /// fenced it, and after a reload: the log does not hold it.
+    /// The epoch before the producer's own last bump, used to recognize retries. -1 after the producer was fenced, and
+    /// after a reload because it is not logged.
     pub last_producer_epoch: i16,
-    /// How long a transaction may run.
+    /// The transaction timeout.
     pub timeout_ms: i32,
-    /// Where it stands.
+    /// The transaction state.
     pub state: TransactionState,
-    /// Of the client that made the change.
+    /// The transaction version of the client that made the last change.
     pub client_transaction_version: TransactionVersion,
-    /// In the transaction. None unless it is open.
+    /// The partitions in the transaction; empty unless it is open.
     pub partitions: Partitions,
-    /// Wall clock; −1 before the first transaction.
+    /// The wall-clock start time; -1 before the first transaction.
     pub start_timestamp_ms: i64,
-    /// Wall clock.
+    /// The wall-clock time of the last change.
     pub last_update_timestamp_ms: i64,
 }
 
 impl TransactionMetadata {
-    /// A new id, as InitProducerId makes it.
+    /// The metadata of a new transactional ID.
     pub(crate) fn new(producer_id: i64, timeout_ms: i32, wall_ms: i64) -> TransactionMetadata {
         TransactionMetadata {
             producer_id,
-            // The one it was created with, as Kafka writes it.
+            // Kafka writes the initial producer ID here.
             previous_producer_id: producer_id,
             next_producer_id: NO_PRODUCER_ID,
             producer_epoch: 0,
@@ -126,12 +126,12 @@ impl TransactionMetadata {
         }
     }
 
-    /// Whether the next epoch would be the last one, which is kept for fencing.
+    /// Whether the next epoch would be the last one, which is reserved for fencing.
     pub(crate) fn is_epoch_exhausted(&self) -> bool {
         is_epoch_exhausted(self.producer_epoch)
     }
 
-    /// InitProducerId: the producer goes on with this epoch.
+    /// The transition for InitProducerId: sets the producer's epoch.
     pub(crate) fn with_epoch(&self, epoch: i16, last_epoch: i16, timeout_ms: i32, wall_ms: i64) -> TransactionMetadata {
         TransactionMetadata {
             producer_epoch: epoch,
@@ -140,7 +140,7 @@ impl TransactionMetadata {
         }
     }
 
-    /// InitProducerId after the last epoch: the producer goes on with another id.
+    /// The transition for InitProducerId with an exhausted epoch: rotates the producer ID.
     pub(crate) fn with_producer_id(
         &self,
         producer_id: i64,
@@ -163,7 +163,7 @@ impl TransactionMetadata {
         }
     }
 
-    /// The transaction, which thereby begins if none runs, has these partitions too.
+    /// Adds partitions to the transaction, starting one if none is ongoing.
     pub(crate) fn with_partitions(
         &self,
         added: &Partitions,
@@ -188,8 +188,8 @@ impl TransactionMetadata {
         }
     }
 
-    /// The producer ends the transaction. With version 2 its epoch grows, and `next_producer_id` is what it goes on
-    /// with if there are no more epochs.
+    /// The transition for EndTxn. Transaction version 2 bumps the epoch; `next_producer_id` is the ID to rotate to if
+    /// the epoch is exhausted.
     pub(crate) fn prepared(
         &self,
         committed: bool,
@@ -198,7 +198,7 @@ impl TransactionMetadata {
         wall_ms: i64,
     ) -> TransactionMetadata {
         let (producer_epoch, last_producer_epoch) = match version.bumps_epoch() {
-            // The last one is never given to a producer, so there always is one more.
+            // The last epoch is never given to a producer, so this cannot overflow.
             true => (self.producer_epoch.saturating_add(1), self.producer_epoch),
             false => (self.producer_epoch, self.last_producer_epoch),
         };
@@ -209,7 +209,7 @@ impl TransactionMetadata {
             last_producer_epoch,
             state: if committed { TransactionState::PrepareCommit } else { TransactionState::PrepareAbort },
             client_transaction_version: version,
-            // Only version 2 may abort what never began.
+            // Only transaction version 2 can abort a transaction that never started.
             start_timestamp_ms: match self.state {
                 TransactionState::Ongoing => self.start_timestamp_ms,
                 _ => wall_ms,
@@ -219,7 +219,7 @@ impl TransactionMetadata {
         }
     }
 
-    /// The coordinator aborts the transaction, and fences its producer.
+    /// The transition for a coordinator-initiated abort, which fences the producer.
     pub(crate) fn fenced(
         &self,
         version: TransactionVersion,
@@ -237,7 +237,7 @@ impl TransactionMetadata {
         }
     }
 
-    /// Every partition of a prepared transaction knows how it ended.
+    /// The transition after all markers of a prepared transaction are written.
     pub(crate) fn completed(&self, wall_ms: i64) -> TransactionMetadata {
         let rotates = self.client_transaction_version.bumps_epoch() && self.next_producer_id != NO_PRODUCER_ID;
         let (producer_id, producer_epoch) = match rotates {
@@ -260,7 +260,7 @@ impl TransactionMetadata {
     }
 }
 
-/// Whether only one epoch is left, which is kept for fencing.
+/// Whether only the last epoch is left, which is reserved for fencing.
 pub(crate) fn is_epoch_exhausted(epoch: i16) -> bool {
     epoch >= i16::MAX - 1
 }

@@ -1,24 +1,24 @@
-//! Transactions: which producer a transactional id has, what is in its transaction, and how that ends.
+//! The transaction coordinator: producer IDs and epochs, the partitions of each transaction, and commits and aborts.
 //!
-//! [`TransactionCoordinator`] is the machine of one partition of `__transaction_state` and holds every transactional
-//! id that hashes to it. It knows neither topics nor brokers: partitions are names that it was told, and writing a
-//! marker is an effect that somebody else performs.
+//! [`TransactionCoordinator`] is the state machine of one `__transaction_state` partition and holds every
+//! transactional ID that hashes to that partition. It has no cluster metadata: partitions are just names, and marker
+//! writes are effects that the caller performs.
 //!
-//! A transaction ends in two steps. First it is logged how (PrepareCommit, PrepareAbort): from then on nothing can
-//! change the outcome, and the producer is told. Then every partition is told with a marker, and when all know that
-//! is logged too (CompleteCommit, CompleteAbort). A coordinator that finds the first step in its log does the second.
+//! A transaction ends in two phases. First the outcome is logged (PrepareCommit or PrepareAbort); it is then final and
+//! the producer gets its response. Then a marker is written to every partition, and the completion is logged
+//! (CompleteCommit or CompleteAbort). A coordinator that loads a prepared transaction finishes the second phase.
 //!
-//! # The contract with the shell
-//! * That of every machine: records of a call are applied directly after it, before any other call; if an append
-//!   fails, the machine is dropped and a new one loaded.
-//! * An effect may begin only when everything that was logged up to its call is committed. Thus no partition hears of
-//!   an end that a crash could forget.
-//! * Each order to write markers is answered once, however it went. What was ordered by a machine that is dropped has
-//!   to have ended before its successor is loaded, or the successor has a higher coordinator epoch: partitions refuse
-//!   what an older coordinator ordered.
+//! # Contract with the caller
+//! - As for every machine, the records of a call are applied immediately after it, before any other call. If an append
+//!   fails, the machine is dropped and reloaded.
+//! - An effect may start only after everything logged up to its call is committed, so no partition gets a marker for
+//!   an outcome that a crash could lose.
+//! - Every marker write gets exactly one result, whatever its outcome. The writes of a dropped machine must finish
+//!   before its successor is loaded, unless the successor has a higher coordinator epoch, in which case partitions
+//!   reject the old writes.
 //!
-//! Start with `Machine::handle` below: `init`, `partitions` and `end` decide, `metadata` has the transitions, and
-//! `markers` tells the partitions. Time goes through `expire` to the transactions that are due and to `expiry`.
+//! `Machine::handle` dispatches requests to `init`, `partitions` and `end`. `metadata` has the state transitions and
+//! `markers` tracks marker writes. `expire` handles due transactions and the ID expiration in `expiry`.
 
 mod config;
 mod describe;
@@ -55,11 +55,11 @@ use init::Init;
 use markers::Progress;
 use registry::{Registry, id_bytes, partitions_bytes};
 
-/// Why a request comes to nothing.
+/// The reason a request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Refusal {
     Error(ErrorCode),
-    /// It may be repeated with a producer id that nobody has.
+    /// The request must be retried with an unused producer ID.
     NeedsProducerId,
 }
 
@@ -73,14 +73,14 @@ impl From<ErrorCode> for Refusal {
 #[derive(Default)]
 pub struct TransactionCoordinator {
     config: TransactionConfig,
-    /// The leader epoch of the partition: which coordinator this is.
+    /// The partition's leader epoch, which identifies this coordinator.
     coordinator_epoch: i32,
     registry: Registry,
-    /// The latest order to write markers.
+    /// The most recent marker write attempt.
     last_attempt: MarkerAttempt,
-    /// Nobody has it. For transactions that the coordinator aborts itself; requests bring their own.
+    /// An unused producer ID for coordinator-initiated aborts. Client requests carry their own.
     fresh_producer_id: Option<i64>,
-    /// When the log was loaded: looks for transactions that ran too long are a multiple of their interval later.
+    /// When the log was loaded. Timeout checks run at multiples of their interval from this time.
     loaded_ms: u64,
     sweep: Sweep,
     totals: TransactionTotals,
@@ -89,17 +89,17 @@ pub struct TransactionCoordinator {
 }
 
 impl TransactionCoordinator {
-    /// A coordinator that knows nothing yet. Load the log into it, then call [`TransactionCoordinator::on_loaded`].
+    /// Creates an empty coordinator. Load the log into it, then call [`TransactionCoordinator::on_loaded`].
     ///
-    /// `coordinator_epoch` is the leader epoch of the partition. `load` tells this machine's orders from those of any
-    /// before it in this process: a number that no other machine of the partition had.
+    /// `coordinator_epoch` is the partition's leader epoch. `load` must be unique among this process's machines for
+    /// the partition; it distinguishes their marker write attempts.
     pub fn new(config: TransactionConfig, coordinator_epoch: i32, load: u64) -> TransactionCoordinator {
         let last_attempt = MarkerAttempt { load, number: 0 };
         TransactionCoordinator { config, coordinator_epoch, last_attempt, ..TransactionCoordinator::default() }
     }
 
-    /// The log has been read to its end. Markers of transactions that are ending are ordered by the next `expire`,
-    /// which is due at once; running ones have as much time as their wall clock says, and no more than at first.
+    /// Finishes loading. Prepared transactions are due immediately, so the next `expire` writes their markers. Ongoing
+    /// transactions keep their remaining wall-clock time, capped at their timeout.
     pub fn on_loaded(&mut self, now: Now) {
         self.loaded_ms = now.monotonic_ms;
         let open: Vec<Arc<str>> = self
@@ -127,27 +127,27 @@ impl TransactionCoordinator {
         self.sweep.start(now.monotonic_ms, &self.config);
     }
 
-    /// Takes new settings. The time of running transactions stays as it was agreed.
+    /// Replaces the settings. Ongoing transactions keep their timeouts.
     pub fn set_config(&mut self, config: TransactionConfig) {
         self.config = config;
     }
 
-    /// What is held now.
+    /// The current counts.
     pub fn counts(&self) -> TransactionCounts {
         self.registry.counts()
     }
 
-    /// What was done since loading.
+    /// The cumulative counters since loading.
     pub fn totals(&self) -> TransactionTotals {
         self.totals
     }
 
-    /// Describes ids, in the order asked for.
+    /// Describes transactional IDs in request order.
     pub fn describe(&self, transactional_ids: &[String]) -> Vec<DescribedTransaction> {
         transactional_ids.iter().map(|id| describe::describe(&self.registry, id)).collect()
     }
 
-    /// The first look for transactions that ran too long which is later than `ms` from now.
+    /// Returns the time of the first timeout check that is more than `ms` from now.
     fn abort_check_after(&self, now: Now, ms: u64) -> u64 {
         let interval_ms = self.config.abort_timed_out_interval_ms.max(1);
         let deadline_ms = now.monotonic_ms.saturating_add(ms);
@@ -187,7 +187,7 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Ends a running transaction against its producer.
+    /// Aborts an ongoing transaction and fences its producer.
     fn abort(
         &mut self,
         now: Now,
@@ -244,7 +244,7 @@ impl TransactionCoordinator {
         Ok(ended)
     }
 
-    /// Logs how a transaction ends, and orders its partitions to be told.
+    /// Logs a transaction's outcome and starts writing its markers.
     fn prepare(&mut self, now: Now, transactional_id: &str, prepared: TransactionMetadata, out: &mut Output<Self>) {
         match prepared.state {
             TransactionState::PrepareCommit => self.totals.commits += 1,
@@ -259,8 +259,8 @@ impl TransactionCoordinator {
         self.tell_partitions(now, transactional_id, &prepared, out);
     }
 
-    /// Orders markers for the partitions of a prepared transaction that do not know yet. If there are none, it is
-    /// complete: with KIP-890 an abort may have no partitions.
+    /// Requests markers for the partitions that still need one, or completes the transaction if there are none. With
+    /// KIP-890 an abort may have no partitions at all.
     fn tell_partitions(
         &mut self,
         now: Now,
@@ -300,7 +300,7 @@ impl TransactionCoordinator {
         }
     }
 
-    /// The time of an open transaction has come.
+    /// Handles a due transaction: retries its markers or aborts it on timeout.
     fn expire_one(&mut self, now: Now, transactional_id: &str, out: &mut Output<Self>) {
         let Some(current) = self.registry.metadata(transactional_id) else { return };
         if current.state.is_prepared() {
@@ -312,7 +312,7 @@ impl TransactionCoordinator {
         match self.abort(now, transactional_id, fresh_producer_id, out) {
             Ok(()) => self.totals.timeouts += 1,
             Err(_) => {
-                // It is looked at again next time, with the id that has come until then.
+                // Retry at the next timeout check, when the requested producer ID should have arrived.
                 let wake_ms = self.abort_check_after(now, 0);
                 self.registry.wake_at(transactional_id, Some(wake_ms));
                 if !out.effects.contains(&TransactionEffect::ProducerIdNeeded) {
@@ -411,7 +411,7 @@ fn producer_response(
     }
 }
 
-/// PRODUCER_FENCED (KIP-588) has another name for those who do not know it.
+/// Maps `PRODUCER_FENCED` (KIP-588) to `INVALID_PRODUCER_EPOCH` for older clients.
 fn known(error: ErrorCode, knows_producer_fenced: bool) -> ErrorCode {
     match error {
         ErrorCode::PRODUCER_FENCED if !knows_producer_fenced => ErrorCode::INVALID_PRODUCER_EPOCH,

@@ -1,4 +1,4 @@
-//! AddPartitionsToTxn and AddOffsetsToTxn: what is in a transaction (KIP-98), and whether something is (KIP-890).
+//! Handles AddPartitionsToTxn and AddOffsetsToTxn (KIP-98), and partition verification (KIP-890).
 
 use protocol::ErrorCode;
 
@@ -7,7 +7,7 @@ use super::config::TransactionConfig;
 use super::metadata::{Partitions, TransactionMetadata, TransactionState};
 use super::record::TransactionRecord;
 
-/// The transaction with these partitions, or `None` if it has them already.
+/// Returns the metadata with the partitions added, or `None` if the transaction already has them all.
 pub(super) fn add(
     current: Option<&TransactionMetadata>,
     request: &AddPartitionsRequest,
@@ -18,7 +18,7 @@ pub(super) fn add(
         return Err(ErrorCode::INVALID_REQUEST);
     }
     let current = current.ok_or(ErrorCode::INVALID_PRODUCER_ID_MAPPING)?;
-    // Before the producer is checked: at the end of a transaction it may get another id.
+    // Check this before the producer ID, which may be rotated when the transaction completes.
     if current.state.is_prepared() {
         return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
     }
@@ -34,7 +34,7 @@ pub(super) fn add(
     }
 }
 
-/// Whether the partitions are in the transaction.
+/// Checks for each partition whether it is in the transaction.
 pub(super) fn verify(
     current: Option<&TransactionMetadata>,
     request: AddPartitionsRequest,

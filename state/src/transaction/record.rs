@@ -1,4 +1,4 @@
-//! What a transaction coordinator logs: the records of `__transaction_state`, in Kafka's own format.
+//! The transaction coordinator's log records, stored in `__transaction_state` in Kafka's format.
 
 use bytes::Bytes;
 use protocol::internal::{self, PartitionsSchema, TransactionLogKey, TransactionLogValue};
@@ -6,15 +6,15 @@ use protocol::internal::{self, PartitionsSchema, TransactionLogKey, TransactionL
 use super::TransactionVersion;
 use super::metadata::{NO_PRODUCER_EPOCH, Partitions, TransactionMetadata, TransactionState};
 
-/// In front of a key; it says what kind of record it is.
+/// The key prefix, which identifies the record type.
 const KEY_VERSION: i16 = 0;
 
-/// One record of `__transaction_state`. Each stands for itself.
+/// One self-contained record of `__transaction_state`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionRecord {
-    /// The id.
+    /// The transactional ID.
     pub transactional_id: String,
-    /// What is known of it, or (no value) its tombstone.
+    /// The ID's metadata, or `None` for a tombstone.
     pub value: Option<TransactionMetadata>,
 }
 
@@ -23,30 +23,31 @@ pub struct TransactionRecord {
 pub struct UnknownRecord;
 
 impl TransactionRecord {
-    /// Key and value; no value is a tombstone. `version` is the finalized level of `transaction.version`.
+    /// Returns the key and the value, which is `None` for a tombstone. `version` is the finalized level of
+    /// `transaction.version`.
     pub fn encode(&self, version: TransactionVersion) -> (Bytes, Option<Bytes>) {
         let key = TransactionLogKey { transactional_id: self.transactional_id.clone() };
         let value = self.value.as_ref().map(|value| internal::encode(&write(value), version.log_value_version()));
         (internal::encode(&key, KEY_VERSION), value)
     }
 
-    /// Reads key and value.
+    /// Decodes a record.
     ///
     /// # Errors
-    /// [`UnknownRecord`] for kinds and states of other releases, and for broken bytes.
+    /// [`UnknownRecord`] for record types and states of other releases, and for malformed bytes.
     pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<TransactionRecord, UnknownRecord> {
         let key: TransactionLogKey = read(key)?;
         let value = value.map(|value| read(value).and_then(metadata)).transpose()?;
         Ok(TransactionRecord { transactional_id: key.transactional_id, value })
     }
 
-    /// How large the record gets, at most: to know before it is logged whether the log will take it.
+    /// An upper bound on the encoded size, for checking in advance that the log will accept the record.
     pub fn size_bytes(&self) -> usize {
         self.transactional_id.len() + self.value.as_ref().map_or(0, |value| partitions_bytes(&value.partitions)) + FIXED
     }
 }
 
-/// What the fixed fields of a record and its framing take, at most, bytes.
+/// An upper bound on a record's fixed-size fields and framing, in bytes.
 const FIXED: usize = 192;
 
 fn partitions_bytes(partitions: &Partitions) -> usize {
@@ -82,7 +83,7 @@ fn metadata(value: TransactionLogValue) -> Result<TransactionMetadata, UnknownRe
     let number = usize::try_from(value.transaction_status).map_err(|_| UnknownRecord)?;
     let state = *TransactionState::ALL.get(number).ok_or(UnknownRecord)?;
     if matches!(state, TransactionState::Dead | TransactionState::PrepareEpochFence) {
-        // Nobody logs them. Whoever did left no way to go on.
+        // These states are never logged, and there is no transition out of them.
         return Err(UnknownRecord);
     }
     let mut partitions = Partitions::new();

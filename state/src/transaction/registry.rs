@@ -1,4 +1,4 @@
-//! All transactional ids of one coordinator, and when each has something to do.
+//! All transactional IDs of one coordinator, with their wake-up index.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -21,24 +21,25 @@ pub(crate) fn partitions_bytes(partitions: &Partitions) -> usize {
     if partitions.is_empty() { 0 } else { 3 * (600 + topics.sum::<usize>()) }
 }
 
-/// What is known of one id. There may be very many that do nothing, so what only a transaction needs is apart.
+/// The state of one transactional ID. There may be very many idle IDs, so the state of an open transaction is boxed
+/// separately.
 pub(crate) struct Entry {
-    /// What the log holds.
+    /// The logged state.
     pub(crate) metadata: TransactionMetadata,
-    /// While a transaction is open, and after loading from [`Registry::open`] on.
+    /// Present while a transaction is open. Created on demand by [`Registry::open`], also after loading.
     pub(crate) open: Option<Box<Open>>,
 }
 
-/// What is remembered of an open transaction until the machine is gone.
+/// The in-memory state of an open transaction.
 #[derive(Default)]
 pub(crate) struct Open {
-    /// When it has something to do, on the monotonic clock.
+    /// The monotonic time of the next timeout check or marker retry.
     wake_ms: Option<u64>,
-    /// An order to write markers that has no answer yet.
+    /// The marker write attempt in flight.
     pub(crate) attempt: Option<MarkerAttempt>,
-    /// Partitions that do not know how the transaction ended.
+    /// The partitions whose markers are not written yet.
     pub(crate) unwritten: Partitions,
-    /// Orders that did not succeed in full, one after another.
+    /// The number of consecutive attempts that failed for at least one partition.
     pub(crate) failures: u32,
 }
 
@@ -74,18 +75,18 @@ impl Registry {
         self.entries.iter().map(|(id, entry)| (id, &**entry))
     }
 
-    /// The ids from this one on.
+    /// Iterates over the IDs from `start` (inclusive), in order.
     pub(crate) fn iter_from(&self, start: Option<&Arc<str>>) -> impl Iterator<Item = (&Arc<str>, &Entry)> {
         let start = start.map_or(Bound::Unbounded, |id| Bound::Included(Arc::clone(id)));
         self.entries.range((start, Bound::Unbounded)).map(|(id, entry)| (id, &**entry))
     }
 
-    /// What is remembered of the id's open transaction. `None` for an id that is not known.
+    /// Returns the open transaction's state, creating it if needed. `None` for an unknown ID.
     pub(crate) fn open(&mut self, transactional_id: &str) -> Option<&mut Open> {
         self.entries.get_mut(transactional_id).map(|entry| &mut **entry.open.get_or_insert_default())
     }
 
-    /// When the id's open transaction has something to do next.
+    /// Sets or clears the wake-up time of the ID's open transaction.
     pub(crate) fn wake_at(&mut self, transactional_id: &str, wake_ms: Option<u64>) {
         let Some((id, _)) = self.entries.get_key_value(transactional_id) else { return };
         let id = Arc::clone(id);
@@ -99,18 +100,18 @@ impl Registry {
         }
     }
 
-    /// The earliest moment at which a transaction has something to do.
+    /// The earliest wake-up time of any transaction.
     pub(crate) fn next_wake_ms(&self) -> Option<u64> {
         self.wakes.first().map(|(wake_ms, _)| *wake_ms)
     }
 
-    /// Ids whose moment has come, some of them if there are many.
+    /// Returns up to `limit` IDs whose wake-up time has passed.
     pub(crate) fn due(&self, monotonic_ms: u64, limit: usize) -> Vec<Arc<str>> {
         let due = self.wakes.iter().take_while(|(wake_ms, _)| *wake_ms <= monotonic_ms).take(limit);
         due.map(|(_, id)| Arc::clone(id)).collect()
     }
 
-    /// Takes a record that is in the log.
+    /// Applies a log record.
     pub(crate) fn apply(&mut self, record: &TransactionRecord) {
         let id = record.transactional_id.as_str();
         self.uncount(id);

@@ -1,4 +1,4 @@
-//! What a transaction coordinator is asked.
+//! Requests to the transaction coordinator.
 
 use protocol::ErrorCode;
 
@@ -8,116 +8,119 @@ use super::metadata::{Partitions, TransactionState};
 /// A request to the coordinator of one partition of `__transaction_state`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransactionRequest {
-    /// A producer begins, or recovers.
+    /// Initializes or recovers a producer.
     InitProducerId(InitProducerIdRequest),
-    /// AddPartitionsToTxn, AddOffsetsToTxn, and the partitions that a Produce or TxnOffsetCommit of version 2 adds.
+    /// AddPartitionsToTxn, AddOffsetsToTxn, and the implicit additions by Produce and TxnOffsetCommit in transaction
+    /// version 2.
     AddPartitions(AddPartitionsRequest),
     /// A partition leader asks whether its partitions are in the transaction (KIP-890).
     VerifyPartitions(AddPartitionsRequest),
     /// A producer commits or aborts.
     EndTxn(EndTxnRequest),
-    /// What became of [`super::TransactionEffect::WriteMarkers`].
+    /// The result of [`super::TransactionEffect::WriteMarkers`].
     MarkersWritten(MarkersWritten),
-    /// A producer id that nobody has, as [`super::TransactionEffect::ProducerIdNeeded`] asked for.
+    /// An unused producer ID, in response to [`super::TransactionEffect::ProducerIdNeeded`].
     ProducerId(i64),
-    /// DescribeTransactions: these ids.
+    /// DescribeTransactions for these transactional IDs.
     Describe(Vec<String>),
     /// ListTransactions.
     List(ListRequest),
-    /// How many transactions there are and were.
+    /// Requests the current counts and cumulative counters.
     Count,
 }
 
-/// InitProducerId with a transactional id. Without one, any broker gives a producer id and no coordinator is asked.
+/// InitProducerId with a transactional ID. Without one, any broker assigns a producer ID and no coordinator is
+/// involved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitProducerIdRequest {
-    /// The id.
+    /// The transactional ID.
     pub transactional_id: String,
-    /// How long its transactions may run.
+    /// The transaction timeout.
     pub timeout_ms: i32,
-    /// What the producer had before (KIP-360); −1 for nothing, and below version 3.
+    /// The producer's current ID (KIP-360); -1 if it has none and below version 3.
     pub producer_id: i64,
-    /// The epoch that goes with it; −1 for nothing, and below version 3.
+    /// The producer's current epoch; -1 if it has none and below version 3.
     pub producer_epoch: i16,
-    /// A producer id that nobody has. `None` at first: [`super::TransactionResponse::ProducerIdNeeded`] asks for it.
+    /// An unused producer ID. `None` at first; the caller supplies one after
+    /// [`super::TransactionResponse::ProducerIdNeeded`].
     pub fresh_producer_id: Option<i64>,
-    /// From version 4 on: older ones are told INVALID_PRODUCER_EPOCH instead.
+    /// True from version 4. Older clients get `INVALID_PRODUCER_EPOCH` instead of `PRODUCER_FENCED`.
     pub knows_producer_fenced: bool,
 }
 
 /// AddPartitionsToTxn for one transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AddPartitionsRequest {
-    /// The id.
+    /// The transactional ID.
     pub transactional_id: String,
-    /// The producer.
+    /// The producer ID.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The producer epoch.
     pub producer_epoch: i16,
-    /// The partitions. Whether they exist is the caller's to know.
+    /// The partitions. The caller must check that they exist.
     pub partitions: Partitions,
     /// V2 where the partitions come with Produce v12 or TxnOffsetCommit v5 and above, V0 from older clients.
     pub client_transaction_version: TransactionVersion,
-    /// From version 2 on: older ones are told INVALID_PRODUCER_EPOCH instead.
+    /// True from version 2. Older clients get `INVALID_PRODUCER_EPOCH` instead of `PRODUCER_FENCED`.
     pub knows_producer_fenced: bool,
 }
 
 /// EndTxn.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndTxnRequest {
-    /// The id.
+    /// The transactional ID.
     pub transactional_id: String,
-    /// The producer.
+    /// The producer ID.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The producer epoch.
     pub producer_epoch: i16,
-    /// False aborts.
+    /// True to commit, false to abort.
     pub committed: bool,
     /// V2 from version 5 on, V0 below.
     pub client_transaction_version: TransactionVersion,
     /// As in [`InitProducerIdRequest`].
     pub fresh_producer_id: Option<i64>,
-    /// From version 2 on: older ones are told INVALID_PRODUCER_EPOCH instead.
+    /// True from version 2. Older clients get `INVALID_PRODUCER_EPOCH` instead of `PRODUCER_FENCED`.
     pub knows_producer_fenced: bool,
 }
 
-/// Which order to write markers an answer belongs to. An answer to an older one says nothing of the transaction that
-/// runs now.
+/// Identifies a marker write attempt, so that the result of an older attempt is not applied to the current
+/// transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MarkerAttempt {
-    /// Which loading of the log the machine came from.
+    /// Identifies the coordinator instance that made the attempt.
     pub load: u64,
-    /// Counts within it.
+    /// The sequence number within that instance.
     pub number: u64,
 }
 
-/// What became of an order to write markers: once for each order, however it went.
+/// The result of a marker write attempt. Sent exactly once per attempt, whatever its outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MarkersWritten {
-    /// The id.
+    /// The transactional ID.
     pub transactional_id: String,
-    /// The order.
+    /// The attempt that this result belongs to.
     pub attempt: MarkerAttempt,
-    /// By topic and partition. What is missing here was not written.
+    /// The result for each topic and partition. A missing partition counts as not written.
     pub results: Vec<(String, i32, MarkerResult)>,
 }
 
-/// What became of one marker.
+/// The result of writing one marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MarkerResult {
-    /// What the partition's leader answered.
+    /// The error code from the partition's leader.
     Answered(ErrorCode),
-    /// The partition was deleted: the cluster's metadata, not just some broker, does not have it.
+    /// The partition was deleted according to the cluster metadata, not merely unknown to one broker.
     PartitionDeleted,
 }
 
-/// ListTransactions. The pattern of version 2 is the caller's to apply.
+/// ListTransactions. The caller applies the ID pattern of version 2.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListRequest {
-    /// Only these states; none is all.
+    /// The state filter; empty matches all.
     pub states: Vec<TransactionState>,
-    /// Only these producers; none is all.
+    /// The producer ID filter; empty matches all.
     pub producer_ids: Vec<i64>,
-    /// Only what began longer ago than that; negative is all.
+    /// Matches only transactions running for longer than this; a negative value matches all.
     pub min_duration_ms: i64,
 }

@@ -1,4 +1,4 @@
-//! What a transaction coordinator answers, and what it wants done.
+//! Responses and effects of the transaction coordinator.
 
 use protocol::ErrorCode;
 
@@ -6,34 +6,33 @@ use super::TransactionVersion;
 use super::metadata::{Partitions, TransactionState};
 use super::request::MarkerAttempt;
 
-/// An answer, of the kind of its request.
+/// The response to a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransactionResponse {
-    /// To InitProducerId.
+    /// The response to InitProducerId.
     InitProducerId(ProducerResponse),
-    /// To AddPartitions: all or none were added.
+    /// The response to AddPartitions. Either all partitions were added or none.
     AddPartitions(ErrorCode),
-    /// To VerifyPartitions, partition by partition.
+    /// The response to VerifyPartitions, per partition.
     VerifyPartitions(Vec<(String, Vec<(i32, ErrorCode)>)>),
-    /// To EndTxn: what the producer goes on with, from version 5 on.
+    /// The response to EndTxn. From version 5 it carries the producer's next ID and epoch.
     EndTxn(ProducerResponse),
-    /// To InitProducerId and EndTxn that did not bring a producer id, and need one: nothing has happened, and the
-    /// request is to be repeated with one.
+    /// InitProducerId or EndTxn needs an unused producer ID. Nothing has changed, and the caller must retry with one.
     ProducerIdNeeded,
-    /// To MarkersWritten and ProducerId.
+    /// Acknowledges MarkersWritten and ProducerId.
     Taken,
-    /// To Describe, in the order asked for.
+    /// The response to Describe, in request order.
     Describe(Vec<DescribedTransaction>),
-    /// To List, by id.
+    /// The response to List, in ID order.
     List(Vec<ListedTransaction>),
-    /// To Count: now, and since loading.
+    /// The response to Count: the current counts and the cumulative counters since loading.
     Counted(TransactionCounts, TransactionTotals),
 }
 
-/// What a producer goes on with.
+/// The producer ID and epoch that a producer must use next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerResponse {
-    /// Whether it worked.
+    /// `NONE` on success.
     pub error: ErrorCode,
     /// −1 with an error.
     pub producer_id: i64,
@@ -42,7 +41,7 @@ pub struct ProducerResponse {
 }
 
 impl ProducerResponse {
-    /// An answer that has only an error.
+    /// Builds an error response.
     pub fn failed(error: ErrorCode) -> ProducerResponse {
         ProducerResponse { error, producer_id: -1, producer_epoch: -1 }
     }
@@ -57,84 +56,84 @@ impl ProducerResponse {
 pub struct DescribedTransaction {
     /// INVALID_REQUEST, or TRANSACTIONAL_ID_NOT_FOUND.
     pub error: ErrorCode,
-    /// As it was asked for.
+    /// As in the request.
     pub transactional_id: String,
     /// `None` with an error.
     pub transaction: Option<DescribedState>,
 }
 
-/// Where a transactional id stands.
+/// The state of a transactional ID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribedState {
     /// The state.
     pub state: TransactionState,
-    /// How long a transaction may run.
+    /// The transaction timeout.
     pub timeout_ms: i32,
-    /// Wall clock; −1 before the first transaction.
+    /// The wall-clock start time; -1 before the first transaction.
     pub start_timestamp_ms: i64,
-    /// The producer.
+    /// The producer ID.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The producer epoch.
     pub producer_epoch: i16,
-    /// In the transaction, and not yet told how it ended.
+    /// The transaction's partitions that have no marker yet.
     pub partitions: Partitions,
 }
 
 /// A transactional id for ListTransactions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedTransaction {
-    /// The id.
+    /// The transactional ID.
     pub transactional_id: String,
-    /// The producer.
+    /// The producer ID.
     pub producer_id: i64,
     /// The state.
     pub state: TransactionState,
 }
 
-/// What a coordinator wants done. Nothing of it may begin before everything logged up to then is committed.
+/// A side effect for the caller to perform. It must not start before everything logged so far is committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransactionEffect {
-    /// Write these markers, and say what became of them with [`super::TransactionRequest::MarkersWritten`].
+    /// Write these markers and report the result with [`super::TransactionRequest::MarkersWritten`].
     WriteMarkers(Markers),
-    /// Get a producer id that nobody has, and bring it with [`super::TransactionRequest::ProducerId`]. Asked for
-    /// again if it does not come.
+    /// Allocate an unused producer ID and supply it with [`super::TransactionRequest::ProducerId`]. Requested again if
+    /// none arrives.
     ProducerIdNeeded,
 }
 
-/// How a transaction ended, for partitions that do not know yet.
+/// The commit or abort markers to write for one transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Markers {
-    /// The order.
+    /// Identifies this attempt.
     pub attempt: MarkerAttempt,
-    /// The id.
+    /// The transactional ID.
     pub transactional_id: String,
     /// The transaction's producer.
     pub producer_id: i64,
-    /// The epoch of the marker: with version 2 one more than the transaction's records have.
+    /// The marker's producer epoch. In transaction version 2 it is one higher than that of the transaction's records.
     pub producer_epoch: i16,
-    /// Partitions do not take a marker of a coordinator that is older than one they know.
+    /// Partitions reject a marker whose coordinator epoch is lower than one they have seen.
     pub coordinator_epoch: i32,
-    /// False aborts.
+    /// True to commit, false to abort.
     pub committed: bool,
-    /// Of the transaction, for WriteTxnMarkers v2.
+    /// The transaction's version, for WriteTxnMarkers v2.
     pub transaction_version: TransactionVersion,
-    /// Where to.
+    /// The partitions to write to.
     pub partitions: Partitions,
 }
 
-/// What is held now.
+/// The current size of a coordinator's state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TransactionCounts {
     /// Transactional ids.
     pub transactional_ids: usize,
-    /// With a running transaction.
+    /// IDs with an ongoing transaction.
     pub ongoing: usize,
-    /// Whose partitions are being told.
+    /// IDs whose markers are being written.
     pub prepared: usize,
 }
 
 impl TransactionCounts {
-    /// Those of another coordinator with these.
+    /// Adds another coordinator's counts.
     pub fn add(&mut self, other: &TransactionCounts) {
         self.transactional_ids += other.transactional_ids;
         self.ongoing += other.ongoing;
@@ -142,25 +141,25 @@ impl TransactionCounts {
     }
 }
 
-/// What was done since loading.
+/// Cumulative counters since the coordinator was loaded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TransactionTotals {
-    /// Decided to commit.
+    /// Transactions committed.
     pub commits: u64,
-    /// Decided to abort, for whatever reason.
+    /// Transactions aborted for any reason.
     pub aborts: u64,
-    /// Of these, because they ran too long.
+    /// Aborts caused by the transaction timeout.
     pub timeouts: u64,
-    /// Orders to write markers.
+    /// Marker write attempts.
     pub marker_orders: u64,
-    /// Of these, because some partition did not take one before.
+    /// Marker write attempts that were retries.
     pub marker_retries: u64,
-    /// Ids forgotten because nobody used them.
+    /// Transactional IDs that expired.
     pub expirations: u64,
 }
 
 impl TransactionTotals {
-    /// Those of another coordinator with these.
+    /// Adds another coordinator's counters.
     pub fn add(&mut self, other: &TransactionTotals) {
         self.commits += other.commits;
         self.aborts += other.aborts;

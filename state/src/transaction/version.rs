@@ -1,18 +1,18 @@
-//! How producers and brokers understand transactions: the levels of `transaction.version`.
+//! The levels of the `transaction.version` feature.
 
 /// A level of the feature `transaction.version` (KIP-890).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TransactionVersion(pub i16);
 
 impl TransactionVersion {
-    /// As clients below Produce v12 understand transactions.
+    /// The original protocol, used by clients below Produce v12.
     pub const V0: TransactionVersion = TransactionVersion(0);
-    /// The same, with records that can have tagged fields.
+    /// Like V0, but log records support tagged fields.
     pub const V1: TransactionVersion = TransactionVersion(1);
-    /// Every end of a transaction gives the producer a new epoch, so that what was sent before cannot count after.
+    /// Every commit or abort bumps the producer epoch, so that delayed writes cannot enter the next transaction.
     pub const V2: TransactionVersion = TransactionVersion(2);
 
-    /// Whether every end of a transaction gives the producer a new epoch.
+    /// Whether every commit or abort bumps the producer epoch.
     pub fn bumps_epoch(self) -> bool {
         self >= TransactionVersion::V2
     }

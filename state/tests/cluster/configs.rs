@@ -1,4 +1,4 @@
-//! Settings of topics, brokers and groups, and subscriptions to clients' metrics.
+//! Tests of topic, broker and group configs and of client metrics subscriptions.
 
 use std::collections::BTreeMap;
 

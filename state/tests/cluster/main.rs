@@ -1,4 +1,4 @@
-//! The cluster's image: what commands do to it, and that every replica of a log comes to the same one.
+//! Tests of the metadata image: the effects of commands, and determinism across replicas.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -71,7 +71,7 @@ fn update(resource: ConfigResource, operations: &[(&str, ConfigOperation)]) -> C
     Command::AlterConfigs(vec![ConfigAlteration { resource, change: ConfigChange::Update(operations) }])
 }
 
-/// By way of a snapshot.
+/// Round-trips an image through its snapshot records.
 fn rebuilt(image: &Image) -> Image {
     let mut rebuilt = Image::default();
     for record in image.records() {
@@ -96,7 +96,7 @@ fn a_registration_is_fenced_by_the_next() {
     assert_eq!(register(&mut image, registration(1, 1, -1)), Ok(0));
     assert_eq!(register(&mut image, registration(1, 1, -1)), Ok(0), "the same run again");
     assert_eq!(register(&mut image, registration(1, 2, 0)), Ok(1), "the next run");
-    // The first run's registration, delayed: it replaces nothing any more.
+    // A delayed registration of the first incarnation must be rejected.
     let late = register(&mut image, registration(1, 1, -1));
     assert_eq!(error(late), ErrorCode::DUPLICATE_BROKER_REGISTRATION);
     let allocate = |broker_id, broker_epoch| Command::AllocateProducerIds { broker_id, broker_epoch, count: 10 };
@@ -117,7 +117,7 @@ fn a_broker_that_starts_again_leads_with_a_new_epoch() {
         topic.partitions.iter().map(|p| (p.leader, p.leader_epoch, p.partition_epoch)).collect()
     };
     assert_eq!(state(&image), [(0, 1, 1), (1, 0, 0)]);
-    // Back, but fenced: the other replica takes over.
+    // The broker restarts fenced, so the other replica takes over.
     let epoch = image.broker(0).unwrap().epoch;
     register(&mut image, RegisterBroker { fenced: true, ..registration(0, 3, epoch) }).unwrap();
     assert_eq!(state(&image), [(1, 2, 2), (1, 0, 1)]);
@@ -133,7 +133,7 @@ fn a_broker_that_starts_again_leads_with_a_new_epoch() {
     assert_eq!(image.topic("t"), image.topic_by_id(uuid(1)), "both maps hold the same topic");
 }
 
-/// What stands in logs and snapshots today must be read by every later release.
+/// Every later release must be able to read today's logs and snapshots.
 #[test]
 fn the_written_forms_do_not_change() {
     let command = Command::CreateTopics(vec![NewTopic {

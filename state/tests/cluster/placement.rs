@@ -1,4 +1,4 @@
-//! On which brokers new replicas are placed.
+//! Tests of replica placement.
 
 use std::collections::BTreeSet;
 
@@ -52,7 +52,7 @@ fn placement_puts_replicas_into_different_racks() {
         placed.iter().for_each(|replicas| count[replicas[position] as usize] += 1);
         assert_eq!(count, [2; 6], "position {position}");
     }
-    // One more broker in a rack does not put two replicas there.
+    // An extra broker in one rack must not put two replicas in that rack.
     register(&mut image, RegisterBroker { rack: Some("rack-0".to_owned()), ..registration(6, 1, -1) }).unwrap();
     for replicas in place_topic(&image, &TopicShape { partitions: 50, ..shape }, DEFAULTS, 3).unwrap() {
         let racks: BTreeSet<i32> = replicas.iter().map(|id| id % 6 / 2).collect();

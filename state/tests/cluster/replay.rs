@@ -1,4 +1,4 @@
-//! Replicas of one log of random commands.
+//! Replays random commands on two replicas of the metadata log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use state::cluster::{
 
 use crate::{rebuilt, registration, update};
 
-/// A random command; few names and ids, so that they meet.
+/// Returns a random command. Names and IDs come from small sets, so that commands collide.
 fn random_command(random: &mut fastrand::Rng, image: &Image, step: u32) -> Command {
     let name = |random: &mut fastrand::Rng| format!("t{}{}x", random.u8(0..60), ['.', '_', '-'][random.usize(0..3)]);
     let resource = |random: &mut fastrand::Rng| match random.u8(0..7) {
@@ -23,7 +23,7 @@ fn random_command(random: &mut fastrand::Rng, image: &Image, step: u32) -> Comma
         _ => ConfigResource::Topic(name(random)),
     };
     let broker_id = random.i32(0..4);
-    // Mostly the epoch it has.
+    // Usually the broker's current epoch, sometimes a stale one.
     let epoch = image.broker(broker_id).map_or(-1, |broker| broker.epoch) - i64::from(random.u8(0..5) == 0);
     match random.u8(0..18) {
         16 | 17 => random_access_command(random),
@@ -74,7 +74,7 @@ fn random_command(random: &mut fastrand::Rng, image: &Image, step: u32) -> Comma
     }
 }
 
-/// About access rules, credentials and tokens.
+/// Returns a random ACL, credential or token command.
 fn random_access_command(random: &mut fastrand::Rng) -> Command {
     let acl = |random: &mut fastrand::Rng| AclBinding {
         kind: ResourceType::Topic,
@@ -108,7 +108,7 @@ fn random_access_command(random: &mut fastrand::Rng) -> Command {
     }
 }
 
-/// About a partition that there is, if there is any; its leader asks as leaders do.
+/// Returns a random command for an existing partition, if any. ISR changes are sent as its leader would send them.
 fn random_partition_command(random: &mut fastrand::Rng, image: &Image) -> Command {
     let Some(topic) = random.choice(image.topics().collect::<Vec<_>>()) else { return Command::DeleteTopics(vec![]) };
     let index = random.usize(0..topic.partitions.len());
@@ -135,7 +135,7 @@ fn random_partition_command(random: &mut fastrand::Rng, image: &Image) -> Comman
     }
 }
 
-/// What holds in every image.
+/// Checks the invariants of every image.
 fn check_invariants(image: &Image, at: &str) {
     let partitions: usize = image.topics().map(|topic| topic.partitions.len()).sum();
     assert_eq!(image.partition_count(), partitions, "{at}");
@@ -167,7 +167,7 @@ fn check_invariants(image: &Image, at: &str) {
     }
 }
 
-/// Follows `changes` as a reconciler would, from what it knew to what is.
+/// Updates `known` from `changes`, as a reconciler would.
 fn follow(known: &mut BTreeMap<String, (Uuid, i32)>, old: &Image, new: &Image, at: &str) {
     for change in changes(old, new) {
         match change {
@@ -196,8 +196,8 @@ fn follow(known: &mut BTreeMap<String, (Uuid, i32)>, old: &Image, new: &Image, a
     assert_eq!(*known, expected, "{at}");
 }
 
-/// Two replicas of one log, one of which is rebuilt from snapshots and reads commands from their text, hold the same
-/// image after every command, answer the same, and a reconciler that follows the changes knows every topic.
+/// Two replicas apply the same log; one is rebuilt from snapshots and parses commands from text. After every command
+/// their images and results must be equal, and a reconciler that follows the changes must know every topic.
 #[test]
 fn every_replica_of_a_log_comes_to_the_same_image() {
     for seed in 0..60 {

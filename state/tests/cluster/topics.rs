@@ -1,4 +1,4 @@
-//! Topics are created, grow and go.
+//! Tests of creating, expanding and deleting topics.
 
 use std::collections::BTreeMap;
 

@@ -13,7 +13,7 @@ use crate::group::turn::Turn;
 use crate::group::{GroupMetadata, GroupRecord, MemberMetadata};
 use crate::machine::ReplyTo;
 
-/// Where a group stands.
+/// The state of a classic group.
 ///
 /// ```text
 ///                        last member gone

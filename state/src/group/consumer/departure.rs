@@ -1,4 +1,4 @@
-//! How members go: they leave, for good or for now, or they are silent, or take too long to give partitions back.
+//! Removes members that leave, whose session expires, or that miss a rebalance timeout.
 
 use std::sync::Arc;
 
@@ -12,12 +12,12 @@ use crate::group::turn::Turn;
 use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, RebalanceReason, RebalanceStage};
 
 impl ConsumerGroup {
-    /// ConsumerGroupHeartbeat of a member that leaves. A static one may leave for now: its partitions stay its own
-    /// until its session ends. With the last member of the consumer protocol the rest may become a classic group, which
-    /// is returned.
+    /// Handles a ConsumerGroupHeartbeat that leaves the group. A static member may leave temporarily and keeps its
+    /// partitions until its session expires. If the last consumer protocol member leaves, the group may be downgraded
+    /// and the new classic group is returned.
     ///
     /// # Errors
-    /// UNKNOWN_MEMBER_ID; FENCED_INSTANCE_ID if another member has taken over the instance id.
+    /// `UNKNOWN_MEMBER_ID`, or `FENCED_INSTANCE_ID` if another member has taken over the instance ID.
     pub(crate) fn leave(
         &mut self,
         request: &ConsumerHeartbeatRequest,
@@ -66,7 +66,7 @@ impl ConsumerGroup {
         Ok((response, downgraded))
     }
 
-    /// Removes the members whose deadlines have passed. Returns the classic group that the rest becomes, if so.
+    /// Removes the members whose deadlines have passed. Returns the new classic group if this causes a downgrade.
     pub(crate) fn expire(&mut self, turn: &mut Turn<'_>) -> Option<ClassicGroup> {
         let now_ms = turn.now.monotonic_ms;
         let due = self.timers.iter().filter(|(_, timers)| timers.deadlines().any(|deadline_ms| deadline_ms <= now_ms));
@@ -88,9 +88,10 @@ impl ConsumerGroup {
         downgraded
     }
 
-    /// Logs that members are gone. The epoch comes first: whatever follows is lost, the next heartbeat assigns anew.
+    /// Logs the removal of members. The epoch bump comes first, so that the next heartbeat recomputes the assignment
+    /// even if later records are lost.
     ///
-    /// If only members of the classic protocol are left, the group becomes one of theirs, which is returned.
+    /// If only classic members remain, the group is downgraded and the new classic group is returned.
     pub(super) fn remove(
         &mut self,
         gone: &[Arc<str>],
@@ -124,7 +125,7 @@ impl ConsumerGroup {
         None
     }
 
-    /// The records that end the group, which must be empty.
+    /// Logs the tombstones that delete the group, which must be empty.
     pub(crate) fn log_end(&self, turn: &mut Turn<'_>) {
         for pattern in self.patterns.keys() {
             turn.log(self.record(ConsumerRecord::Pattern { pattern: pattern.clone(), value: None }));
@@ -134,7 +135,7 @@ impl ConsumerGroup {
     }
 }
 
-/// The records that make the log forget a member.
+/// Returns the tombstones that delete a member.
 pub(super) fn tombstones(member_id: &str) -> [ConsumerRecord; 3] {
     let member_id = || member_id.to_owned();
     [

@@ -1,11 +1,11 @@
-//! ConsumerGroupDescribe: looking without touching.
+//! Handles ConsumerGroupDescribe.
 
 use super::record::{Assignment, CurrentAssignment, OwnedPartitions};
 use super::state::Member;
 use crate::group::registry::Registry;
 use crate::group::{DescribedConsumer, DescribedConsumerGroup, GroupConfig};
 
-/// Describes a group; `None` if it is not one of the consumer protocol.
+/// Describes a group, or returns `None` if it does not use the consumer protocol.
 pub(crate) fn describe(groups: &Registry, group_id: &str, config: &GroupConfig) -> Option<DescribedConsumerGroup> {
     let group = groups.consumer(group_id)?;
     let member = |(member_id, member): (&std::sync::Arc<str>, &Member)| DescribedConsumer {
@@ -25,7 +25,7 @@ pub(crate) fn describe(groups: &Registry, group_id: &str, config: &GroupConfig) 
     })
 }
 
-/// What a member may still read: what it has to give back is its own until it says that it has.
+/// Returns the partitions that a member owns, including those whose revocation it has not acknowledged yet.
 fn read_by(current: &CurrentAssignment) -> Assignment {
     let mut all = plain(&current.assigned);
     for (topic, partitions) in plain(&current.pending_revocation) {
@@ -36,7 +36,7 @@ fn read_by(current: &CurrentAssignment) -> Assignment {
     all
 }
 
-/// Partitions without their epochs.
+/// Strips the assignment epochs from owned partitions.
 pub(super) fn plain(owned: &OwnedPartitions) -> Assignment {
     owned.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied().collect())).collect()
 }

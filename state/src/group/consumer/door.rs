@@ -1,4 +1,4 @@
-//! Where a ConsumerGroupHeartbeat comes in: which group it is about, and whether that is one of consumers.
+//! The entry point for ConsumerGroupHeartbeat: finds, creates or upgrades the group.
 
 use protocol::ErrorCode;
 
@@ -11,12 +11,12 @@ use crate::group::registry::{Growth, Registry};
 use crate::group::turn::Turn;
 use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, GroupRecord};
 
-/// Answers a heartbeat. Whoever joins a group that does not exist, or is empty, makes it one of the consumer protocol;
-/// so does whoever joins a classic group of consumers, if that may be upgraded.
+/// Handles a heartbeat. Joining a missing or empty group creates a consumer protocol group. Joining a classic group of
+/// consumers upgrades it, if the migration policy allows.
 ///
 /// # Errors
-/// GROUP_ID_NOT_FOUND if there is no such group, or it is one of classic members that is not upgraded; POLICY_VIOLATION
-/// if there are too many groups; and what the group says.
+/// `GROUP_ID_NOT_FOUND` if the group does not exist or is a classic group that cannot be upgraded, `POLICY_VIOLATION`
+/// if there are too many groups, and any error from the group itself.
 pub(crate) fn consumer_heartbeat(
     groups: &mut Registry,
     request: &ConsumerHeartbeatRequest,
@@ -41,7 +41,7 @@ pub(crate) fn consumer_heartbeat(
         return Err(not_found(group_id));
     }
     let (mut group, records) = new_group(groups, request, turn)?;
-    // What the group comes from stands in the log before what becomes of it, as Kafka needs it to load it.
+    // The conversion records must precede the heartbeat's records in the log, or Kafka could not load the group.
     let start = turn.out.records.len();
     records.into_iter().for_each(|record| turn.log(record));
     let response = group.heartbeat(request, compile, turn).inspect_err(|_| turn.out.records.truncate(start))?;
@@ -66,7 +66,7 @@ fn leave(
     Ok(response)
 }
 
-/// A group of the consumer protocol where there is none, with the records that end what was there.
+/// Creates a consumer protocol group, along with the records that convert or delete the existing classic group.
 fn new_group(
     groups: &Registry,
     request: &ConsumerHeartbeatRequest,
@@ -111,7 +111,7 @@ fn not_found(group_id: &str) -> Refused {
     Refused::new(ErrorCode::GROUP_ID_NOT_FOUND, format!("Group {group_id} not found."))
 }
 
-/// The answer to a heartbeat that is refused.
+/// Builds a ConsumerGroupHeartbeat error response.
 pub(crate) fn heartbeat_refused(refused: Refused) -> ConsumerHeartbeatResponse {
     ConsumerHeartbeatResponse {
         error: refused.error,

@@ -1,5 +1,5 @@
-//! What members of the classic protocol say and are told: the subscriptions and assignments that consumers put into
-//! JoinGroup and SyncGroup, here for once read and written by the coordinator.
+//! Decodes subscriptions and encodes assignments in the consumer protocol embedded in JoinGroup and SyncGroup. The
+//! coordinator needs this only for classic members of a consumer protocol group and for migration.
 
 use std::collections::BTreeSet;
 
@@ -14,15 +14,15 @@ use crate::group::config::MAX_SUBSCRIBED_TOPICS;
 /// The protocol type of consumers.
 pub(super) const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
-/// What a classic member wants.
+/// A classic member's decoded subscription.
 pub(super) struct Subscription {
-    /// Ascending.
+    /// Sorted by name.
     pub(super) topics: Vec<String>,
     pub(super) owned: Vec<TopicPartition>,
     pub(super) rack_id: Option<String>,
 }
 
-/// Reads a subscription. `None` if the bytes are something else, or name too many topics.
+/// Decodes a subscription. Returns `None` if it is malformed or names too many topics.
 pub(super) fn read_subscription(metadata: &Bytes) -> Option<Subscription> {
     let read: ConsumerProtocolSubscription = internal::decode_or_newer(metadata.clone()).ok()?;
     let topics: BTreeSet<String> = read.topics.into_iter().collect();
@@ -33,20 +33,20 @@ pub(super) fn read_subscription(metadata: &Bytes) -> Option<Subscription> {
     })
 }
 
-/// The same partitions with their topics' ids. Topics that are gone are left out.
+/// Resolves topic names to IDs, dropping topics that no longer exist.
 pub(super) fn with_ids(owned: &[TopicPartition], topics: &Topics) -> Vec<(Uuid, Vec<i32>)> {
     owned.iter().filter_map(|owned| Some((topics.get(&owned.topic)?.0, owned.partitions.clone()))).collect()
 }
 
-/// Why what a member was given cannot be taken over: the end of a sentence for people.
+/// The end of the error message for an embedded protocol that cannot be decoded.
 pub(super) const MALFORMED: &str = "because the embedded consumer protocol is malformed.";
-/// It would be lost, and whoever wrote it (Kafka Streams, say) could not go on.
+/// An upgrade would lose the assignor's user data, which clients such as Kafka Streams depend on.
 const OF_A_CUSTOM_ASSIGNOR: &str = "because an unsupported custom assignor is in use: it adds its own user data.";
 
-/// Reads an assignment, given at this epoch. A member that was never given one has nothing.
+/// Decodes an assignment and marks its partitions as assigned at `epoch`. Empty bytes are an empty assignment.
 ///
 /// # Errors
-/// The bytes are something else, or an assignor has put more into them than partitions.
+/// If the assignment is malformed or contains assignor user data.
 pub(super) fn read_assignment(
     assignment: &Bytes,
     topics: &Topics,
@@ -70,7 +70,7 @@ pub(super) fn read_assignment(
     Ok(owned)
 }
 
-/// Writes an assignment in the version that the member speaks. Topics that are gone are left out.
+/// Encodes an assignment in the member's protocol version, dropping topics that no longer exist.
 pub(super) fn write_assignment(assigned: &Assignment, topics: &Topics, member: &ClassicMember) -> Bytes {
     let named = assigned.iter().filter_map(|(topic, partitions)| {
         let topic = topics.name_of(*topic)?.to_owned();
@@ -80,7 +80,7 @@ pub(super) fn write_assignment(assigned: &Assignment, topics: &Topics, member: &
     internal::encode(&value, version_of(member))
 }
 
-/// The version of the consumer protocol that a member speaks, or the newest known here if it is newer.
+/// The member's embedded protocol version, capped at the newest supported version.
 fn version_of(member: &ClassicMember) -> i16 {
     let metadata = member.protocols.first().map(|(_, metadata)| metadata.as_ref()).unwrap_or_default();
     let version = internal::version_of(metadata).unwrap_or(0);

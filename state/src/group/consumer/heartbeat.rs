@@ -1,4 +1,4 @@
-//! ConsumerGroupHeartbeat of a member that joins or stays.
+//! Handles ConsumerGroupHeartbeat for members that join or remain in the group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,59 +18,59 @@ use super::{JOIN_EPOCH, LEAVE_STATIC_EPOCH, Refused};
 use crate::group::turn::Turn;
 use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, RebalanceReason, RebalanceStage};
 
-/// A member that waits for partitions asks again after this share of the time that it has waited: soon at first,
-/// rarely when somebody takes minutes to give them back.
+/// A member that waits for unreleased partitions gets a heartbeat interval of its waiting time divided by this. It
+/// polls quickly at first and backs off if a revocation takes minutes.
 const WAITING_SHARE: u64 = 32;
-/// But not sooner, milliseconds.
+/// The lower bound of that heartbeat interval.
 const WAITING_INTERVAL_MIN_MS: u64 = 50;
 
-/// The first epoch that a member is told is the one after this, as in Kafka: 1 is never told.
+/// As in Kafka, the first epoch sent to a member is the one after this; epoch 1 is never sent.
 const EPOCH_BEFORE_FIRST: i32 = 1;
 
-/// The member that a request is about, as it was before.
+/// The state of the requesting member before the request.
 pub(super) struct Known {
     pub(super) member_id: Arc<str>,
     pub(super) metadata: ConsumerMemberMetadata,
     pub(super) target: Assignment,
     pub(super) current: CurrentAssignment,
-    /// The static member whose place it takes.
+    /// The static member that this member replaces.
     pub(super) replaces: Option<Arc<str>>,
     pub(super) is_new: bool,
 }
 
-/// What a member says in its request.
+/// The inputs that a request provides.
 pub(super) struct Said<'a> {
-    /// Who it is and what it wants now.
+    /// The member's metadata, updated from the request.
     pub(super) metadata: &'a ConsumerMemberMetadata,
-    /// What it reads. `None` if it said nothing.
+    /// The partitions that the member reports owning; `None` if it reported nothing.
     pub(super) owned: Option<&'a ReportedPartitions>,
-    /// The topics there are.
+    /// The current topic metadata.
     pub(super) topics: &'a Topics,
     pub(super) compile: PatternCompiler,
 }
 
-/// What is decided about a member, and with it about the group.
+/// The outcome of one reconciliation step.
 pub(super) struct Step {
     pub(super) records: Vec<ConsumerRecord>,
-    /// The member's next assignment; `None` if it stays as it is.
+    /// The member's new current assignment; `None` if unchanged.
     pub(super) next: Option<CurrentAssignment>,
 }
 
-/// What a turn has decided so far.
+/// The records and state accumulated while computing a step.
 struct Draft {
     records: Vec<ConsumerRecord>,
-    /// The patterns that are in use, if they had to be looked at.
+    /// The resolved regular expressions, if they had to be re-evaluated.
     patterns: Option<BTreeMap<String, ResolvedPattern>>,
     epoch: i32,
 }
 
 impl ConsumerGroup {
-    /// Lets a member in or keeps it in, computes a new target assignment if one is due, and takes the member a step
-    /// further on its way there.
+    /// Admits the member, recomputes the target assignment if it is stale, and reconciles the member by one step.
     ///
     /// # Errors
-    /// UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH, UNRELEASED_INSTANCE_ID, FENCED_INSTANCE_ID, GROUP_MAX_SIZE_REACHED,
-    /// INVALID_REGULAR_EXPRESSION; INVALID_REQUEST if a record of the group would be too large for the log.
+    /// `UNKNOWN_MEMBER_ID`, `FENCED_MEMBER_EPOCH`, `UNRELEASED_INSTANCE_ID`, `FENCED_INSTANCE_ID`,
+    /// `GROUP_MAX_SIZE_REACHED`, `INVALID_REGULAR_EXPRESSION`, or `INVALID_REQUEST` if a record would be too large for
+    /// the log.
     pub(crate) fn heartbeat(
         &mut self,
         request: &ConsumerHeartbeatRequest,
@@ -85,10 +85,10 @@ impl ConsumerGroup {
         Ok(self.conclude(&known, request, step, turn))
     }
 
-    /// Decides what follows from what a member says, without changing anything.
+    /// Computes the records that follow from a request, without modifying the group.
     ///
     /// # Errors
-    /// INVALID_REGULAR_EXPRESSION; INVALID_REQUEST if a record of the group would be too large for the log.
+    /// `INVALID_REGULAR_EXPRESSION`, or `INVALID_REQUEST` if a record would be too large for the log.
     pub(super) fn step(&self, known: &Known, said: &Said<'_>, turn: &mut Turn<'_>) -> Result<Step, Refused> {
         let metadata = said.metadata;
         let subscription_changed = metadata.subscribed_topic_names != known.metadata.subscribed_topic_names
@@ -146,7 +146,7 @@ impl ConsumerGroup {
         Ok(Step { records: draft.records, next })
     }
 
-    /// Finds the member, or makes room for a new one.
+    /// Finds and validates the member, or prepares a new one.
     fn admit(&self, request: &ConsumerHeartbeatRequest, turn: &Turn<'_>) -> Result<Known, Refused> {
         let joins = request.member_epoch == JOIN_EPOCH;
         let is_member = self.members.contains_key(request.member_id.as_str());
@@ -166,7 +166,7 @@ impl ConsumerGroup {
                 let predecessor = &self.members[owner];
                 let is_away = predecessor.current.member_epoch == LEAVE_STATIC_EPOCH;
                 if **owner == **member_id && !is_away {
-                    // The same client: the answer to its first request was lost.
+                    // The same client is retrying because its first response was lost.
                     return self.admit_dynamic(member_id, request);
                 }
                 if !is_away && predecessor.metadata.classic.is_none() {
@@ -199,7 +199,7 @@ impl ConsumerGroup {
         Ok(known)
     }
 
-    /// A member as it is, or one that nothing is known of.
+    /// Returns the member's state, or a blank state if the member is unknown.
     pub(super) fn known_or_new(&self, member_id: &str) -> Known {
         let Some((id, member)) = self.members.get_key_value(member_id) else {
             return Known {
@@ -221,7 +221,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// A static member that comes back under another member id, with what it had.
+    /// Returns the state of a static member that rejoins and inherits its predecessor's assignment.
     pub(super) fn replacing(&self, predecessor_id: &Arc<str>, member_id: &str) -> Known {
         let predecessor = self.known_or_new(predecessor_id);
         let mut current = predecessor.current;
@@ -234,7 +234,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Raises the group's epoch if the subscriptions, or the topics they are about, have changed.
+    /// Bumps the group epoch if the subscriptions or the subscribed topics have changed.
     fn draft_epoch(
         &self,
         membership: &Membership<'_>,
@@ -274,7 +274,7 @@ impl ConsumerGroup {
         Ok(draft)
     }
 
-    /// A static member has come back under another member id: what its predecessor had is its own.
+    /// Transfers the predecessor's assignments to a static member that rejoined with a new member ID.
     fn draft_replacement(&self, known: &Known, draft: &mut Draft) {
         let Some(predecessor) = &known.replaces else { return };
         let member_id = known.member_id.to_string();
@@ -285,7 +285,8 @@ impl ConsumerGroup {
         draft.records.extend(super::departure::tombstones(predecessor));
     }
 
-    /// A new target for everybody: what this member shall have, and a record for each whose target has changed.
+    /// Computes a new target assignment. Returns this member's target and a record for every member whose target
+    /// changed.
     fn draft_targets(
         &self,
         membership: &Membership<'_>,
@@ -312,7 +313,8 @@ impl ConsumerGroup {
         (mine, records)
     }
 
-    /// A record that the log would not take must not be decided: it would end the coordinator each time anew.
+    /// Rejects records that the log would not accept. A failed append unloads the coordinator, and every retry would
+    /// do so again.
     pub(super) fn refuse_large_records(&self, records: &[ConsumerRecord], turn: &Turn<'_>) -> Result<(), Refused> {
         let limit = turn.config.max_record_bytes.saturating_sub(self.id.len());
         match records.iter().map(ConsumerRecord::size_bytes).max() {
@@ -326,7 +328,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Logs what was decided, starts the timers, and says what the member is to know.
+    /// Logs the step, restarts the member's timers and builds the response.
     fn conclude(
         &mut self,
         known: &Known,
@@ -361,7 +363,7 @@ impl ConsumerGroup {
         self.latest_topics = topics.kept();
     }
 
-    /// The member was heard of. Returns when to be heard of again.
+    /// Restarts the member's timers and returns its next heartbeat interval.
     fn restart_timers(
         &mut self,
         known: &Known,
@@ -376,7 +378,7 @@ impl ConsumerGroup {
         let rebalance_timeout_ms = request.rebalance_timeout_ms.unwrap_or(known.metadata.rebalance_timeout_ms);
         let timers = self.timers.entry(Arc::clone(&known.member_id)).or_default();
         timers.session_deadline_ms = Some(turn.after_ms(session_timeout_ms));
-        // It may have spoken the classic protocol before.
+        // Clear the deadlines left over if the member previously used the classic protocol.
         (timers.join_deadline_ms, timers.sync_deadline_ms) = (None, None);
         if current.state != MemberState::UnrevokedPartitions {
             timers.revocation_deadline_ms = None;
@@ -398,7 +400,7 @@ impl ConsumerGroup {
     }
 }
 
-/// Whether the member is where it believes it is.
+/// Validates the member epoch of a request.
 fn check_epoch(current: &CurrentAssignment, request: &ConsumerHeartbeatRequest) -> Result<(), Refused> {
     let (received, known) = (request.member_epoch, current.member_epoch);
     let is_subset = || {
@@ -409,7 +411,7 @@ fn check_epoch(current: &CurrentAssignment, request: &ConsumerHeartbeatRequest) 
             })
         })
     };
-    // Whoever joins anew has nothing. Whoever comes with the epoch before may not have got the last answer.
+    // A rejoining member owns nothing, and a member with the previous epoch may have missed the last response.
     let may_have_missed = received == JOIN_EPOCH || received == current.previous_member_epoch;
     if received == known || (received < known && may_have_missed && is_subset()) {
         return Ok(());
@@ -422,7 +424,7 @@ fn check_epoch(current: &CurrentAssignment, request: &ConsumerHeartbeatRequest) 
     Err(Refused::new(ErrorCode::FENCED_MEMBER_EPOCH, message))
 }
 
-/// What is known of the member, with what the request says anew.
+/// Merges the request's fields into the member's known metadata.
 fn merged(known: &ConsumerMemberMetadata, request: &ConsumerHeartbeatRequest) -> ConsumerMemberMetadata {
     let names = request.subscribed_topic_names.clone().map(|mut names| {
         names.sort();

@@ -1,7 +1,6 @@
-//! From the classic protocol to the consumer protocol and back, while members are in (KIP-848).
+//! Online migration between the classic and the consumer protocol (KIP-848).
 //!
-//! A change of protocol is one list of records that the log takes as a whole or not at all. It is refused if it would
-//! not fit into a batch.
+//! The records of a migration must be appended atomically, so a migration is rejected if they do not fit in one batch.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,11 +21,11 @@ use crate::group::GroupRecord;
 use crate::group::classic::ClassicGroup;
 use crate::group::turn::Turn;
 
-/// The consumer group that a classic one becomes, with the records that lead there. Each member stands where its last
-/// assignment left it.
+/// Converts a classic group to a consumer protocol group and returns it with the conversion records. Each member keeps
+/// its last assignment.
 ///
 /// # Errors
-/// GROUP_ID_NOT_FOUND if the group may not be upgraded, or cannot because of what its members say.
+/// `GROUP_ID_NOT_FOUND` if the upgrade is not allowed, or if the members' metadata prevents it.
 pub(super) fn upgrade(
     group_id: &str,
     classic: &ClassicGroup,
@@ -67,8 +66,7 @@ pub(super) fn upgrade(
     Ok((group, records))
 }
 
-/// # Errors
-/// A subscription or an assignment cannot be read: why.
+/// Builds the records of the upgraded group. Fails with a reason if a subscription or an assignment cannot be decoded.
 fn upgrade_records(
     classic: &ClassicGroup,
     topics: &Topics,
@@ -84,7 +82,8 @@ fn upgrade_records(
     let (mut members, mut targets, mut currents) = (Vec::new(), Vec::new(), Vec::new());
     for (id, member, subscription, mut assigned) in given {
         targets.push(ConsumerRecord::Target { member_id: id.clone(), value: Some(plain(&assigned)) });
-        // A cooperative member goes on reading what it had when it joined, until it has heard what it is given.
+        // A cooperative member keeps consuming the partitions it owned when it joined until it receives its new
+        // assignment.
         for (topic, partitions) in with_ids(&subscription.owned, topics) {
             for partition in partitions.into_iter().filter(|partition| taken.insert((topic, *partition))) {
                 assigned.entry(topic).or_default().insert(partition, epoch);
@@ -118,7 +117,7 @@ fn upgrade_records(
         return Ok(Vec::new());
     }
     let mut records = members;
-    // The topics are not compared yet: whoever joins raises the epoch in any case.
+    // The metadata hash can stay 0, because the joining member bumps the epoch anyway.
     records.push(ConsumerRecord::Epoch(Some(ConsumerGroupEpoch { epoch, metadata_hash: 0 })));
     records.extend(targets);
     records.push(ConsumerRecord::TargetEpoch(Some((epoch, turn.now.wall_ms))));
@@ -126,7 +125,8 @@ fn upgrade_records(
     Ok(records)
 }
 
-/// What a member may read, be it to give back. In a group that is not settled, what it shall have may be another's.
+/// Returns the partitions that a member owns, including those pending revocation. Its target cannot be used instead,
+/// because other members may still own those partitions.
 fn readable(member: &Member) -> Assignment {
     let mut all = member.current.assigned.clone();
     for (topic, partitions) in &member.current.pending_revocation {
@@ -139,22 +139,22 @@ fn each(owned: &OwnedPartitions) -> impl Iterator<Item = (Uuid, i32)> {
     owned.iter().flat_map(|(topic, partitions)| partitions.keys().map(|partition| (*topic, *partition)))
 }
 
-/// Whether they fit into a batch together with what this turn has logged already.
+/// Whether `records` fit in one batch together with the records already logged by this call.
 fn is_one_batch(records: &[GroupRecord], turn: &Turn<'_>) -> bool {
     let all = turn.out.records.iter().chain(records);
     all.map(GroupRecord::size_bytes).sum::<usize>() <= turn.config.max_record_bytes
 }
 
 impl ConsumerGroup {
-    /// Whether everybody else speaks the classic protocol, and this member does not.
+    /// Whether this member is the only one that uses the consumer protocol.
     pub(super) fn is_last_consumer(&self, member_id: &str) -> bool {
         let speaks_classic = |member: &Member| member.metadata.classic.is_some();
         self.members.get(member_id).is_some_and(|member| !speaks_classic(member))
             && self.members.iter().all(|(id, member)| **id == *member_id || speaks_classic(member))
     }
 
-    /// Logs that the group becomes a classic one, and returns it, if with these members the last one goes that speaks
-    /// the consumer protocol. `was_replaced` says that it has been replaced already by a member that does not.
+    /// If `gone` includes the last consumer protocol member, logs a downgrade and returns the new classic group.
+    /// `was_replaced` means that a classic member has already replaced that member.
     pub(super) fn downgrade(
         &mut self,
         gone: &[Arc<str>],
@@ -193,7 +193,7 @@ impl ConsumerGroup {
         Some(classic)
     }
 
-    /// Whether everybody has what they shall have, at the group's epoch.
+    /// Whether every member has reached its target assignment at the group epoch.
     fn is_settled(&self) -> bool {
         self.members.values().all(|member| {
             member.current.state == MemberState::Stable
@@ -202,7 +202,7 @@ impl ConsumerGroup {
         })
     }
 
-    /// The records that make the log forget the group with all its members, apart from its offsets.
+    /// Returns the tombstones that delete the group and its members, but not its offsets.
     fn end_records(&self) -> Vec<GroupRecord> {
         let ids = || self.members.keys().map(|id| id.to_string());
         let mut records: Vec<ConsumerRecord> = Vec::new();

@@ -1,15 +1,18 @@
-//! The consumer group protocol (KIP-848): one request, ConsumerGroupHeartbeat, and the coordinator assigns.
+//! The consumer group protocol (KIP-848): members send only ConsumerGroupHeartbeat, and the coordinator computes the
+//! assignment.
 //!
-//! Three epochs order everything. The group's grows when who is in or what they want has changed. The assignment's is
-//! the group epoch that the targets were computed for. A member's is the target it has come to: it moves on only after
-//! it has given back what it shall not have, so that two members never read one partition.
+//! There are three epochs. The group epoch is bumped when the membership or a subscription changes. The assignment
+//! epoch is the group epoch for which the target assignment was computed. A member's epoch is the assignment epoch
+//! that it has reached. It advances only after the member has revoked the partitions it must give up, so two members
+//! never own the same partition.
 //!
-//! [`state`] is the group as the log has it, and takes records; [`heartbeat`] and [`departure`] decide; [`subscription`]
-//! says who wants what, [`assignor`] divides, [`reconcile`] takes one member a step further. What is decided is a list
-//! of records whose every prefix leaves a group that the next heartbeat puts right: the group's epoch is raised first.
+//! [`state`] holds the logged group state and applies records. [`heartbeat`] and [`departure`] produce the records,
+//! using [`subscription`] to resolve subscriptions, [`assignor`] to compute targets and [`reconcile`] to advance one
+//! member. The group epoch is always bumped first, so after any prefix of the records the next heartbeat restores a
+//! consistent group.
 //!
-//! Members of the classic protocol may be in such a group too: [`migration`] turns a group of one protocol into one of
-//! the other, [`classic_member`] answers theirs, and [`embedded`] reads and writes what they would tell each other.
+//! A group may also contain classic members. [`migration`] converts groups between the protocols, [`classic_member`]
+//! handles classic requests, and [`embedded`] decodes subscriptions and encodes assignments for them.
 
 mod assignor;
 mod classic_member;
@@ -38,7 +41,7 @@ pub(crate) use state::ConsumerGroup;
 pub use state::ConsumerGroupState;
 pub use topics::{PatternCompiler, Sight, TopicMatcher, Topics};
 
-/// Why a request was refused: a code, and a sentence for people.
+/// A request error: the error code and a human-readable message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refused {
     pub(crate) error: ErrorCode,
@@ -55,5 +58,5 @@ impl Refused {
 pub(crate) const JOIN_EPOCH: i32 = 0;
 /// The epoch with which a member leaves.
 pub(crate) const LEAVE_EPOCH: i32 = -1;
-/// The epoch with which a static member leaves for now.
+/// The epoch with which a static member leaves temporarily.
 pub(crate) const LEAVE_STATIC_EPOCH: i32 = -2;

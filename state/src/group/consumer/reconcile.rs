@@ -1,4 +1,4 @@
-//! How a member comes from what it has to what it shall have, without two members ever reading one partition.
+//! Reconciles a member's current assignment with its target, so that two members never own the same partition.
 //!
 //! ```text
 //!            target changed, nothing to give back and all is free
@@ -10,34 +10,34 @@
 //!     │ others have not given back    they have                    │
 //!     └──────────────────► UnreleasedPartitions ─► (decides anew) ─┘
 //! ```
-//! A member stays at its epoch until it has given back what it shall not have. Then it moves to the epoch of the
-//! target, and gets what is free, and the rest as it becomes free.
+//! A member stays at its epoch until it has revoked the partitions that are not in its target. It then moves to the
+//! target epoch and receives each new partition as soon as the previous owner has released it.
 
 use protocol::Uuid;
 
 use super::record::{Assignment, CurrentAssignment, MemberState, OwnedPartitions};
 
-/// What a member says that it reads: topics and partitions.
+/// The partitions that a member reports owning, by topic ID.
 pub(crate) type ReportedPartitions = [(Uuid, Vec<i32>)];
 
-/// What decides about one member's next step.
+/// The inputs of one member's reconciliation step.
 pub(crate) struct Reconciliation<'a> {
-    /// The group epoch that the target is for.
+    /// The group epoch of the target assignment.
     pub(crate) target_epoch: i32,
-    /// What the member shall have.
+    /// The member's target assignment.
     pub(crate) target: &'a Assignment,
     /// Whether the member subscribes to a topic.
     pub(crate) is_subscribed: &'a dyn Fn(&Uuid) -> bool,
-    /// Whether another member has a partition.
+    /// Whether another member owns a partition.
     pub(crate) is_taken: &'a dyn Fn(Uuid, i32) -> bool,
-    /// What the member says that it reads. `None` if it said nothing.
+    /// The partitions that the member reports owning; `None` if it reported nothing.
     pub(crate) reported: Option<&'a ReportedPartitions>,
-    /// Whether the member subscribes to something else since this request.
+    /// Whether this request changed the member's subscription.
     pub(crate) subscription_changed: bool,
 }
 
 impl Reconciliation<'_> {
-    /// The member's next assignment; `None` if it stays as it is.
+    /// Returns the member's next assignment, or `None` if it is unchanged.
     pub(crate) fn next(&self, current: &CurrentAssignment) -> Option<CurrentAssignment> {
         match current.state {
             MemberState::Stable if current.member_epoch != self.target_epoch => Some(self.decide(current)),
@@ -48,7 +48,7 @@ impl Reconciliation<'_> {
             }
             MemberState::UnrevokedPartitions => Some(self.decide(current)),
             MemberState::UnreleasedPartitions => Some(self.decide(current)).filter(|next| {
-                // The epoch before is forgotten only when the member moves on.
+                // Overwrite the previous epoch only if the member makes progress.
                 next.state != current.state
                     || next.member_epoch != current.member_epoch
                     || next.assigned != current.assigned
@@ -57,7 +57,7 @@ impl Reconciliation<'_> {
         }
     }
 
-    /// Whether the member still reads any of these. It does if it does not say.
+    /// Whether the member still owns any of `partitions`. Assumed true if it reported nothing.
     fn has_any(&self, partitions: &OwnedPartitions) -> bool {
         let Some(reported) = self.reported else { return !partitions.is_empty() };
         reported.iter().any(|(topic, reported)| {
@@ -107,7 +107,7 @@ impl Reconciliation<'_> {
         }
     }
 
-    /// Takes away at once what the member does not subscribe to any more, before there is a new target.
+    /// Revokes the partitions of unsubscribed topics immediately, without waiting for a new target assignment.
     fn without_unsubscribed(&self, current: &CurrentAssignment) -> Option<CurrentAssignment> {
         let is_gone = |topic: &Uuid| !(self.is_subscribed)(topic);
         if !current.assigned.keys().any(is_gone) {

@@ -1,40 +1,40 @@
-//! What a consumer group logs.
+//! The log records of a consumer protocol group.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use protocol::Uuid;
 
-/// Partitions by topic, ascending. No topic is empty.
+/// Sorted partitions by topic ID. No topic has an empty list.
 pub type Assignment = BTreeMap<Uuid, Vec<i32>>;
 
-/// Partitions by topic, each with the epoch at which its member got it. No topic is empty.
+/// Partitions by topic ID, each with the epoch at which it was assigned. No topic has an empty map.
 pub type OwnedPartitions = BTreeMap<Uuid, BTreeMap<i32, i32>>;
 
-/// One record about a consumer group; without a value it is the tombstone.
+/// A record of a consumer protocol group. A `None` value is a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConsumerRecord {
-    /// The group's epoch. Its tombstone ends the group.
+    /// The group epoch. Its tombstone deletes the group.
     Epoch(Option<ConsumerGroupEpoch>),
-    /// A member: who it is and what it wants to read.
+    /// A member's identity and subscription.
     Member {
-        /// The member.
+        /// The member ID.
         member_id: String,
-        /// The member.
+        /// The member's metadata.
         value: Option<ConsumerMemberMetadata>,
     },
-    /// The group epoch for which the target assignment stands, and the wall clock when it was computed.
+    /// The assignment epoch, and the wall-clock time at which the target assignment was computed.
     TargetEpoch(Option<(i32, i64)>),
-    /// What a member shall have in the end.
+    /// A member's target assignment.
     Target {
-        /// The member.
+        /// The member ID.
         member_id: String,
         /// The partitions.
         value: Option<Assignment>,
     },
-    /// What a member has now.
+    /// A member's current assignment.
     Current {
-        /// The member.
+        /// The member ID.
         member_id: String,
         /// The partitions.
         value: Option<CurrentAssignment>,
@@ -43,90 +43,90 @@ pub enum ConsumerRecord {
     Pattern {
         /// The expression.
         pattern: String,
-        /// What it matches.
+        /// The topics that it matches.
         value: Option<ResolvedPattern>,
     },
 }
 
-/// A group's epoch: it grows whenever the assignment must be computed anew.
+/// The group epoch, bumped whenever the assignment must be recomputed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConsumerGroupEpoch {
-    /// The epoch, 1 at first.
+    /// The epoch.
     pub epoch: i32,
-    /// Of the topics that members subscribe to.
+    /// A hash of the subscribed topics' metadata.
     pub metadata_hash: i64,
 }
 
-/// Who a member is and what it wants to read.
+/// A member's identity and subscription.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConsumerMemberMetadata {
-    /// Its static name.
+    /// The instance ID of a static member.
     pub instance_id: Option<String>,
-    /// Where it stands.
+    /// The member's rack.
     pub rack_id: Option<String>,
-    /// The client id it joined with.
+    /// The member's client ID.
     pub client_id: String,
-    /// Where it connects from.
+    /// The member's client host.
     pub client_host: String,
-    /// Topics by name, ascending.
+    /// The subscribed topic names, sorted.
     pub subscribed_topic_names: Vec<String>,
-    /// Topics by a regular expression. Never empty.
+    /// The subscribed regular expression; never an empty string.
     pub subscribed_topic_regex: Option<String>,
-    /// How long it may take to give partitions back.
+    /// The time within which the member must revoke partitions.
     pub rebalance_timeout_ms: i32,
-    /// The assignor that it would like.
+    /// The member's preferred assignor.
     pub server_assignor: Option<String>,
-    /// Only of a member that speaks the classic protocol.
+    /// Set only for members that use the classic protocol.
     pub classic: Option<ClassicMember>,
 }
 
-/// What a member that speaks the classic protocol said in JoinGroup.
+/// The JoinGroup parameters of a classic member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClassicMember {
-    /// Silence after which it is taken for dead.
+    /// The member's session timeout.
     pub session_timeout_ms: i32,
-    /// Its strategies in its order of preference, and what it says about itself for each.
+    /// The assignment protocols in order of preference, each with its metadata.
     pub protocols: Vec<(String, Bytes)>,
 }
 
-/// Where a member stands on its way to its target assignment.
+/// A member's reconciliation state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MemberState {
-    /// It has what it shall have at its epoch.
+    /// The member owns its target assignment for its epoch.
     #[default]
     Stable,
-    /// It has to give partitions back before it moves to the next epoch.
+    /// The member must revoke partitions before it moves to the next epoch.
     UnrevokedPartitions,
-    /// Others have to give partitions back that it shall have.
+    /// The member waits for other members to release partitions in its target.
     UnreleasedPartitions,
 }
 
-/// What a member has now.
+/// A member's current assignment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CurrentAssignment {
-    /// 0 before the first assignment; −2 of a static member that is away.
+    /// 0 before the first assignment; -2 for a static member that has left temporarily.
     pub member_epoch: i32,
-    /// The epoch before: the answer that told the member its new one may have been lost.
+    /// The previous epoch, kept because the response with the new epoch may have been lost.
     pub previous_member_epoch: i32,
-    /// Where it stands.
+    /// The reconciliation state.
     pub state: MemberState,
-    /// What it may read.
+    /// The partitions assigned to the member.
     pub assigned: OwnedPartitions,
-    /// What it was told to give back, and may still read.
+    /// The partitions that the member was told to revoke and may still be consuming.
     pub pending_revocation: OwnedPartitions,
 }
 
 /// The topics that a regular expression matched.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResolvedPattern {
-    /// Ascending.
+    /// Sorted by name.
     pub topics: Vec<String>,
-    /// Wall clock when it was resolved.
+    /// The wall-clock time of the resolution.
     pub timestamp_ms: i64,
 }
 
 impl ConsumerRecord {
-    /// Whether it says that something is gone.
+    /// Whether the record is a tombstone.
     pub(crate) fn is_tombstone(&self) -> bool {
         match self {
             ConsumerRecord::Epoch(value) => value.is_none(),
@@ -138,7 +138,7 @@ impl ConsumerRecord {
         }
     }
 
-    /// How large the record gets, at most, apart from the group's id and fixed fields.
+    /// An upper bound on the encoded size, excluding the group ID and fixed-size fields.
     pub(crate) fn size_bytes(&self) -> usize {
         match self {
             ConsumerRecord::Epoch(_) | ConsumerRecord::TargetEpoch(_) => 0,
@@ -165,7 +165,7 @@ impl ConsumerRecord {
 /// A topic's id and the lengths of its arrays.
 const TOPIC_BYTES: usize = 16 + 2 * LENGTH_BYTES;
 
-/// The length of a text or an array, at most.
+/// The maximum encoded size of a string or array length.
 const LENGTH_BYTES: usize = 5;
 
 impl ConsumerMemberMetadata {

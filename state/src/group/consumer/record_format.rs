@@ -1,4 +1,4 @@
-//! How a consumer group's record stands in `__consumer_offsets`: as Kafka 4.3 writes it.
+//! Encodes and decodes consumer protocol group records in `__consumer_offsets`, in the format of Kafka 4.3.
 
 use bytes::Bytes;
 use protocol::Uuid;
@@ -26,7 +26,7 @@ const PATTERN_KEY: i16 = 16;
 const VALUE_VERSION: i16 = 0;
 
 impl ConsumerRecord {
-    /// Key and value; no value is a tombstone.
+    /// Returns the key and the value, which is `None` for a tombstone.
     pub(crate) fn encode(&self, group_id: &str) -> (Bytes, Option<Bytes>) {
         let group_id = group_id.to_owned();
         match self {
@@ -57,11 +57,11 @@ impl ConsumerRecord {
         }
     }
 
-    /// Reads group, key and value.
+    /// Decodes a record and returns it with its group ID.
     ///
     /// # Errors
-    /// [`UnknownRecord`] for other kinds of records, among them the topics that Kafka 4.0 kept with a group: since 4.1
-    /// their hash stands with the epoch, and without it the group is assigned anew once.
+    /// [`UnknownRecord`] for other record types, including Kafka 4.0's per-group topic metadata. Since 4.1 the epoch
+    /// record carries a hash instead; a group without the hash is reassigned once.
     pub(crate) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<(String, ConsumerRecord), UnknownRecord> {
         Ok(match internal::version_of(key) {
             Some(EPOCH_KEY) => {
@@ -210,7 +210,7 @@ fn read_current(value: ConsumerGroupCurrentMemberAssignmentValue) -> CurrentAssi
         state: match value.state {
             0 => MemberState::Stable,
             1 => MemberState::UnrevokedPartitions,
-            // A state of a later release: to be assigned from what it has now is right in every state.
+            // A state from a newer release. Reconciling from the current assignment is correct in any state.
             _ => MemberState::UnreleasedPartitions,
         },
         assigned: read_owned(value.assigned_partitions, epoch),
@@ -218,7 +218,7 @@ fn read_current(value: ConsumerGroupCurrentMemberAssignmentValue) -> CurrentAssi
     }
 }
 
-/// Releases before 4.3 did not note when a partition was assigned: not later than the member came to its epoch.
+/// Kafka before 4.3 did not record assignment epochs. They default to the member epoch, which is an upper bound.
 fn read_owned(topics: Vec<CurrentTopicPartitions>, member_epoch: i32) -> OwnedPartitions {
     let mut owned = OwnedPartitions::new();
     for topic in topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {

@@ -1,4 +1,4 @@
-//! A consumer group: its members, its epochs, and who has which partition.
+//! The state of a consumer protocol group: its members, epochs and partition owners.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -18,21 +18,21 @@ use crate::group::footprint::{
 use crate::group::turn::Turn;
 use crate::group::{GroupConfig, GroupRecord};
 
-/// Where a consumer group stands.
+/// The state of a consumer protocol group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConsumerGroupState {
-    /// No members; there may be offsets.
+    /// The group has no members, but may have offsets.
     Empty,
     /// The target assignment is older than the group's epoch.
     Assigning,
-    /// Members are on their way to the target assignment.
+    /// Members are reconciling toward the target assignment.
     Reconciling,
-    /// Everybody has what they shall have.
+    /// Every member has reached its target assignment.
     Stable,
 }
 
 impl ConsumerGroupState {
-    /// The name that Kafka gives it on the wire.
+    /// The state's name in the Kafka protocol.
     pub fn name(self) -> &'static str {
         match self {
             ConsumerGroupState::Empty => "Empty",
@@ -49,7 +49,7 @@ impl fmt::Display for ConsumerGroupState {
     }
 }
 
-/// A member as the log has it.
+/// The logged state of a member.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Member {
     pub(crate) metadata: ConsumerMemberMetadata,
@@ -57,23 +57,23 @@ pub(crate) struct Member {
     pub(crate) current: CurrentAssignment,
 }
 
-/// A member's deadlines. Kept apart from [`Member`], which comes into being only when its record is applied.
+/// A member's deadlines. Separate from [`Member`], which exists only once its record is applied.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Timers {
-    /// When the member is taken for dead.
+    /// When the session expires.
     pub(super) session_deadline_ms: Option<u64>,
-    /// When it must have given back what it was told to.
+    /// The deadline for revoking partitions.
     pub(super) revocation_deadline_ms: Option<u64>,
-    /// Since when it waits for others to give partitions back.
+    /// When the member started waiting for unreleased partitions.
     pub(super) waiting_since_ms: Option<u64>,
-    /// When a classic member that was told to join again must have done so.
+    /// The deadline for a classic member to rejoin.
     pub(super) join_deadline_ms: Option<u64>,
-    /// When a classic member that joined must have asked for its assignment.
+    /// The deadline for a classic member to send SyncGroup after joining.
     pub(super) sync_deadline_ms: Option<u64>,
 }
 
 impl Timers {
-    /// Whatever passes first ends the membership.
+    /// The deadlines that are set. The member is removed when any of them passes.
     pub(super) fn deadlines(&self) -> impl Iterator<Item = u64> + use<> {
         let Timers { session_deadline_ms, revocation_deadline_ms, join_deadline_ms, sync_deadline_ms, .. } = *self;
         [session_deadline_ms, revocation_deadline_ms, join_deadline_ms, sync_deadline_ms].into_iter().flatten()
@@ -85,21 +85,21 @@ pub(crate) struct ConsumerGroup {
     pub(super) id: Arc<str>,
     pub(super) epoch: i32,
     pub(super) metadata_hash: i64,
-    /// The group epoch that the targets of all members are for.
+    /// The group epoch for which the target assignment was computed.
     pub(super) assignment_epoch: i32,
     pub(super) members: BTreeMap<Arc<str>, Member>,
     /// Instance id to member id.
     pub(super) static_members: BTreeMap<String, Arc<str>>,
-    /// Who has each partition, be it to read or to give back.
+    /// The owner of each partition, whether assigned or pending revocation.
     pub(super) owners: BTreeMap<(Uuid, i32), Arc<str>>,
     pub(super) patterns: BTreeMap<String, ResolvedPattern>,
-    /// The topics that the hash and the patterns were last compared with. Soft.
+    /// The topic metadata that the hash and patterns were last checked against. Not logged.
     pub(super) seen_topics: Option<Topics>,
-    /// The topics that a request brought last, for the names of what classic members are given. Soft.
+    /// The topic metadata of the latest request, used to name topics in classic members' assignments. Not logged.
     pub(super) latest_topics: Topics,
-    /// Soft. Every member has an entry once it was heard of or loaded.
+    /// Not logged. A member has an entry once it has sent a request or has been loaded.
     pub(super) timers: BTreeMap<Arc<str>, Timers>,
-    /// No deadline of this group is earlier. It may be too early, because a heartbeat does not move it.
+    /// A lower bound on the group's deadlines. It may be early, because heartbeats do not update it.
     wake_ms: Option<u64>,
 }
 
@@ -135,7 +135,7 @@ impl ConsumerGroup {
         MEMBERSHIP_BYTES + self.owners.len() * ASSIGNED_PARTITION_BYTES + members.chain(patterns).sum::<usize>()
     }
 
-    /// Where the group stands. Looks at every member.
+    /// Computes the group state by scanning all members.
     pub(crate) fn state(&self) -> ConsumerGroupState {
         let is_there = |member: &Member| {
             member.current.state == MemberState::Stable && member.current.member_epoch == self.assignment_epoch
@@ -175,7 +175,7 @@ impl ConsumerGroup {
         self.members.is_empty()
     }
 
-    /// Whether neither the log nor a turn that is about to be logged knows of it.
+    /// Whether the group has no logged state and none is about to be logged.
     pub(crate) fn is_forgotten(&self) -> bool {
         self.epoch == 0 && self.members.is_empty() && self.timers.is_empty()
     }
@@ -190,14 +190,15 @@ impl ConsumerGroup {
         GroupRecord::Consumer { group_id: self.id.to_string(), record }
     }
 
-    /// Takes a record from the log. Records of one member may come in any order: compaction keeps the latest of each.
+    /// Applies a record. A member's records may arrive in any order, because compaction keeps only the latest of each
+    /// type.
     pub(crate) fn apply(&mut self, record: &ConsumerRecord) {
         match record {
             ConsumerRecord::Epoch(Some(ConsumerGroupEpoch { epoch, metadata_hash })) => {
                 self.epoch = *epoch;
                 self.metadata_hash = *metadata_hash;
             }
-            // The registry ends the group.
+            // The registry deletes the group.
             ConsumerRecord::Epoch(None) => {}
             ConsumerRecord::Member { member_id, value: Some(value) } => self.apply_member(member_id, value),
             ConsumerRecord::Member { member_id, value: None } => self.apply_departure(member_id),
@@ -244,7 +245,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Nothing belongs to the member any more, unless somebody else has taken it over.
+    /// Releases the member's partitions, except those that another member has claimed since.
     fn release(&mut self, member_id: &str) {
         let Some(member) = self.members.get_mut(member_id) else { return };
         let current = std::mem::take(&mut member.current);
@@ -263,8 +264,7 @@ impl ConsumerGroup {
         self.members.entry(id).or_default().current = current.clone();
     }
 
-    /// The log has been read to its end: every member has a full session to be heard of, and to give back what it was
-    /// told to.
+    /// Gives every member a full session timeout and revocation timeout after the coordinator loads.
     pub(crate) fn on_loaded(&mut self, turn: &mut Turn<'_>) {
         for (member_id, member) in &self.members {
             let timeout_ms = session_timeout_ms(member, turn.config);
@@ -280,7 +280,7 @@ impl ConsumerGroup {
         self.find_next_wake();
     }
 
-    /// Makes sure that `expire` is called at that moment, or before.
+    /// Ensures that `expire` is called no later than `deadline_ms`.
     pub(super) fn wake_at(&mut self, deadline_ms: u64) {
         self.wake_ms = Some(self.wake_ms.map_or(deadline_ms, |wake_ms| wake_ms.min(deadline_ms)));
     }
@@ -289,13 +289,14 @@ impl ConsumerGroup {
         self.wake_ms
     }
 
-    /// Looks at every deadline. Called when the last known earliest has passed, so once per session timeout or so.
+    /// Recomputes the earliest deadline by scanning all of them. Runs only after the previous wake-up time, so about
+    /// once per session timeout.
     pub(super) fn find_next_wake(&mut self) {
         self.wake_ms = self.timers.values().flat_map(Timers::deadlines).min();
     }
 }
 
-/// Silence after which a member is taken for dead.
+/// The session timeout: a classic member's own, else the coordinator's setting.
 fn session_timeout_ms(member: &Member, config: &GroupConfig) -> i32 {
     member.metadata.classic.as_ref().map_or(config.consumer_session_timeout_ms, |classic| classic.session_timeout_ms)
 }

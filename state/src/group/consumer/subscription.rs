@@ -1,4 +1,4 @@
-//! What members subscribe to: names, and patterns resolved to names; and the target assignment that follows from it.
+//! Resolves members' subscriptions, including regular expressions, and computes the target assignment from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -12,20 +12,20 @@ use super::record::{Assignment, ConsumerMemberMetadata, ResolvedPattern};
 use super::state::{ConsumerGroup, Member};
 use super::topics::{PatternCompiler, Topics};
 
-/// The members of a group as they will be when the records of this turn are applied.
+/// A view of the group's members as they will be once the current request's records are applied.
 pub(super) struct Membership<'a> {
     pub(super) group: &'a ConsumerGroup,
-    /// The member that this turn is about.
+    /// The requesting member.
     pub(super) member_id: &'a str,
     pub(super) metadata: &'a ConsumerMemberMetadata,
-    /// What that member was meant to have so far.
+    /// The requesting member's previous target assignment.
     pub(super) target: &'a Assignment,
-    /// The static member whose place it takes.
+    /// The static member that the requesting member replaces.
     pub(super) replaced: Option<&'a str>,
 }
 
 impl<'a> Membership<'a> {
-    /// Every member with what it wants and was meant to have, by member id.
+    /// Iterates over each member's ID, metadata and previous target, in member ID order.
     fn iter(&self) -> impl Iterator<Item = (&'a str, &'a ConsumerMemberMetadata, &'a Assignment)> {
         let replaced = self.replaced;
         let is_in = move |(id, _): &(&Arc<str>, &Member)| Some(&***id) != replaced;
@@ -36,11 +36,11 @@ impl<'a> Membership<'a> {
         before.chain(std::iter::once((self.member_id, self.metadata, self.target))).chain(after)
     }
 
-    /// Every pattern that a member subscribes to, with the topics it matches.
+    /// Resolves every subscribed regular expression to the topics that it matches.
     ///
     /// # Errors
-    /// INVALID_REGULAR_EXPRESSION for the pattern of the member that this turn is about. Another's, which some other
-    /// release may have let in, matches nothing.
+    /// `INVALID_REGULAR_EXPRESSION` if the requesting member's expression is invalid. Another member's invalid
+    /// expression, which a different release may have accepted, matches nothing.
     pub(super) fn resolve_patterns(
         &self,
         topics: &Topics,
@@ -67,7 +67,7 @@ impl<'a> Membership<'a> {
         Ok(resolved)
     }
 
-    /// A number that changes when a topic that is subscribed to appears, disappears or gets more partitions (FNV-1a).
+    /// An FNV-1a hash that changes when a subscribed topic is created, deleted or given more partitions.
     pub(super) fn metadata_hash(&self, topics: &Topics, patterns: &BTreeMap<String, ResolvedPattern>) -> i64 {
         let by_name = self.iter().flat_map(|(_, metadata, _)| &metadata.subscribed_topic_names);
         let by_pattern = patterns.values().flat_map(|pattern| &pattern.topics);
@@ -80,11 +80,11 @@ impl<'a> Membership<'a> {
                 hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
             }
         }
-        // Kafka has 0 for no topics.
+        // Kafka uses 0 when there are no topics.
         if any { hash.cast_signed() } else { 0 }
     }
 
-    /// What everybody shall have, by member id.
+    /// Computes every member's target assignment, in member ID order.
     pub(super) fn assign(
         &self,
         topics: &Topics,
@@ -109,7 +109,7 @@ impl<'a> Membership<'a> {
         members.into_iter().map(|(member_id, _, _)| member_id).zip(assignments).collect()
     }
 
-    /// The topics of each member, ascending by id. Members who say the same as the one before share a list.
+    /// Returns each member's topics, sorted by ID. Consecutive members with the same subscription share one list.
     fn topics_of_members(
         &self,
         members: &[(&str, &ConsumerMemberMetadata, &Assignment)],
@@ -139,7 +139,7 @@ impl<'a> Membership<'a> {
 }
 
 impl ConsumerGroup {
-    /// The assignor that most members would like, if anybody has a wish.
+    /// The assignor that most members prefer, or `None` if no member has a preference.
     pub(super) fn preferred_assignor(&self) -> Option<Assignor> {
         elected(self.members.values().map(|member| &member.metadata))
     }
@@ -157,7 +157,7 @@ fn elected<'a>(members: impl Iterator<Item = &'a ConsumerMemberMetadata>) -> Opt
         .map(|(assignor, _)| assignor)
 }
 
-/// Whether a member with these subscriptions reads a topic.
+/// Whether a member subscribes to the topic, by name or by regular expression.
 pub(super) fn is_subscribed(
     metadata: &ConsumerMemberMetadata,
     patterns: &BTreeMap<String, ResolvedPattern>,

@@ -1,4 +1,4 @@
-//! What a coordinator knows of topics, and what patterns match: input from outside.
+//! External inputs of the coordinator: topic metadata and regular expression matching.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,15 +7,14 @@ use protocol::Uuid;
 
 use crate::cluster::Image;
 
-/// Whether somebody may know of a topic.
+/// A predicate for whether the requester is authorized to see a topic.
 pub type Sight = Arc<dyn Fn(&str) -> bool + Send + Sync>;
 
-/// The topics of the cluster at some moment, as whoever submits a request sees them. Two are equal if they are the
-/// same image.
+/// A snapshot of the cluster's topics as seen by a requester. Two values are equal if they share the same image.
 #[derive(Clone, Default)]
 pub struct Topics {
     image: Arc<Image>,
-    /// None sees everything.
+    /// `None` means that all topics are visible.
     sight: Option<Sight>,
 }
 
@@ -25,18 +24,18 @@ impl Topics {
         Topics { image, sight: None }
     }
 
-    /// The same as somebody sees them who may not know of all: patterns match no others.
+    /// Restricts pattern matching to the topics that `sight` allows.
     #[must_use]
     pub fn seen_by(self, sight: Sight) -> Topics {
         Topics { sight: Some(sight), ..self }
     }
 
-    /// The same without anybody who looks at them, for whoever keeps them.
+    /// Returns a copy without the requester's visibility filter, suitable for storing.
     pub(crate) fn kept(&self) -> Topics {
         Topics::new(Arc::clone(&self.image))
     }
 
-    /// Id and number of partitions of a topic.
+    /// Returns a topic's ID and partition count.
     pub(crate) fn get(&self, name: &str) -> Option<(Uuid, usize)> {
         self.image.topic(name).map(|topic| (topic.id, topic.partitions.len()))
     }
@@ -46,7 +45,7 @@ impl Topics {
         self.image.topic_by_id(id).map(|topic| &*topic.name)
     }
 
-    /// The names that match, ascending.
+    /// Returns the visible topic names that match, sorted.
     pub(crate) fn matching(&self, matches: impl Fn(&str) -> bool) -> Vec<String> {
         let is_seen = |name: &str| self.sight.as_ref().is_none_or(|sight| sight(name));
         let names = self.image.topics().map(|topic| &*topic.name);
@@ -68,11 +67,11 @@ impl fmt::Debug for Topics {
     }
 }
 
-/// Tells whether a topic's whole name matches a pattern.
+/// A predicate for whether a whole topic name matches a pattern.
 pub type TopicMatcher = Box<dyn Fn(&str) -> bool>;
 
-/// Makes a matcher of a regular expression in RE2's syntax. A function of its argument alone.
+/// Compiles a regular expression in RE2 syntax into a matcher. Must be a pure function.
 ///
 /// # Errors
-/// What is wrong with the expression.
+/// A description of the syntax error.
 pub type PatternCompiler = fn(&str) -> Result<TopicMatcher, String>;

@@ -1,4 +1,4 @@
-//! Groups of the consumer protocol: epochs, reconciliation, fencing, and what else is asked about them.
+//! Tests of consumer protocol groups: epochs, reconciliation, fencing and the other APIs on such groups.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ pub(super) fn id(topic: u8) -> Uuid {
     Uuid([topic; 16])
 }
 
-/// Topics by the first letters of the alphabet, with so many partitions each.
+/// Creates topics `a`, `b`, ... with the given partition counts.
 pub(super) fn topics(partitions: &[usize]) -> Topics {
     let mut image = Image::default();
     image.apply(&Command::RegisterBroker(RegisterBroker {
@@ -34,7 +34,7 @@ pub(super) fn topics(partitions: &[usize]) -> Topics {
     Topics::new(Arc::new(image))
 }
 
-/// A pattern that begins with the given text; `(` is broken.
+/// A pattern compiler that matches by prefix and rejects `(`.
 pub(super) fn prefix(pattern: &str) -> Result<TopicMatcher, String> {
     let pattern = pattern.to_owned();
     if pattern == "(" { Err("unclosed group".into()) } else { Ok(Box::new(move |name| name.starts_with(&pattern))) }
@@ -276,7 +276,7 @@ fn a_pattern_matches_what_the_member_may_know_of() {
     let request =
         ConsumerHeartbeatRequest { subscribed_topic_regex: Some("b".into()), ..joining("m1", &["a"], &without_b) };
     assert_eq!(assigned(&shell.beat(request)), [(1, vec![0])]);
-    // Other rights come with another image.
+    // A change of ACLs always comes with a new image.
     let allowed = shell.beat(alive("m1", 2, &topics(&[1, 1])));
     assert_eq!(assigned(&allowed), [(1, vec![0]), (2, vec![0])]);
 }
@@ -333,7 +333,7 @@ fn commits_need_the_epoch_at_which_a_partition_was_assigned_or_a_later_one() {
         }
     };
     assert_eq!(in_transaction(&mut shell, 2, 0), ErrorCode::NONE);
-    // Producers take the other name of it for the end of everything.
+    // Producers would treat `STALE_MEMBER_EPOCH` as fatal.
     assert_eq!(in_transaction(&mut shell, 2, 1), ErrorCode::ILLEGAL_GENERATION, "it has it no more");
     assert_eq!(in_transaction(&mut shell, 4, 0), ErrorCode::ILLEGAL_GENERATION);
 
@@ -353,7 +353,7 @@ fn commits_need_the_epoch_at_which_a_partition_was_assigned_or_a_later_one() {
     assert_eq!(fetch_at(&mut shell, None, -1), ErrorCode::NONE, "an administrator");
 }
 
-/// Whoever is told of one partition that it is too late has to take that for the whole commit.
+/// A stale epoch error for one partition applies to the whole commit.
 #[test]
 fn a_commit_that_is_late_for_one_partition_stores_none() {
     let (mut shell, topics) = (Shell::consumers(), topics(&[2]));

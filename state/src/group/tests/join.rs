@@ -1,4 +1,4 @@
-//! Coming in: ids, the first rebalance, protocols, and joining again.
+//! Tests of JoinGroup: member IDs, the first rebalance, protocol selection and rejoining.
 
 use super::*;
 
@@ -193,7 +193,7 @@ fn whoever_does_not_rejoin_in_time_is_out() {
     let mut shell = Shell::new();
     let ids = shell.stable(3);
     let asked = shell.join(rejoin(&ids[0]));
-    // Both others are alive, but one never joins.
+    // Both other members keep heartbeating, but one never rejoins.
     for _ in 0..5 {
         shell.pass_ms(9_000);
         assert_eq!(shell.heartbeat(&ids[1], 1), ErrorCode::REBALANCE_IN_PROGRESS);
@@ -226,7 +226,7 @@ fn a_leader_that_does_not_rejoin_is_replaced() {
 fn a_new_member_may_not_stay_parked_forever() {
     let mut shell = Shell::new();
     let ids = shell.stable(1);
-    // The rebalance waits an hour for a leader that lives and does not join.
+    // The rebalance waits up to an hour for a leader that heartbeats but does not rejoin.
     let slow = JoinRequest { rebalance_timeout_ms: 3_600_000, ..old_join("new") };
     let asked = shell.join(slow);
     for _ in 0..34 {

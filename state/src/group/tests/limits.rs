@@ -1,4 +1,4 @@
-//! Everything has a limit, and past it an answer.
+//! Tests of the coordinator's limits and the errors returned beyond them.
 
 use super::*;
 
@@ -116,7 +116,7 @@ fn an_id_that_is_taken_is_not_given_twice() {
     assert_eq!(shell.state(), ClassicGroupState::Stable);
 }
 
-/// What one group logs is not to be torn, so no call has more than a batch takes.
+/// One group's records must not be split, so no call may log more than fits in a batch.
 #[test]
 fn groups_whose_moment_comes_together_are_dealt_with_one_after_the_other() {
     let topics = consumers::topics(&[2]);

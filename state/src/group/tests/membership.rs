@@ -1,4 +1,4 @@
-//! Staying in and going: sync, heartbeats, silence, leaving, descriptions.
+//! Tests of SyncGroup, heartbeats, session expiry, LeaveGroup and DescribeGroups.
 
 use super::*;
 
@@ -55,7 +55,7 @@ fn a_member_that_never_syncs_is_removed() {
     shell.all_joined([a, b]);
     let leader = shell.sync("a", 1, &[]);
     assert_eq!(shell.synced(leader).0, ErrorCode::NONE);
-    // Both send heartbeats, but b does not ask for its assignment.
+    // Both members heartbeat, but b never sends SyncGroup.
     for _ in 0..6 {
         shell.pass_ms(9_000);
         assert_eq!((shell.heartbeat("a", 1), shell.heartbeat("b", 1)), (ErrorCode::NONE, ErrorCode::NONE));

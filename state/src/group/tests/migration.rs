@@ -1,4 +1,4 @@
-//! Groups that change their protocol while members are in: upgrade, classic members among consumers, downgrade.
+//! Tests of online protocol migration: upgrades, mixed groups and downgrades.
 
 use protocol::internal::{self, ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicPartition};
 
@@ -28,7 +28,7 @@ fn given(partitions: &[i32]) -> Bytes {
     internal::encode(&value, 1)
 }
 
-/// A JoinGroup of a member that still reads some partitions.
+/// A JoinGroup request of a member that still owns some partitions.
 fn classic_join(member_id: &str, owned: &[i32], topics: &Topics) -> JoinRequest {
     JoinRequest {
         protocols: vec![("cooperative".into(), wanting(owned)), ("range".into(), wanting(owned))],
@@ -38,7 +38,7 @@ fn classic_join(member_id: &str, owned: &[i32], topics: &Topics) -> JoinRequest 
 }
 
 impl Shell {
-    /// Classic members of one generation, each with these partitions of topic `a`.
+    /// Forms a classic generation whose members own the given partitions of topic `a`.
     fn classic(&mut self, shares: &[&[i32]], topics: &Topics) -> Vec<String> {
         let first = |i| JoinRequest {
             member_id: String::new(),
@@ -59,20 +59,20 @@ impl Shell {
         ids
     }
 
-    /// Joins at once: generation, or why not.
+    /// Sends a JoinGroup that completes immediately and returns the generation ID.
     fn rejoined(&mut self, request: JoinRequest) -> Result<i32, ErrorCode> {
         let asked = self.join(request);
         let answer = self.joined(asked);
         if answer.error.is_error() { Err(answer.error) } else { Ok(answer.generation_id) }
     }
 
-    /// Another generation: the first member still has all partitions.
+    /// Starts another generation, in which the first member still owns all partitions.
     fn all_joined_again(&mut self, topics: &Topics) {
         let asked = [self.join(classic_join(OLD, &[0, 1, 2], topics)), self.join(classic_join(OTHER, &[], topics))];
         self.all_joined(asked);
     }
 
-    /// What the member is told in SyncGroup.
+    /// Returns the assignment from the member's SyncGroup response.
     fn told(&mut self, member_id: &str, generation_id: i32, topics: &Topics) -> Result<Vec<i32>, ErrorCode> {
         let request = SyncRequest { topics: topics.clone(), ..sync(member_id, generation_id, &[]) };
         let asked = self.send(GroupRequest::Sync(request));
@@ -84,7 +84,8 @@ impl Shell {
         Ok(read.assigned_partitions.into_iter().flat_map(|topic| topic.partitions).collect())
     }
 
-    /// A group of a consumer, `new`, and two classic members, settled: partitions 0 to 5 of topic `a`.
+    /// A stable group of one consumer protocol member, `new`, and two classic members, sharing partitions 0 to 5 of
+    /// topic `a`.
     fn mixed(topics: &Topics) -> Shell {
         let mut shell = Shell::consumers();
         shell.classic(&[&[0, 1, 2], &[3, 4, 5]], topics);
@@ -106,7 +107,7 @@ impl Shell {
         assert_eq!(listed.iter().map(|group| group.group_type).collect::<Vec<_>>(), [group_type]);
     }
 
-    /// What a new coordinator has is what this one has.
+    /// Checks that reloading from the log gives the same state.
     fn reload_changes_nothing(&mut self) {
         let before = (self.consumer_group(), self.group(), self.machine.list(&ListRequest::default()));
         self.reload();
@@ -178,7 +179,8 @@ fn what_a_cooperative_member_may_still_read_is_not_given_away() {
     let (mut shell, topics) = (Shell::consumers(), topics(&[3]));
     shell.classic(&[&[0, 1, 2], &[]], &topics);
     shell.all_joined_again(&topics);
-    // The leader takes two partitions from it. Whether it has heard of that nobody knows when the group is upgraded.
+    // The leader revokes two partitions from the member. At the upgrade it is unknown whether the member has received
+    // that assignment.
     let assignments = vec![(OLD.to_owned(), given(&[0])), (OTHER.to_owned(), given(&[]))];
     shell.send(GroupRequest::Sync(SyncRequest { assignments, ..sync(OLD, 2, &[]) }));
     assert_eq!(assigned(&shell.beat(joining("new", &["a"], &topics))), []);
@@ -323,7 +325,7 @@ fn a_classic_member_finds_out_what_is_wrong() {
     for request in [other_type, other_strategy, garbage] {
         assert_eq!(shell.rejoined(request), Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
     }
-    // A member of the consumer protocol joins: whoever syncs late has to join again.
+    // A consumer protocol member joins, so a member that syncs afterwards must rejoin.
     assert_eq!(shell.rejoined(classic_join(OLD, &[], &topics)), Ok(2));
     shell.beat(joining("newer", &["a"], &topics));
     assert_eq!(shell.told(OLD, 2, &topics), Err(ErrorCode::REBALANCE_IN_PROGRESS));
@@ -360,7 +362,7 @@ fn classic_members_commit_with_their_generation() {
     assert_eq!(shell.commit_as(OLD, 1, 6), ErrorCode::ILLEGAL_GENERATION);
     assert_eq!(shell.commit_as("nobody", 2, 6), ErrorCode::UNKNOWN_MEMBER_ID);
 
-    // What it has kept since the generation before, it may commit with that one (KIP-1251).
+    // A member may commit with the previous generation for partitions that it has owned since then (KIP-1251).
     let kept = shell.told(OLD, 2, &topics).unwrap();
     let lost = (0..3).find(|partition| !kept.contains(partition)).unwrap();
     let mut commit_at = |generation_id, partition| {
@@ -384,7 +386,7 @@ fn a_classic_member_that_is_silent_or_late_is_removed() {
     assert_eq!(shell.heartbeat(OLD, 2), ErrorCode::NONE);
     shell.pass_ms(1_000);
     assert_eq!(shell.heartbeat(OTHER, 2), ErrorCode::UNKNOWN_MEMBER_ID, "silent for a session of ten seconds");
-    // Told to join again, it only says that it is alive: it has a minute for that.
+    // The member heartbeats but does not rejoin, until its one-minute rebalance timeout expires.
     for _ in 0..60 {
         assert_eq!(shell.heartbeat(OLD, 2), ErrorCode::REBALANCE_IN_PROGRESS);
         epoch = shell.beat(alive("new", epoch, &topics)).member_epoch;
@@ -490,7 +492,7 @@ fn a_static_classic_member_that_replaces_the_last_consumer_downgrades_the_group(
     assert_eq!(shell.told("fresh", 2, &topics), Ok(vec![0, 1]));
     shell.reload_changes_nothing();
 
-    // And the other way: a consumer takes the place of the only classic member.
+    // The reverse: a consumer protocol member replaces the only classic member.
     let back = ConsumerHeartbeatRequest { instance_id: Some("I".into()), ..joining("newer", &["a"], &topics) };
     assert_eq!(assigned(&shell.beat(back)), [(1, vec![0, 1])]);
     shell.has_group_type("consumer");

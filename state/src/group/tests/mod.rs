@@ -1,4 +1,4 @@
-//! The coordinator under a shell that appends in memory: one concern per file.
+//! Test harness that drives the group coordinator with an in-memory log. Each submodule covers one topic.
 
 mod consumers;
 mod join;
@@ -20,7 +20,7 @@ use protocol::{ErrorCode, Uuid};
 use super::*;
 use crate::machine::{Machine, Now, Output, Reply, ReplyTo, When};
 
-/// A shell around one coordinator, and the clients' pens.
+/// Drives one coordinator and provides helpers for sending client requests.
 struct Shell {
     machine: GroupCoordinator,
     config: GroupConfig,
@@ -61,7 +61,7 @@ impl Shell {
         self.asked
     }
 
-    /// The answer to a request, if there is one by now.
+    /// Takes the response to a request, if it has been sent.
     fn answer(&mut self, asked: u64) -> Option<GroupResponse> {
         self.replies.remove(&asked).map(|reply| reply.response)
     }
@@ -71,7 +71,7 @@ impl Shell {
         self.answer(asked).expect("answered at once")
     }
 
-    /// Lets time pass, and calls the machine whenever it wants to be called.
+    /// Advances the clock, calling `expire` at every deadline.
     fn pass_ms(&mut self, ms: u64) {
         let end_ms = self.now.monotonic_ms + ms;
         loop {
@@ -87,7 +87,7 @@ impl Shell {
         }
     }
 
-    /// What a new coordinator makes of the log.
+    /// Replaces the coordinator with one loaded from the log.
     fn reload(&mut self) {
         self.machine = GroupCoordinator::new(self.config.clone()).with_patterns(consumers::prefix);
         for record in &self.log {
@@ -200,7 +200,7 @@ impl Shell {
         self.group().state
     }
 
-    /// A stable group of members without static names, `member-0` (the leader) and on, in generation 1.
+    /// Forms a stable group in generation 1 of dynamic members `member-0` (the leader), `member-1` and so on.
     fn stable(&mut self, members: usize) -> Vec<String> {
         let asked: Vec<u64> = (0..members).map(|i| self.join(old_join(&format!("member-{i}")))).collect();
         self.pass_ms(2 * 3_000);
@@ -216,7 +216,7 @@ impl Shell {
     }
 }
 
-/// A first JoinGroup of a client before version 4: it is let in at once, under the fresh id.
+/// A first JoinGroup below version 4, which is admitted immediately with the generated ID.
 fn old_join(fresh_member_id: &str) -> JoinRequest {
     JoinRequest {
         group_id: "g".into(),

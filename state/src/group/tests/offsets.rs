@@ -177,7 +177,7 @@ fn deleting_a_topic_forgets_its_offsets_everywhere() {
     assert_eq!((shell.fetch("s2", "t", 5, false).0, shell.machine.counts().offsets), (-1, 1));
 }
 
-/// As in Kafka: it can still be described and deleted, and goes with the next check.
+/// As in Kafka, the group can still be described and deleted, and the next expiration scan removes it.
 #[test]
 fn a_group_without_its_last_offset_is_empty_until_somebody_deletes_it() {
     let forget = |shell: &mut Shell, how: &str| match how {
@@ -207,7 +207,7 @@ fn a_group_without_its_last_offset_is_empty_until_somebody_deletes_it() {
     }
 }
 
-/// The broker may have crashed before it told the coordinator that the first one was deleted.
+/// The broker may have crashed before it notified the coordinator of the first topic's deletion.
 #[test]
 fn a_topic_made_anew_inherits_no_offsets() {
     let topics = consumers::topics(&[3]);
@@ -235,7 +235,7 @@ fn a_topic_made_anew_inherits_no_offsets() {
             assert_eq!(found, [11, 12], "of the topic that is there, or from before topics were noted");
         }
     }
-    // Word of the first one's end comes late.
+    // The notification of the first topic's deletion arrives late.
     shell.ask(GroupRequest::TopicsDeleted(vec![("a".into(), before)]));
     assert_eq!(shell.machine.counts().offsets, 1);
 }

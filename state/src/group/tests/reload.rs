@@ -1,4 +1,4 @@
-//! A new coordinator knows what the log knows.
+//! Tests that a new coordinator restores its state from the log.
 
 use super::*;
 
@@ -79,7 +79,7 @@ fn the_last_generation_is_the_one_that_counts() {
         assert_eq!(before.members[0].metadata, subscription(&topics));
         shell.reload();
         assert_eq!(shell.group(), before);
-        // The log has the chosen protocol only; the member brings the others again.
+        // The log stores only the selected protocol; the member sends the others when it rejoins.
         let asked = shell.join(JoinRequest { protocols: chosen_protocol(&before), ..rejoin(&ids[0]) });
         assert_eq!(shell.joined(asked).error, ErrorCode::NONE);
         shell.reload();

@@ -1,4 +1,4 @@
-//! Offsets and groups that nobody needs any more (KIP-211).
+//! Tests of offset and group expiration (KIP-211).
 
 use super::*;
 
@@ -38,7 +38,7 @@ fn a_groups_offsets_expire_once_it_was_empty_for_long_enough() {
     assert_eq!(shell.machine.counts(), GroupCounts::default());
 }
 
-/// As in Kafka: the time is the group's, not the commit's.
+/// As in Kafka, retention counts from when the group became empty, not from the commit.
 #[test]
 fn offsets_set_after_a_group_became_empty_expire_with_the_rest() {
     let mut shell = Shell::new();

@@ -1,4 +1,4 @@
-//! How long a rebalance of a group of the consumer protocol takes, in the time that the machine is told.
+//! Tests of how long a consumer protocol rebalance takes in simulated time.
 
 use super::consumers::{alive, id, joining, topics};
 use super::*;
@@ -6,7 +6,7 @@ use super::*;
 const MEMBERS: usize = 50;
 const PARTITIONS: usize = 500;
 
-/// A consumer that does as it is told, at once.
+/// A consumer that applies each assignment immediately.
 struct Consumer {
     member_id: String,
     epoch: i32,
@@ -43,7 +43,7 @@ impl Consumer {
     }
 }
 
-/// Lets time pass until everybody has an even share, and returns how much that was, milliseconds.
+/// Advances time until the assignment is balanced and returns the elapsed milliseconds.
 fn settle(shell: &mut Shell, consumers: &mut [Consumer], topics: &Topics) -> u64 {
     let begun_ms = shell.now.monotonic_ms;
     let shares =
@@ -75,7 +75,7 @@ fn a_rebalance_of_fifty_members_takes_one_heartbeat_interval() {
     println!("{MEMBERS} members that join at once: {took_ms} ms");
     assert!(took_ms <= within_ms, "{took_ms} ms");
 
-    // From now on their heartbeats are spread over the interval, as those of programs are.
+    // From here on, heartbeats are spread over the interval, as with real clients.
     for (number, consumer) in consumers.iter_mut().enumerate() {
         consumer.next_ms = shell.now.monotonic_ms + (number as u64 + 1) * 100;
     }

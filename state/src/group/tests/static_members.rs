@@ -1,4 +1,4 @@
-//! Static members: coming back under the same name (KIP-345).
+//! Tests of static membership (KIP-345).
 
 use super::*;
 
@@ -76,7 +76,7 @@ fn a_change_of_topics_does_not_rebalance() {
         assert_eq!(shell.joined(asked).generation_id, 1);
     }
     assert_eq!(shell.heartbeat_as("a", 1, Some("A")), ErrorCode::NONE);
-    // The leader learns of them when it asks for the next generation.
+    // The leader sees the new metadata when it starts the next generation.
     let leader = shell.join(JoinRequest { group_instance_id: Some("A".into()), ..rejoin("a") });
     let other = JoinRequest { group_instance_id: Some("B".into()), protocols: owning(&["t", "u"]), ..rejoin("b3") };
     let other = shell.join(other);
@@ -145,7 +145,7 @@ fn a_static_member_that_is_late_stays_in_until_its_session_ends() {
     for asked in asked {
         assert_eq!(shell.synced(asked).0, ErrorCode::NONE);
     }
-    // b changes its subscription; a is away, within its session.
+    // b changes its subscription while a is disconnected but within its session timeout.
     let changed = vec![("range".into(), subscription(&["u"]))];
     let b = JoinRequest { protocols: changed, group_instance_id: Some("B".into()), ..rejoin("b") };
     let asked = shell.join(b);

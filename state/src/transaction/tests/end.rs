@@ -1,4 +1,4 @@
-//! EndTxn: Kafka's table of states, outcomes and repetitions, for clients before and after KIP-890.
+//! Tests of EndTxn against Kafka's table of states, outcomes and retries, for clients before and after KIP-890.
 
 use super::*;
 
@@ -54,12 +54,12 @@ fn each_end_gives_a_new_epoch() {
     }
 }
 
-/// The table in Kafka's TransactionCoordinator for transactions that are over, or never began.
+/// The table in Kafka's TransactionCoordinator for transactions that are complete or never started.
 #[test]
 fn ending_what_is_not_running() {
     let again = refused(ErrorCode::INVALID_TXN_STATE);
     let fenced = refused(ErrorCode::PRODUCER_FENCED);
-    // State, committed, the epoch before or the current one, answer.
+    // Columns: previous outcome, commit flag, epoch relative to the current one, expected response.
     let cases = [
         (None, false, -1, fenced),
         (None, true, -1, fenced),

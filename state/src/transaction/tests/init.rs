@@ -1,4 +1,4 @@
-//! InitProducerId: who gets which epoch, and who is fenced.
+//! Tests of InitProducerId: epoch assignment and fencing.
 
 use super::*;
 

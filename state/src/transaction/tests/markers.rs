@@ -1,11 +1,11 @@
-//! Partitions are told until all know, and by nobody who has no right to.
+//! Tests that marker writes are retried until they succeed and stop when the coordinator is fenced.
 
 use super::*;
 
 const V0: TransactionVersion = TransactionVersion::V0;
 const V2: TransactionVersion = TransactionVersion::V2;
 
-/// A transaction over three partitions that is to be committed.
+/// Prepares the commit of a transaction with three partitions.
 fn committing(shell: &mut Shell, version: TransactionVersion) -> (ProducerResponse, Markers) {
     let producer = shell.init();
     (0..3).for_each(|partition| assert_eq!(shell.add(producer, version, partition), ErrorCode::NONE));

@@ -1,4 +1,4 @@
-//! The coordinator under a shell that appends in memory: one concern per file.
+//! Test harness that drives the transaction coordinator with an in-memory log. Each submodule covers one topic.
 
 mod describe;
 mod end;
@@ -17,7 +17,7 @@ use crate::machine::{Machine, Now, Output, ReplyTo, When};
 const COORDINATOR_EPOCH: i32 = 4;
 const TIMEOUT_MS: i32 = 60_000;
 
-/// A shell around one coordinator, and the producers' pens.
+/// Drives one coordinator and provides helpers for sending producer requests.
 struct Shell {
     machine: TransactionCoordinator,
     config: TransactionConfig,
@@ -33,7 +33,7 @@ impl Shell {
         Shell::with(TransactionConfig::default())
     }
 
-    /// Where the feature is at a level below 2.
+    /// A coordinator with the given `transaction.version`, for levels below 2.
     fn with_version(transaction_version: TransactionVersion) -> Shell {
         Shell::with(TransactionConfig { transaction_version, ..TransactionConfig::default() })
     }
@@ -67,7 +67,7 @@ impl Shell {
         assert!(self.take(out).is_none(), "nobody asked");
     }
 
-    /// Lets time pass, and calls the machine whenever it wants to be called.
+    /// Advances the clock, calling `expire` at every deadline.
     fn pass_ms(&mut self, ms: u64) {
         let end_ms = self.now.monotonic_ms + ms;
         loop {
@@ -82,7 +82,7 @@ impl Shell {
         }
     }
 
-    /// What a new coordinator makes of the bytes of the log.
+    /// Replaces the coordinator with one loaded from the encoded log.
     fn reload(&mut self) {
         self.loads += 1;
         self.machine = TransactionCoordinator::new(self.config.clone(), COORDINATOR_EPOCH, self.loads);
@@ -99,7 +99,7 @@ impl Shell {
         self.init_after(-1, -1)
     }
 
-    /// InitProducerId of a producer that had these before; gets a producer id for it if it is asked for one.
+    /// Sends InitProducerId with an existing ID and epoch, supplying an unused producer ID if requested.
     fn init_after(&mut self, producer_id: i64, producer_epoch: i16) -> ProducerResponse {
         let mut request = InitProducerIdRequest { producer_id, producer_epoch, ..init_request() };
         for _ in 0..2 {
@@ -137,7 +137,7 @@ impl Shell {
         panic!("it has a producer id, and wants another");
     }
 
-    /// The orders that were given since the last call.
+    /// Takes the marker writes requested since the last call.
     fn orders(&mut self) -> Vec<Markers> {
         let order = |effect| match effect {
             TransactionEffect::WriteMarkers(order) => Some(order),
@@ -152,7 +152,7 @@ impl Shell {
         orders.remove(0)
     }
 
-    /// Every partition of the order answers the same.
+    /// Reports the same result for every partition of `order`.
     fn answer(&mut self, order: &Markers, result: MarkerResult) {
         let results = order
             .partitions
@@ -168,14 +168,14 @@ impl Shell {
         assert_eq!(self.ask(TransactionRequest::MarkersWritten(answer)), TransactionResponse::Taken);
     }
 
-    /// Every partition takes its marker.
+    /// Completes the pending marker write successfully.
     fn write_markers(&mut self) -> Markers {
         let order = self.order();
         self.answer(&order, WRITTEN);
         order
     }
 
-    /// Ends the transaction with a partition, and lets all partitions know.
+    /// Runs a complete transaction with one partition, including its markers.
     fn transact(
         &mut self,
         producer: ProducerResponse,
@@ -197,7 +197,7 @@ impl Shell {
         self.metadata().state
     }
 
-    /// Puts the producer at an epoch, as many transactions would.
+    /// Sets the producer's epoch directly, as if many transactions had run.
     fn skip_to_epoch(&mut self, producer_epoch: i16) -> ProducerResponse {
         let value = TransactionMetadata { producer_epoch, ..self.metadata().clone() };
         let producer = producer(value.producer_id, producer_epoch);

@@ -1,4 +1,4 @@
-//! AddPartitionsToTxn: what joins a transaction, and what is in it.
+//! Tests of adding and verifying a transaction's partitions.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Transactions that run too long, and ids that nobody uses.
+//! Tests of transaction timeouts and transactional ID expiration.
 
 use super::*;
 
