@@ -1,4 +1,4 @@
-//! What logs cost in memory, by counting what is allocated. One test, because the count is the process's.
+//! Measures the memory use of logs by counting allocations. There is only one test, because the count is process-wide.
 
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 
@@ -15,18 +15,18 @@ use rig::{RigDisk, append, config, partition, plain, tempdir, topic_id};
 use storage::{LogDir, PartitionLog, SharedLimits};
 
 const LOGS: i32 = 1_000;
-/// Of one log without records, and of one with records that nobody uses.
+/// The limit for one log that is empty or idle.
 const LOG_MAX_BYTES: isize = 4 << 10;
-/// While a log is recovered, however large it is.
+/// The limit during recovery, regardless of the log's size.
 const RECOVERY_MAX_BYTES: isize = 2 << 20;
 
 struct Counting;
 
 static LIVE: AtomicIsize = AtomicIsize::new(0);
-/// The most that was live at once since it was last set.
+/// The peak of `LIVE` since the last reset.
 static PEAK: AtomicIsize = AtomicIsize::new(0);
 
-// SAFETY: every call goes to the system's allocator as it came.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 #[allow(unsafe_code, reason = "an allocator is unsafe by nature")]
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
@@ -86,7 +86,7 @@ fn logs_cost_what_they_are_allowed_to() {
     recovery_reads_blocks();
 }
 
-/// A log that is larger than the memory it may take is read from end to end after a crash.
+/// Crash recovery scans a log that is larger than the memory limit.
 fn recovery_reads_blocks() {
     const LOG_BYTES: usize = 32 << 20;
     const BATCH_BYTES: usize = 64 << 10;
@@ -112,7 +112,7 @@ fn recovery_reads_blocks() {
     assert!(peak < RECOVERY_MAX_BYTES, "recovery takes {peak} bytes");
 }
 
-/// Batches come as parts of large frames. The cache must not keep the frames.
+/// Batches arrive as slices of large frames, and the cache must not retain the frames.
 fn the_tail_cache_keeps_its_bound(log: &PartitionLog, limit: usize) {
     const FRAME_BYTES: usize = 1 << 20;
     for batch_bytes in [100, 70_000] {
@@ -125,7 +125,7 @@ fn the_tail_cache_keeps_its_bound(log: &PartitionLog, limit: usize) {
             frame.resize(FRAME_BYTES, 0);
             let part = Bytes::from(frame).split_to(batch.len());
             append(log, part).unwrap();
-            // It keeps nothing of a log that nobody reads.
+            // The cache only retains batches of logs that are being read.
             log.read(log.log_end_offset(), 1, i64::MAX, true).unwrap();
         }
         let grown = live() - before;

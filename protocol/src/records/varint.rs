@@ -10,8 +10,8 @@ pub(super) struct Cursor<'a> {
     pub(super) rest: &'a [u8],
 }
 
-// Always inlined: these run six times per record, a call costs several times their work, and they are compiled with
-// little optimization (Cargo.toml).
+// Always inlined: these run six times per record, a call costs several times their work, and some profiles compile
+// this crate with little optimization (Cargo.toml).
 impl<'a> Cursor<'a> {
     /// A 32-bit number of at most 5 bytes. Bits beyond the 32nd are dropped, as Java's readers do.
     #[inline(always)]

@@ -1,4 +1,4 @@
-//! A log that follows another: it has the leader's bytes and knows what the leader knows, and refuses what is not for it.
+//! A follower's log has the same bytes and state as the leader's, and rejects invalid batches.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ const SEEDS: u64 = 60;
 const STEPS: usize = 150;
 const NOW_MS: i64 = 1_000;
 
-/// A log on a disk of its own, where `tail_cache_bytes` are kept in memory.
+/// Opens a log on `disk` with a tail cache of `tail_cache_bytes`.
 fn open(disk: &SimDisk, config: &LogConfig, tail_cache_bytes: usize) -> (LogDir, PartitionLog) {
     let limits = SharedLimits { tail_cache_bytes, ..SharedLimits::default() };
     let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), limits).unwrap();
@@ -33,7 +33,7 @@ fn marker(producer_id: i64, committed: bool) -> TxnMarker {
     TxnMarker { producer_id, producer_epoch: 0, coordinator_epoch: 0, committed, transaction_version: 0 }
 }
 
-/// `count` records, some with keys that others have too, perhaps of a producer, perhaps in a transaction.
+/// Builds a random batch with recurring keys, optionally idempotent or transactional.
 fn keyed(rng: &mut Rng, producer: Option<(i64, i32)>, is_transactional: bool, now_ms: i64) -> Bytes {
     let mut builder = BatchBuilder::new(0);
     if let Some((id, sequence)) = producer {
@@ -50,7 +50,7 @@ fn keyed(rng: &mut Rng, producer: Option<(i64, i32)>, is_transactional: bool, no
     builder.build().freeze()
 }
 
-/// A leader's life; answers its last epoch.
+/// Runs random leader operations and returns the last leader epoch.
 fn lead(log: &PartitionLog, rng: &mut Rng) -> i32 {
     let (mut epoch, mut sequences) = (0, [0; 4]);
     log.begin_epoch(epoch).unwrap();
@@ -63,7 +63,7 @@ fn lead(log: &PartitionLog, rng: &mut Rng) -> i32 {
             }
             1 => drop(log.compact(now_ms, 1 << 20, &NoLimit).unwrap()),
             2 | 3 => drop(log.append_marker(marker(id as i64, rng.bool()), epoch, now_ms).unwrap()),
-            // Two of the producers have transactions.
+            // Two of the producers are transactional.
             4..10 => {
                 let batch = keyed(rng, Some((id as i64, sequences[id])), id < 2, now_ms);
                 let count = batches(&batch).next().unwrap().unwrap().record_count();
@@ -76,7 +76,7 @@ fn lead(log: &PartitionLog, rng: &mut Rng) -> i32 {
     epoch
 }
 
-/// Fetches until it has everything, in pieces of any size.
+/// Fetches in random sizes until the follower has caught up.
 fn catch_up(follower: &PartitionLog, leader: &PartitionLog, epoch: i32, rng: &mut Rng) {
     let last =
         batches(&read_all(leader, leader.log_start_offset())).last().map_or(0, |last| last.unwrap().next_offset());
@@ -126,7 +126,7 @@ fn a_follower_has_its_leaders_bytes_and_knows_what_they_say() {
         };
         let (_leaders, leader) = open(&SimDisk::default(), &config, 0);
         let epoch = lead(&leader, &mut rng);
-        // An epoch that wrote nothing is for its leader alone.
+        // Append in the last epoch, because followers never learn of an epoch without records.
         leader.append_as_leader(keyed(&mut rng, None, false, NOW_MS), epoch, AppendOrigin::Client, NOW_MS).unwrap();
         let (disk, cache_bytes) = (SimDisk::default(), [0, 1_000, 1 << 20][rng.usize(..3)]);
         let (dir, follower) = open(&disk, &config, cache_bytes);
@@ -137,7 +137,7 @@ fn a_follower_has_its_leaders_bytes_and_knows_what_they_say() {
         if is_whole {
             compare(&follower, &leader, epoch);
         } else {
-            // Producers whose records are gone are the leader's memory.
+            // Only the leader has state for producers whose records were compacted away.
             assert!(read_all(&follower, 0) == read_all(&leader, 0));
         }
         follower.flush().unwrap();
@@ -155,7 +155,7 @@ fn a_follower_has_its_leaders_bytes_and_knows_what_they_say() {
     }
 }
 
-/// Batches of one record each, as a leader has them from offset 0 on.
+/// Builds single-record leader batches from offset 0 on, one per epoch in `epochs`.
 fn written(epochs: &[i32]) -> Vec<Vec<u8>> {
     let batch = |(offset, epoch): (usize, &i32)| {
         let mut builder = BatchBuilder::new(offset as i64).leader_epoch(*epoch);
@@ -173,7 +173,7 @@ fn nothing_of_a_damaged_batch_stays() {
         let (dir, log) = open(&disk, &config(), 0);
         let place = rng.usize(..sent.len());
         let mut damaged = sent.clone();
-        // Offset and epoch, before and behind the length, are under no checksum.
+        // Spare the offset and the epoch around the length field, because no checksum covers them.
         let at = if rng.u32(..4) == 0 { rng.usize(8..12) } else { rng.usize(16..sent[place].len()) };
         damaged[place][at] ^= rng.u8(1..);
         let whole = sent[..place].concat();
@@ -188,7 +188,7 @@ fn nothing_of_a_damaged_batch_stays() {
         disk.end_process();
         let (_dir, log) = open(&disk, &config(), 0);
         assert!(read_all(&log, 0) == whole, "seed {seed}");
-        // It comes again, and is right.
+        // The refetched batch is intact.
         log.append_as_follower(sent[place..].concat().into(), 1, NOW_MS).unwrap();
         assert!(read_all(&log, 0) == sent.concat(), "seed {seed}");
     }
@@ -202,7 +202,7 @@ fn batches_of_later_epochs_and_other_places_are_not_taken() {
     assert_eq!(follow(&sent, 1).unwrap().log_end_offset, 2);
     assert_eq!(follow(&sent[2..], 1).unwrap().bytes, 0);
     assert!(matches!(follow(&sent[1..], 2), Err(AppendError::Corrupt(_))), "offset 1 is there");
-    // Compaction may have taken what is between.
+    // A gap is allowed, because compaction may have removed the batches in it.
     assert_eq!(follow(&sent[3..], 2).unwrap().log_end_offset, 4);
     assert_eq!(follow(&[], 2).unwrap().log_end_offset, 4);
     assert!(read_all(&log, 0) == [&sent[..2], &sent[3..4]].concat().concat());
@@ -213,7 +213,7 @@ fn who_does_not_lead_any_more_appends_nothing() {
     let (_dir, log) = open(&SimDisk::default(), &config(), 0);
     let lead = |epoch| log.append_as_leader(plain(1, NOW_MS, b"v"), epoch, AppendOrigin::Client, NOW_MS);
     let applicant = Applicant { producer_id: 7, epoch: 0, sequence: 0, supports_epoch_bump: false };
-    // Told nothing, it takes any epoch.
+    // Without a role, the log accepts any epoch.
     lead(0).unwrap();
     lead(3).unwrap();
     assert_eq!(log.begin_epoch(5).unwrap(), 2);
@@ -233,8 +233,8 @@ fn who_does_not_lead_any_more_appends_nothing() {
     assert_eq!(log.log_end_offset(), 3);
 }
 
-/// Leader and follower have epoch 5; the follower led in epoch 7 and wrote nothing. If it leads again, it must not say that
-/// what it took of epoch 5 since was written by nobody.
+/// Leader and follower are in epoch 5, and the follower led in epoch 7 without writing. If it leads again, it must
+/// report the records that it has fetched since then as part of epoch 5.
 #[test]
 fn an_epoch_without_records_is_no_end_of_others() {
     for is_restarted in [false, true] {
@@ -315,7 +315,7 @@ fn a_high_watermark_is_remembered_as_far_as_the_log_goes() {
     }
 }
 
-/// The leader's log begins at 7, in the middle of a batch that comes whole.
+/// The leader's log start offset is 7, in the middle of a batch that is sent whole.
 #[test]
 fn a_log_may_begin_inside_a_batch() {
     let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(0));

@@ -1,7 +1,8 @@
-//! Apache Kafka's tools read what we wrote. Its broker does so in `tests/migration`, and writes for us to read.
+//! Checks that Apache Kafka's tools can read the files that this crate writes. `tests/migration` tests both directions
+//! with Kafka's broker.
 //!
-//! The release is the one that `cargo xtask oracle fetch` put into the target directory; without it these tests say
-//! that they were skipped, and fail where `CI` is set.
+//! `cargo xtask oracle fetch` downloads the Kafka releases into the target directory. Without them these tests are
+//! skipped, or fail if `CI` is set.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -14,7 +15,7 @@ use crate::rig::{RigDisk, config, files, idempotent, open_one, read_all, tempdir
 use protocol::records::{BatchBuilder, Codec, batches};
 use storage::{AppendOrigin, LogConfig, PartitionLog, TransactionCheck, TxnMarker};
 
-/// The last release before the tool moved, and the newest.
+/// The last release before the dump tool changed its package, and the newest release.
 const DUMPS: [(&str, &str); 2] =
     [("3.9.1", "kafka.tools.DumpLogSegments"), ("4.3.1", "org.apache.kafka.tools.DumpLogSegments")];
 
@@ -23,7 +24,7 @@ fn target_dir() -> PathBuf {
     env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from)
 }
 
-/// Where a release's jars are, or `None` when they are not here.
+/// Returns the directory of a release's jars, or `None` if they are not downloaded.
 fn jars(test: &str, release: &str) -> Option<PathBuf> {
     let jars = target_dir().join("oracle").join(release);
     if jars.join(".complete").exists() {
@@ -34,11 +35,11 @@ fn jars(test: &str, release: &str) -> Option<PathBuf> {
     None
 }
 
-/// What a Java program of the release prints; it must succeed.
+/// Runs a Java class of the release, asserts success and returns its output.
 fn java(jars: &Path, class: &str, arguments: &[&str]) -> String {
     let mut command = Command::new("java");
     command.args(["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp"]).arg(jars.join("*"));
-    // A command line has less room than the names of many files need.
+    // Use an argument file, because many file names would exceed the command line limit.
     let (words, dir) = ([&[class], arguments].concat().join("\n"), tempdir());
     fs::write(dir.path().join("words"), words).unwrap();
     command.arg(format!("@{}", dir.path().join("words").display()));
@@ -56,13 +57,13 @@ fn dump(jars: &Path, files: &[PathBuf], options: &[&str]) -> String {
     java(jars, class, &arguments)
 }
 
-/// A word of a dump's line: the value behind `name: `.
+/// Returns the value after `name: ` in a line of a dump.
 fn field<'l>(line: &'l str, name: &str) -> &'l str {
     let (_, rest) = line.split_once(&format!("{name}: ")).unwrap_or_else(|| panic!("no {name} in {line}"));
     rest.split(' ').next().unwrap()
 }
 
-/// Everything of a batch that a dump shows.
+/// The fields that a dump shows for a batch.
 type Shown = BTreeMap<&'static str, String>;
 
 /// The batches in a dump.
@@ -84,7 +85,7 @@ fn shown_batches(dump: &str) -> Vec<Shown> {
     lines.map(|line| FIELDS.iter().map(|name| (*name, field(line, name).to_owned())).collect()).collect()
 }
 
-/// The same of batches that we hold.
+/// Returns the same fields for the batches in `bytes`.
 fn our_batches(bytes: &[u8]) -> Vec<Shown> {
     let show = |batch: protocol::records::Batch<'_>| {
         BTreeMap::from([
@@ -155,7 +156,7 @@ fn kafka_reads(jars: &Path, path: &Path, ours: &[u8], producers: usize) {
     let indexes = [files(path, ".index"), files(path, ".timeindex")].concat();
     let text = dump(jars, &indexes, &["--index-sanity-check"]);
     assert_eq!(text.matches("passed sanity check").count(), indexes.len(), "{text}");
-    // Compared entry by entry with the batches.
+    // This compares each index entry with the batches.
     let text = dump(jars, &indexes, &["--verify-index-only"]);
     assert!(!text.contains("Mismatches") && !text.contains("Found"), "{text}");
     assert!(fs::metadata(&indexes[0]).unwrap().len() > 16);
@@ -167,7 +168,7 @@ fn kafka_reads(jars: &Path, path: &Path, ours: &[u8], producers: usize) {
     assert!(entries.iter().all(|line| field(line, "producerEpoch") == "1"), "{text}");
 }
 
-/// Keys that come again, tombstones, every codec, two producers of which one has only old records.
+/// Writes recurring keys and tombstones in every codec, from two producers of which one has only old records.
 fn write_keys(log: &PartitionLog, round: i64) {
     for (i, codec) in (0..30i64).zip(Codec::ALL.into_iter().cycle()) {
         let mut builder = BatchBuilder::new(0).codec(codec, None);
@@ -202,7 +203,7 @@ fn kafka_reads_what_we_compacted() {
     let (mut before, mut after) = (0, 0);
     for round in 0..3 {
         write_keys(&log, round);
-        // The first two passes meet tombstones, the third drops those of the first.
+        // The first two passes mark tombstones, and the third drops those that the first marked.
         let done = log.compact(1_700_000_000_000 + round * 4_000, 1 << 20, &NoLimit).unwrap().unwrap();
         (before, after) = (before + done.before_bytes, after + done.after_bytes);
     }
@@ -218,7 +219,7 @@ fn kafka_reads_what_we_compacted() {
         assert_eq!(shown_batches(&text), our_batches(&ours));
         assert!(!text.contains("isvalid: false") && !text.contains("invalid bytes"), "{text}");
         let mut indexes = [files(path.path(), ".index"), files(path.path(), ".timeindex")].concat();
-        // A segment that has hardly anything left needs no index.
+        // An almost empty segment has an empty index.
         indexes.retain(|index| fs::metadata(index).unwrap().len() > 0);
         assert!(indexes.len() > 3);
         let text = dump(&jars, &indexes, &["--index-sanity-check"]);
@@ -228,10 +229,10 @@ fn kafka_reads_what_we_compacted() {
     }
 }
 
-/// Seeds of logs that are looked at after each of their power failures.
+/// The number of seeds for logs that are checked after each power failure.
 const LIVES: u64 = 24;
 
-/// Aborted and committed transactions of three producers, that go over segments.
+/// Writes aborted and committed transactions of three producers that span segments.
 fn write_transactions(log: &PartitionLog) {
     for i in 0..60i32 {
         let (id, round) = (i64::from(i % 3), i / 3);
@@ -326,7 +327,7 @@ fn kafka_reads_what_power_failures_left() {
         let found = found.remove(&*left.path).unwrap_or_default();
         let first = found.len().saturating_sub(batches(&left.content).count());
         assert_eq!(found[first..], our_batches(&left.content), "{}", left.path.display());
-        // What was deleted from the start of a segment is still in it.
+        // Records below the log start offset are still in the segment's file.
         assert!(found[..first].iter().all(|batch| batch["lastOffset"].parse::<i64>().unwrap() < left.start));
     }
     let text = dump(&jars, &indexes, &["--verify-index-only"]);

@@ -1,4 +1,4 @@
-//! From an append to a deletion: when segments are closed, what is reserved, who is remembered, what goes.
+//! The life cycle of a log: segment rolling, preallocation, producer expiration and deletion.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -18,12 +18,12 @@ fn append_at(log: &PartitionLog, batch: Bytes, now_ms: i64) {
     log.append_as_leader(batch, 0, AppendOrigin::Client, now_ms).unwrap();
 }
 
-/// First offsets of the segments, the oldest first.
+/// Returns the segments' base offsets, oldest first.
 fn bases(log: &PartitionLog) -> Vec<i64> {
     log.segment_base_offsets().iter().rev().map(|(base, _)| *base).collect()
 }
 
-/// Closes the active segment with a record of its own.
+/// Rolls the active segment by appending one record.
 fn roll(log: &PartitionLog) {
     let config = log.config();
     log.set_config(LogConfig { segment_bytes: 100, ..(*config).clone() });
@@ -64,7 +64,7 @@ fn more_jitter_than_time_leaves_segments_that_last() {
         let jittery = LogConfig { segment_ms: 10_000, segment_jitter_ms: jitter_ms, ..config() };
         let log = dir.open_log(&partition(index as i32), topic_id(1), jittery).unwrap();
         (0..1_000).for_each(|step| append_at(&log, plain(1, step * 100, b"v"), 0));
-        // Each lasts some part of its ten seconds, five as a rule.
+        // With jitter, each segment lasts a fraction of its ten seconds, five on average.
         assert!((12..40).contains(&bases(&log).len()), "{jitter_ms}: {:?}", bases(&log));
     }
 }
@@ -95,7 +95,7 @@ fn a_batch_across_the_largest_relative_offset_goes_to_the_next_segment_whole() {
     append(&log, plain(1, 1, b"v")).unwrap();
     log.close().unwrap();
     drop((dir, log));
-    // As compaction leaves it: a record at the start, and the next one two thousand million later.
+    // Simulate a compaction gap: one record at the start, and the next about two billion offsets later.
     let far = i64::from(i32::MAX) - 1;
     let mut batch = BytesMut::from(&plain(1, 2, b"far")[..]);
     patch::set_base_offset(&mut batch, far);
@@ -108,7 +108,7 @@ fn a_batch_across_the_largest_relative_offset_goes_to_the_next_segment_whole() {
 
 #[test]
 fn a_full_index_of_either_kind_closes_its_segment() {
-    // Of the offset index 8 bytes an entry, of the time index 12.
+    // An entry takes 8 bytes in the offset index and 12 in the time index.
     let indexed = LogConfig { index_interval_bytes: 0, segment_index_bytes: 48, ..config() };
     let segments = |timestamp: fn(i64) -> i64| {
         let (disk, path) = (RigDisk::default(), tempdir());
@@ -116,7 +116,7 @@ fn a_full_index_of_either_kind_closes_its_segment() {
         (0..20).for_each(|i| append_at(&log, plain(1, timestamp(i), b"v"), 0));
         for suffix in [".index", ".timeindex"] {
             for file in files(path.path(), suffix).iter().rev().skip(1) {
-                // The last entry of the time index is made when the segment is closed.
+                // Closing the segment adds a final time index entry.
                 assert!(fs::metadata(file).unwrap().len() <= 48 + 12, "{}", file.display());
             }
         }
@@ -176,7 +176,7 @@ fn producers_are_forgotten_after_their_time_and_when_there_are_too_many() {
     assert_eq!([retry(4).unwrap(), retry(3).unwrap(), retry(2).unwrap()], [true; 3]);
     assert!(!retry(0).unwrap(), "nobody knows it any more");
 
-    // Of 4, 3 and 2 the retries were nothing new; 0 came at 1100 in the place of 2.
+    // The retries of producers 4, 3 and 2 were duplicates. Producer 0 evicted producer 2 at time 1100.
     log.apply_retention(6_003).unwrap();
     assert_eq!(log.producer_count(), 2);
     log.set_config(LogConfig { producer_id_expiration_ms: 4_000, ..config });
@@ -205,7 +205,7 @@ fn the_last_batch_of_a_live_producer_outlives_its_records() {
     let left: Vec<_> = batches(&bytes).map(Result::unwrap).map(|b| (b.base_offset(), b.record_count())).collect();
     assert_eq!(left, [(1, 0), (2, 1), (3, 1)], "an empty batch says where the producer is");
 
-    // A crash, after which only the batches can tell.
+    // After this crash, producer state must be recovered from the batches alone.
     dir.checkpoint(std::iter::once(&log)).unwrap();
     drop((dir, log));
     files(path.path(), ".snapshot").iter().for_each(|file| fs::remove_file(file).unwrap());
@@ -215,7 +215,7 @@ fn the_last_batch_of_a_live_producer_outlives_its_records() {
     let gap = append(&log, of_producer(3));
     assert!(matches!(gap, Err(AppendError::OutOfOrderSequence { expected: 2, .. })), "{gap:?}");
     assert_eq!(append(&log, of_producer(2)).unwrap().base_offset, 4);
-    // It wrote something later, so the empty batch has no use any more.
+    // The producer has a later batch now, so the empty batch can be dropped.
     roll(&log);
     log.compact(1_000, MAP_BYTES, &NoLimit).unwrap().unwrap();
     assert_eq!(read(&log).keys().copied().collect::<Vec<_>>(), [3, 4, 5]);
@@ -227,7 +227,7 @@ fn control_batches_stay_where_they_are() {
     let (disk, path) = (RigDisk::default(), tempdir());
     let compacted = LogConfig { compact: true, delete: false, min_cleanable_dirty_ppm: 0, ..config() };
     let (_dir, log) = open_one(&disk, path.path(), compacted);
-    // A marker's key is the same each time, and is no key of the topic.
+    // All markers have the same key, which must not be treated as a record key.
     let marker = || {
         let mut builder = BatchBuilder::new(0).producer(7, 0, -1).transactional().control();
         builder.append(1_000, Some(&[0, 0, 0, 1]), Some(&[0, 0, 0, 0, 0, 0]), &[]);
@@ -249,7 +249,7 @@ fn control_batches_stay_where_they_are() {
 #[test]
 fn a_budget_takes_closed_segments_and_the_start_stays_where_it_was_moved() {
     let (disk, path) = (RigDisk::default(), tempdir());
-    // A batch to a segment.
+    // One batch per segment.
     let small = LogConfig { segment_bytes: 100, ..config() };
     let (dir, log) = open_one(&disk, path.path(), small.clone());
     assert_eq!(log.deletable_segments(), []);
@@ -278,7 +278,7 @@ fn a_budget_takes_closed_segments_and_the_start_stays_where_it_was_moved() {
     assert_eq!(log.deletable_segments(), []);
 }
 
-/// Deletes what stands in front of an offset, the moment a pass has read this many batches.
+/// Deletes the segments below an offset once a pass has read a given number of batches.
 struct DeleteAfter<'a> {
     log: &'a PartitionLog,
     left: Cell<usize>,

@@ -1,4 +1,4 @@
-//! Lost and damaged files: every loss of records is detected, and damage to any other file heals.
+//! Lost and damaged files: every loss of records is detected, and damage to any other file is repaired.
 
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};

@@ -1,4 +1,4 @@
-//! A partition log from outside: what it keeps and forgets, over crashes, sick disks and random lives.
+//! Black-box tests of a partition log, including crashes, disk failures and randomized schedules.
 
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 

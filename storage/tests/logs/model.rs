@@ -1,8 +1,7 @@
-//! Random schedules against a log that is a list in memory.
+//! Runs random schedules against the log and an in-memory model of it.
 //!
-//! Each seed is one schedule: appends of every kind, reads, lookups by time, deletions, and stops of every kind. A
-//! failure names its seed; `OTTLA_SEED=<seed>` runs that one alone, and
-//! `OTTLA_SEEDS=<count>` more of them.
+//! Each seed is one schedule of appends, reads, timestamp lookups, deletions, shutdowns and crashes. A failure prints
+//! its seed. `OTTLA_SEED=<seed>` runs only that seed, and `OTTLA_SEEDS=<count>` runs more seeds.
 
 use std::fs;
 use std::path::Path;
@@ -148,7 +147,7 @@ impl Run {
         (builder.build().freeze(), timestamps)
     }
 
-    /// What must stand in the log after `sent` was appended.
+    /// Returns the batch that the log must store when `sent` is appended.
     fn stored(&self, sent: &Bytes, timestamps: &[i64], base: i64) -> Stored {
         let mut bytes = bytes::BytesMut::from(&sent[..]);
         let mut timestamps = timestamps.to_vec();
@@ -257,7 +256,7 @@ impl Run {
         self.read_everything();
     }
 
-    /// The process ends without warning, and the disk has whatever a crash may leave behind the last batch.
+    /// Simulates a crash that leaves arbitrary debris after the last batch.
     fn crash(&mut self) {
         let first = self.log().segment_base_offsets().last().map(|(base, _)| *base);
         drop(self.open.take());
@@ -302,7 +301,7 @@ impl Run {
         }
     }
 
-    /// A batch that would come next, up to somewhere before its end.
+    /// Returns a truncated prefix of a valid next batch.
     fn half_a_batch(&mut self) -> Vec<u8> {
         let (sent, timestamps) = self.batch(3, None);
         let mut bytes = self.stored(&sent, &timestamps, self.model.end()).bytes;

@@ -1,7 +1,7 @@
-//! The power fails at any moment: between two operations of an append, a roll, a deletion, a stop or a recovery.
+//! Power failures between any two disk operations of an append, roll, deletion, shutdown or recovery.
 //!
-//! Each seed is one life of a log with several failures. `OTTLA_SEED=<seed>` runs one alone, and
-//! `OTTLA_SEEDS=<count>` more of them.
+//! Each seed runs one log through several failures. `OTTLA_SEED=<seed>` runs only that seed, and `OTTLA_SEEDS=<count>`
+//! runs more seeds.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ fn nothing_that_was_flushed_is_ever_lost() {
     over_seeds("partition log", SEEDS, 9_000, |seed| Run::new(seed).go());
 }
 
-/// What a crash may leave depends on a seed.
+/// The number of seeds, each of which yields a different crash state.
 const CRASHES: u64 = 40;
 
 #[test]
@@ -59,8 +59,8 @@ fn a_checkpoint_that_was_written_is_there_after_a_power_cut() {
     }
 }
 
-/// A kill at each point of a roll, a start that goes on in the segment it finds, and then a power cut: the segment's name
-/// may have been in the page cache alone.
+/// Kills the process at each step of a roll, restarts and appends to the segment that it finds, and then cuts the
+/// power. The segment's name may have existed only in the page cache.
 #[test]
 fn a_segment_that_is_found_after_a_kill_is_there_after_a_power_cut() {
     for (kill, seed) in (0..20).flat_map(|kill| (0..CRASHES).map(move |seed| (kill, seed))) {
@@ -77,7 +77,7 @@ fn a_segment_that_is_found_after_a_kill_is_there_after_a_power_cut() {
         append(&log).unwrap();
         append(&log).unwrap();
         log.flush().unwrap();
-        // So that nothing before the new segment has to be read again.
+        // Checkpoint, so that recovery need not read anything before the new segment.
         dir.checkpoint(std::iter::once(&log)).unwrap();
         disk.fail_after(kill);
         let _ = append(&log);
@@ -97,9 +97,9 @@ fn a_segment_that_is_found_after_a_kill_is_there_after_a_power_cut() {
     }
 }
 
-/// A log's first record makes a directory and files, whose names become durable with it. The power fails at each moment
-/// of that; or the process is killed there, a start believes what it finds, and the power fails then. There are two logs,
-/// for one flush of what is above them may do for both.
+/// A log's first append creates a directory and files, whose names must become durable with the record. The power
+/// fails at each step, either directly or after a kill and restart at that step. There are two logs, because one fsync
+/// of the log directory may cover both.
 #[test]
 fn first_records_that_were_flushed_are_there_with_all_that_belongs_to_them() {
     const EPOCH: i32 = 3;
@@ -149,15 +149,15 @@ struct Run {
     rng: Rng,
     disk: SimDisk,
     config: LogConfig,
-    /// Batches that were appended, as they stand in the log, from offset 0 on.
+    /// The appended batches as the log stores them, from offset 0 on.
     written: Vec<Vec<u8>>,
-    /// Everything below was flushed.
+    /// All offsets below this one were flushed.
     flushed: i64,
-    /// The largest log start that was asked for.
+    /// The highest requested log start offset.
     deleted: i64,
     sequence: i32,
     epoch: i32,
-    /// Topics of the same name follow one another.
+    /// Distinguishes successive topics with the same name.
     topic: u8,
 }
 
@@ -174,15 +174,15 @@ impl Run {
         Run { rng, disk, config, written, flushed: 0, deleted: 0, sequence: 0, epoch: 0, topic: 1 }
     }
 
-    /// The number of crash states that were looked at.
+    /// Returns the number of crash states checked.
     fn go(mut self) -> u64 {
         for _ in 0..LIVES {
             self.disk.fail_after(self.rng.u64(..200));
-            // Whatever fails now fails for want of power.
+            // Any error here is caused by the simulated power failure.
             let _ = self.live();
             self.fail();
             while self.rng.u32(..4) == 0 {
-                // Again, while it recovers.
+                // Fail again during recovery.
                 self.disk.fail_after(self.rng.u64(..20));
                 let _ = self.open();
                 self.fail();
@@ -192,7 +192,7 @@ impl Run {
         LIVES as u64
     }
 
-    /// The machine loses its power, or only the process is killed.
+    /// Simulates either a power failure or a process kill.
     fn fail(&mut self) {
         match self.rng.u32(..4) {
             0 => self.disk.end_process(),
@@ -212,7 +212,7 @@ impl Run {
         for _ in 0..60 {
             match self.rng.u32(..20) {
                 0 if self.rng.u32(..8) == 0 => {
-                    // The cluster has decided that it is deleted, and soon that there is another.
+                    // The topic is deleted and then recreated.
                     (self.topic, self.epoch, self.sequence) = (self.topic + 1, 0, 0);
                     (self.flushed, self.deleted) = (0, 0);
                     self.written.clear();
@@ -224,7 +224,7 @@ impl Run {
                 16 => {
                     dir.checkpoint(std::iter::once(&log))?;
                     if self.rng.bool() {
-                        // What waited for a flush is written now.
+                        // This writes a restart point that was waiting for a flush.
                         self.flushed = self.flushed.max(log.flush()?);
                         dir.checkpoint(std::iter::once(&log))?;
                     }
@@ -269,7 +269,7 @@ impl Run {
         Ok(())
     }
 
-    /// Opens the log after a failure and looks at everything; what was lost is forgotten here too.
+    /// Opens and checks the log after a failure, and removes the lost batches from the model.
     fn inspect(&mut self) {
         let (dir, log) = self.open().unwrap_or_else(|error| panic!("the log does not open: {error}"));
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
@@ -291,7 +291,7 @@ impl Run {
         let expected = first.map(|batch| (batch.base_offset().max(start), batch.max_timestamp()));
         assert_eq!(log.offset_of_max_timestamp().unwrap(), expected);
         assert_eq!(newest.and_then(|newest| log.offset_for_timestamp(newest).unwrap()), expected);
-        // What came back is durable, whatever happens next.
+        // Recovered data must be durable.
         assert_eq!(log.flushed_offset(), end);
         self.flushed = end;
         self.check_retries(&log, start);
@@ -302,7 +302,7 @@ impl Run {
         self.written.iter().map(|bytes| Batch::parse(bytes).unwrap())
     }
 
-    /// The producer sends its last five batches again, as after a failure: those in the log are known.
+    /// Retries the producer's last five batches, as after a failure. Those in the log must be detected as duplicates.
     fn check_retries(&mut self, log: &PartitionLog, start: i64) {
         let of_producer: Vec<Batch<'_>> = self.batches().filter(|batch| batch.producer_id() == PRODUCER).collect();
         for batch in of_producer.iter().rev().take(5).rev().filter(|batch| batch.base_offset() >= start) {

@@ -1,4 +1,4 @@
-//! What a log is after its process or its machine stopped: directed cases.
+//! Directed tests of log recovery after a process or machine crash.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -19,7 +19,7 @@ fn small_segments() -> LogConfig {
     LogConfig { segment_bytes: 2_000, index_interval_bytes: 300, ..config() }
 }
 
-/// A log with several segments, and its bytes.
+/// Writes a log with several segments and returns its bytes.
 fn filled(disk: &RigDisk, path: &Path) -> Vec<u8> {
     let (dir, log) = open_one(disk, path, small_segments());
     for i in 0..20 {
@@ -76,7 +76,7 @@ fn flushed_records_of_the_last_segment_are_not_cut_either() {
     flip_bit(&last, before.len() as u64 - 20);
     assert_eq!(fs::read(&last).unwrap(), before);
 
-    // Neither when the file system lost them without a trace.
+    // The same applies when the file system lost the flushed records entirely.
     let file = OpenOptions::new().write(true).open(&last).unwrap();
     file.set_len(0).unwrap();
     assert!(matches!(open_result(&disk, path.path()), Err(StorageError::Corrupt { .. })));
@@ -90,7 +90,7 @@ fn a_damaged_log_stays_shut_until_it_is_repaired() {
     let length = fs::metadata(&last).unwrap().len();
     flip_bit(&last, length - 20);
     for _ in 0..2 {
-        // The rest of the broker runs on, writes its checkpoints, and stops in good order.
+        // The rest of the broker keeps running, writes its checkpoints and shuts down cleanly.
         let dir = open_dir(&disk, path.path());
         assert!(!dir.was_clean(), "a clean stop was claimed over a damaged log");
         dir.open_log(&partition(0), topic_id(1), small_segments()).unwrap_err();
@@ -184,7 +184,7 @@ fn windows_in_use_outlive_the_segment_and_the_log() {
 
 #[test]
 fn retries_are_known_after_any_stop() {
-    // Many segments, whose ends are snapshots, and one that has none before the stop.
+    // Test with many segments, each ending in a snapshot, and with one segment that has no snapshot before the stop.
     for (clean, segment_bytes) in [(true, 300), (false, 300), (true, 1 << 20), (false, 1 << 20)] {
         let config = LogConfig { segment_bytes, ..config() };
         let (disk, path) = (RigDisk::default(), tempdir());
@@ -215,7 +215,7 @@ fn retries_are_known_after_any_stop() {
 fn damaged_snapshots_are_made_up_for_from_the_log() {
     let (disk, path) = (RigDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), LogConfig { segment_bytes: 300, ..config() });
-    // Of this one there is nothing but the first batch of all.
+    // This producer writes only the very first batch.
     append(&log, idempotent(9, 0, 0, 1)).unwrap();
     for i in 0..8 {
         append(&log, idempotent(7, 0, i * 2, 2)).unwrap();
@@ -265,14 +265,14 @@ fn a_topic_of_the_same_name_inherits_nothing() {
     assert_eq!((recreated.log_start_offset(), recreated.log_end_offset()), (0, 0));
     append(&recreated, plain(3, 0, b"new")).unwrap();
 
-    // What still holds the old log must not touch the new one's files.
+    // A stale handle to the old log must not touch the new log's files.
     assert!(matches!(log.read(95, 100, i64::MAX, true), Err(ReadError::Closed)));
     assert!(matches!(log.advance_log_start_offset(100, 0), Err(StorageError::Closed)));
     assert!(matches!(log.apply_retention(i64::MAX), Err(StorageError::Closed)));
     assert!(matches!(log.flush(), Err(StorageError::Closed)));
     assert!(matches!(append(&log, plain(1, 0, b"x")), Err(AppendError::Closed)));
 
-    // A crash before the next checkpoint: the offsets of the old one are not the new one's.
+    // After a crash before the next checkpoint, the old log's offsets must not be applied to the new log.
     drop((log, recreated, dir));
     let dir = open_dir(&disk, path.path());
     let found = dir.partitions().unwrap();
@@ -312,7 +312,7 @@ fn records_of_nobody_knows_whom_are_kept_aside() {
     assert!(fs::read_dir(path.path().join(stray)).unwrap().count() > 1, "a start removed records");
 }
 
-/// What a power cut may leave of a log before its first flush: names, and files without content.
+/// A power failure before a log's first flush can leave a directory with empty files.
 #[test]
 fn a_directory_without_records_is_not_kept() {
     let (disk, path) = (RigDisk::default(), tempdir());
@@ -327,7 +327,7 @@ fn a_directory_without_records_is_not_kept() {
         let dirs = entries.filter(|entry| entry.file_type().unwrap().is_dir());
         dirs.map(|dir| dir.file_name().into_string().unwrap()).collect()
     };
-    // One of this run, one that an earlier release kept, and one that is somebody else's.
+    // A live directory, a stray directory from an earlier release, and a directory that does not belong to the broker.
     empty("orders-0");
     empty("orders-1.0123456789abcdef0123456789abcdef-stray");
     empty("holiday.photos-stray");
@@ -336,7 +336,7 @@ fn a_directory_without_records_is_not_kept() {
     dir.remove_deleted().unwrap();
     assert_eq!(names(), ["holiday.photos-stray"]);
 
-    // What compaction was about to put in the place of others has their records.
+    // A `.swap` file holds the records of the segments that it was about to replace.
     empty("orders-0");
     fs::write(path.path().join("orders-0/00000000000000000000.log.swap"), b"records").unwrap();
     assert!(dir.set_aside(&partition(0)).unwrap().is_some());
@@ -359,7 +359,7 @@ fn an_index_that_leads_astray_hides_nothing() {
         }
         let expected = read_all(&log, 0);
         stop_cleanly(dir, log);
-        // An entry that says of an early offset that it is late in the file, or in the middle of a batch.
+        // Corrupt an entry, so that an early offset points late into the file or into the middle of a batch.
         let index = &files(path.path(), ".index")[0];
         let mut content = fs::read(index).unwrap();
         let last = content.len() - 8;
@@ -393,9 +393,9 @@ fn a_directory_belongs_to_one_process() {
     let path = tempdir();
     let open = || LogDir::open(Arc::new(OsDisk), path.path(), SharedLimits::default());
     let first = open().unwrap();
-    // Java takes locks of the other kind, which only another process meets.
+    // Java uses POSIX locks, which conflict only across processes, so check `/proc/locks` instead.
     let inode = format!(":{} ", fs::metadata(path.path().join(".lock")).unwrap().ino());
-    // While other processes take locks, a line may be passed over when the list is read; hardly so often.
+    // Retry, because reading the list can skip a line while other processes take locks.
     let is_listed = |kind: &str| {
         let locks = fs::read_to_string("/proc/locks").unwrap();
         locks.lines().any(|line| line.contains(&inode) && line.contains(kind) && line.contains("WRITE"))
@@ -429,7 +429,7 @@ fn deleted_records_stay_deleted_when_the_tail_is_lost() {
 fn deleting_everything_before_an_empty_segment_keeps_that() {
     let (disk, path) = (RigDisk::default(), tempdir());
     filled(&disk, path.path());
-    // A crash between closing a segment and the first batch of the next.
+    // Simulate a crash between a roll and the new segment's first batch.
     fs::write(path.path().join("orders-0/00000000000000000040.log"), b"").unwrap();
     let (dir, log) = open_one(&disk, path.path(), config());
     assert_eq!(log.advance_log_start_offset(40, 0).unwrap(), 40);
@@ -450,12 +450,12 @@ fn old_records_fill_segments_like_new_ones() {
         log.append_as_leader(plain(1, timestamp, b"v"), 0, AppendOrigin::Client, now_ms).unwrap();
         log.segment_base_offsets().len()
     };
-    // Twenty years old, all within a week: one segment.
+    // Records that are twenty years old but within one week of each other share a segment.
     for day in 0..7 {
         assert_eq!(append_at(1_000_000_000_000 + day * 24 * 3_600_000), 1);
     }
     assert_eq!(append_at(1_000_000_000_000 + week + 1), 2);
-    // Time that goes back closes nothing.
+    // An earlier timestamp does not cause a roll.
     assert_eq!(append_at(5), 2);
 }
 
@@ -473,7 +473,7 @@ fn segments_without_timestamps_age_by_the_clock() {
     assert_eq!(log.apply_retention(15_901).unwrap(), 1);
     assert_eq!(log.apply_retention(16_501).unwrap(), 1);
     assert_eq!((log.log_start_offset(), log.log_end_offset()), (3, 3));
-    // An empty segment stays, however old.
+    // An empty segment is never deleted, regardless of its age.
     assert_eq!(log.apply_retention(i64::MAX).unwrap(), 0);
 }
 
@@ -507,7 +507,7 @@ fn the_longest_topic_name_can_be_deleted() {
 fn an_offset_too_far_from_the_base_opens_a_new_segment() {
     let (disk, path) = (RigDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), LogConfig { index_interval_bytes: 0, ..config() });
-    // An index has 31 bits for what is behind the base; a batch may reach that far by itself.
+    // Relative offsets in an index have 31 bits, and a single batch may span that whole range.
     let reach = i64::from(i32::MAX);
     let far = || {
         let mut builder = BatchBuilder::new(0).last_offset(reach);
@@ -543,10 +543,10 @@ fn a_clock_that_goes_back_deletes_nothing() {
         append_at(now_ms);
     }
     let segments = log.segment_base_offsets().len();
-    // Back by an hour: nothing is that old.
+    // The clock goes back by an hour, so nothing has expired.
     assert_eq!(log.apply_retention(9 * hour).unwrap(), 0);
     assert_eq!((log.log_start_offset(), log.segment_base_offsets().len()), (0, segments));
-    // The oldest segment keeps what is behind it, whatever times it has.
+    // An unexpired oldest segment protects all later segments, regardless of their timestamps.
     assert_eq!(log.apply_retention(10 * hour + 1).unwrap(), 0);
     assert_eq!(log.apply_retention(i64::MIN).unwrap(), 0);
     assert_eq!(log.log_start_offset(), 0);

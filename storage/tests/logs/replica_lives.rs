@@ -1,10 +1,9 @@
-//! The lives of a follower's log: it appends what leaders have, cuts it off again, begins elsewhere, and the power fails at
-//! any moment. What is found then is one history as far as it goes, and never a part of another behind it.
+//! Randomized tests of a follower's log, which appends, truncates and resets while the power fails at arbitrary
+//! moments. Recovery must find a prefix of one history, never followed by part of another.
 //!
-//! The disk shows nothing of old files where nothing was written: what a log itself had there before looks as if it
-//! belonged to it.
+//! The disk does not expose stale data in unwritten space, because a log's own old batches would look valid there.
 //!
-//! `OTTLA_SEED=<seed>` runs one life alone, and `OTTLA_SEEDS=<count>` more of them.
+//! `OTTLA_SEED=<seed>` runs only that seed, and `OTTLA_SEEDS=<count>` runs more seeds.
 
 use std::error::Error;
 use std::path::Path;
@@ -34,13 +33,13 @@ struct Life {
     value_bytes: usize,
     /// The batches of the log's history, as they were appended.
     history: Vec<Vec<u8>>,
-    /// Where the log begins when it has none of them.
+    /// The log's start offset when `history` is empty.
     origin: i64,
-    /// Up to here it is there for certain.
+    /// The log is known to be durable up to this offset.
     certain: i64,
-    /// The largest log start that was asked for.
+    /// The highest requested log start offset.
     deleted: i64,
-    /// Where it may have begun anew when the power failed.
+    /// The offset of a reset that the power failure may have interrupted.
     may_begin_at: Option<i64>,
     epoch: i32,
     now_ms: i64,
@@ -70,15 +69,15 @@ impl Life {
         }
     }
 
-    /// The number of crash states that were looked at.
+    /// Returns the number of crash states checked.
     fn go(mut self) -> u64 {
         for _ in 0..FAILURES {
             self.disk.fail_after(self.rng.u64(..400));
-            // Whatever fails now fails for want of power.
+            // Any error here is caused by the simulated power failure.
             let _ = self.live();
             self.fail();
             while self.rng.u32(..4) == 0 {
-                // Again, while it recovers.
+                // Fail again during recovery.
                 self.disk.fail_after(self.rng.u64(..20));
                 let _ = self.open();
                 self.fail();
@@ -88,7 +87,7 @@ impl Life {
         FAILURES
     }
 
-    /// The machine loses its power, or only the process is killed.
+    /// Simulates either a power failure or a process kill.
     fn fail(&mut self) {
         match self.rng.u32(..4) {
             0 => self.disk.end_process(),
@@ -120,13 +119,13 @@ impl Life {
                     log.advance_log_start_offset(offset, self.now_ms)?;
                 }
                 20 => {
-                    // It leads, and writes nothing.
+                    // Become leader without writing anything.
                     log.begin_epoch(self.epoch + self.rng.i32(1..4))?;
                     log.follow_leader();
                 }
                 21 => self.epoch += 1,
                 22 => {
-                    // Who reads much is lent parts of the files.
+                    // A large read maps parts of the files.
                     let offset = self.rng.i64(log.log_start_offset()..=log.log_end_offset());
                     log.read(offset, 1 << 20, i64::MAX, true)?;
                 }
@@ -143,7 +142,7 @@ impl Life {
         Ok(())
     }
 
-    /// Of records that were deleted, and came back because the power failed, the epochs may be forgotten.
+    /// Deleted records that reappear after a power failure may have lost their epochs.
     fn check_last_epoch(&self, log: &PartitionLog) {
         let base = self.history.last().map_or(self.deleted, |bytes| Batch::parse(bytes).unwrap().base_offset());
         if base >= self.deleted {
@@ -156,10 +155,10 @@ impl Life {
         last.filter(|last| last.next_offset() > start).map_or(-1, |last| last.partition_leader_epoch())
     }
 
-    /// Some batches at once, with a gap now and then.
+    /// Appends several batches at once, occasionally with a gap.
     fn append(&mut self, log: &PartitionLog) -> Result<(), Box<dyn Error>> {
         let (mut end, mut sent) = (self.end(), Vec::new());
-        // Of a leader that may have followed others for long.
+        // The leader may send batches from any earlier epoch.
         let epoch = self.rng.i32(self.last_epoch(0).max(0)..=self.epoch);
         for _ in 0..self.rng.usize(1..5) {
             let base = end + if self.rng.u32(..12) == 0 { self.rng.i64(1..9) } else { 0 };
@@ -167,7 +166,7 @@ impl Life {
             end = Batch::parse(&sent[sent.len() - 1]).unwrap().next_offset();
         }
         let bytes = sent.concat();
-        // If the power fails, the first of them may be there.
+        // If the power fails, a prefix of these batches may survive.
         self.history.extend(sent);
         let followed = log.append_as_follower(bytes.clone().into(), self.epoch, self.now_ms)?;
         assert_eq!((followed.log_end_offset, followed.bytes), (end, bytes.len()));
@@ -231,7 +230,7 @@ impl Life {
         Ok(())
     }
 
-    /// Opens the log after a failure and looks at everything; what was lost is forgotten here too.
+    /// Opens and checks the log after a failure, and removes the lost batches from the model.
     fn inspect(&mut self) {
         let (dir, log) = self.open().unwrap_or_else(|error| panic!("the log does not open: {error}"));
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
@@ -250,7 +249,7 @@ impl Life {
         let found = read_all(&log, start);
         assert!(found == expected, "from {start} to {end} the log has something else than its history");
         if self.end() != end {
-            // Nothing is left of it, or the log is empty behind a gap.
+            // Either no batch survived, or the log is empty after a gap.
             assert!(found.is_empty(), "the log ends at {end}, and its last batch at {}", self.end());
             self.history.clear();
             self.origin = end;
@@ -268,7 +267,7 @@ impl Life {
         drop((dir, log));
     }
 
-    /// What the log knows of producers is what its batches say.
+    /// The log's producer state must equal the state derived from its batches.
     fn compare_with_a_new_log(&self, log: &PartitionLog, found: Vec<u8>) {
         let (_dir, new) = open(&SimDisk::default(), &self.config).unwrap();
         if !found.is_empty() {
@@ -283,7 +282,7 @@ impl Life {
     }
 }
 
-/// What is the same whether the log was read or a snapshot of its producers.
+/// Returns the producer state that is identical whether loaded from batches or from a snapshot.
 fn known_producers(log: &PartitionLog) -> Vec<(i64, Known)> {
     log.producers().iter().map(|state| (state.producer_id, Known::of(state))).collect()
 }

@@ -1,4 +1,4 @@
-//! A start after a crash reads what follows the newest restart point, and finds the same as if it had read everything.
+//! Crash recovery reads only the data after the newest restart point, and gets the same result as a full scan.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;
@@ -15,10 +15,10 @@ const BATCHES: i64 = 400;
 const BATCH_BYTES: usize = 40 * KIB;
 const BLOCK_BYTES: u64 = 256 << 10;
 
-/// The last batch, which no restart point knows, was flushed and written down by nobody.
+/// The value of the last batch, which no restart point or checkpoint covers.
 const BEHIND: &[u8] = b"behind";
 
-/// Appends sixteen mebibytes, with times that go up and down, leader epochs and an idempotent producer.
+/// Appends 16 MiB with non-monotonic timestamps, several leader epochs and an idempotent producer.
 fn fill(dir: &LogDir, log: &PartitionLog) {
     for i in 0..BATCHES {
         let timestamp = if i == 17 { 1_000_000 } else { 1_000 + i * 3 - (i % 7) * 10 };
@@ -39,7 +39,7 @@ fn append_idempotent(log: &PartitionLog, sequence: i32) {
     log.append_as_leader(idempotent(7, 0, sequence, 1), 3, AppendOrigin::Client, 1_000).unwrap();
 }
 
-/// Everything that can be asked of a log.
+/// Returns the results of a range of queries, for comparing two logs.
 fn answers(log: &PartitionLog) -> impl PartialEq + std::fmt::Debug + use<> {
     let by_time: Vec<_> =
         [0, 1_000, 1_500, 2_000, 2_195, 1_000_000, 1_000_001].map(|at| log.offset_for_timestamp(at).unwrap()).into();
@@ -66,7 +66,7 @@ fn open_result(disk: &RigDisk, path: &Path) -> Result<PartitionLog, StorageError
     open_dir(disk, path).open_log(&partition(0), topic_id(1), config())
 }
 
-/// Opens it, and again without any help from outside the data.
+/// Recovers the log normally and then from the data alone, and asserts that the results are equal.
 fn assert_same_as_read_in_full(disk: &RigDisk, path: &Path) -> u64 {
     disk.take_read_bytes();
     let log = open_result(disk, path).unwrap();
@@ -94,7 +94,7 @@ fn assert_same_as_read_in_full(disk: &RigDisk, path: &Path) -> u64 {
 fn only_what_follows_the_restart_point_is_read() {
     let (disk, path) = crashed();
     let read_bytes = assert_same_as_read_in_full(&disk, path.path());
-    // The batch before the restart point, to believe it, and the one behind.
+    // Recovery reads the batch before the restart point to verify it, and the batch after it.
     assert!(read_bytes < 2 * BATCH_BYTES as u64, "{read_bytes} bytes were read");
 }
 
@@ -115,10 +115,10 @@ fn indexes_that_a_crash_has_damaged_are_built_again() {
     let damages: [Damage; 5] = [
         |path, _| fs::remove_file(path).unwrap(),
         |path, length| OpenOptions::new().write(true).open(path).unwrap().set_len(length / 2).unwrap(),
-        // A page that was not written, in the middle and at the end.
+        // A lost page in the middle, and at the end.
         |path, length| zero(path, length / 3),
         |path, length| zero(path, length - 40),
-        // Entries behind the end, of batches that are no more.
+        // Trailing entries for batches that no longer exist.
         |path, _| {
             let mut content = fs::read(path).unwrap();
             content.extend([0x7f; 96]);
@@ -157,10 +157,10 @@ fn what_a_restart_point_says_was_flushed_is_never_cut() {
         let data = files(path.path(), ".log").remove(0);
         let length = fs::metadata(&data).unwrap().len();
         if cut {
-            // Both batches are gone, the one behind the restart point and the one before it.
+            // Remove the batches before and after the restart point.
             OpenOptions::new().write(true).open(&data).unwrap().set_len(length - BATCH_BYTES as u64).unwrap();
         } else {
-            // In the batch before the restart point, which is read to believe it.
+            // Corrupt the batch before the restart point, which recovery reads to verify the point.
             zero(&data, length - 8 * KIB as u64);
         }
         let before = fs::read(&data).unwrap();
@@ -185,7 +185,7 @@ fn a_torn_end_is_cut_behind_a_restart_point() {
     assert_same_as_read_in_full(&disk, path.path());
 }
 
-/// One after another, as a broker that is killed whenever it has started.
+/// Repeated crashes, as for a broker that is killed right after each start.
 #[test]
 fn crashes_in_a_row_read_no_more_each_time() {
     let (disk, path) = crashed();
@@ -214,13 +214,13 @@ fn a_clean_start_reads_no_data() {
         assert_eq!(dir.was_clean(), clean);
         let log = dir.open_log(&partition(0), topic_id(1), config()).unwrap();
         let (read_bytes, _) = disk.take_read_bytes();
-        // What follows the last index entry, or the last batch: no log ends without one.
+        // Opening always reads at least the data after the last index entry, or the last batch.
         assert!(read_bytes <= 2 * BATCH_BYTES as u64, "{read_bytes} bytes were read; clean: {clean}");
         drop((dir, log));
     }
 }
 
-/// A batch larger than what is read at a time is mapped: its length may be rubbish, and memory is not there for that.
+/// A batch larger than the read block is mapped, because its length may be corrupt and must not drive an allocation.
 #[test]
 fn large_batches_are_not_held_in_memory() {
     let (disk, path) = (RigDisk::default(), tempdir());

@@ -24,7 +24,7 @@ fn small_segments(compact: bool) -> LogConfig {
     LogConfig { segment_bytes: 600, index_interval_bytes: 100, compact, ..config() }
 }
 
-/// A broker's directory in use. The value of each record is its offset.
+/// A log directory that is in use. The value of each record is its offset.
 struct Original {
     dir: LogDir,
     log: PartitionLog,

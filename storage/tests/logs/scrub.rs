@@ -1,4 +1,5 @@
-//! The scrubber finds corruption in any byte of a segment, reads go around it, and changes to the log raise no false alarm.
+//! The scrubber finds corruption in any byte of a segment, reads avoid the damage, and concurrent changes to the log
+//! cause no false positives.
 
 use std::cell::RefCell;
 use std::fs::{self, OpenOptions};

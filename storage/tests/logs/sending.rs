@@ -1,4 +1,4 @@
-//! Batches that somebody will send: the same as those that are read, and where they stand in a file.
+//! Zero-copy reads return the same batches as ordinary reads, and report their correct file position.
 
 use std::fs;
 use std::io::IoSliceMut;
@@ -28,13 +28,13 @@ fn open_with(path: &Path, tail_cache_bytes: usize) -> (LogDir, PartitionLog) {
 
 fn fill(log: &PartitionLog, rng: &mut fastrand::Rng) {
     for _ in 0..BATCHES {
-        // Large and small ones, so that the index knows some of them and others have to be walked to.
+        // Mix large and small batches, so that some are indexed and others must be found by scanning.
         let value = vec![b'x'; if rng.bool() { rng.usize(..200) } else { rng.usize(..6_000) }];
         append(log, plain(rng.usize(1..4), 0, &value)).unwrap();
     }
 }
 
-/// Reads from everywhere, in all sizes; answers how many answers were windows to send.
+/// Compares reads at random offsets and sizes. Returns how many were zero-copy.
 fn compare(log: &PartitionLog, rng: &mut fastrand::Rng, is_index_right: bool) -> usize {
     let (end, mut windows) = (log.log_end_offset(), 0);
     for _ in 0..2_000 {
@@ -56,7 +56,7 @@ fn compare(log: &PartitionLog, rng: &mut fastrand::Rng, is_index_right: bool) ->
         let to_send = to_send.chunks().concat();
         let (shorter, longer) = if read.len() < to_send.len() { (&read, &to_send) } else { (&to_send, &read) };
         assert!(longer.starts_with(shorter) && shorter.is_empty() == longer.is_empty(), "{at}");
-        // Who is led astray by an index finds the way, but perhaps less at a time.
+        // With a wrong index, reads are still correct but may be shorter.
         assert!(!is_index_right || shorter == longer, "{at}");
         assert!(shorter != longer || read_is_cut == is_cut, "{at}");
     }
@@ -75,7 +75,7 @@ fn what_is_sent_is_what_is_read() {
     assert!(windows > 500);
 }
 
-/// Whether the file system reads without waiting for a disk if it is asked to. Files in memory do not know the question.
+/// Whether the file system supports non-blocking reads. In-memory file systems do not.
 fn tells_what_is_at_hand(file: &fs::File) -> bool {
     preadv2(file, &mut [IoSliceMut::new(&mut [0])], 0, ReadWriteFlags::NOWAIT).is_ok()
 }
@@ -110,7 +110,8 @@ fn who_goes_on_where_they_left_off_gets_the_same_at_hand() {
     assert!(at_hand > 0 || !can_tell);
 }
 
-/// The last partition of a full answer gets what room is left. If that is not at hand, all of them are read again.
+/// The last partition of a full fetch response gets only the remaining space. If that small read had to block, all
+/// partitions would be read again.
 #[test]
 fn little_and_nothing_are_at_hand_like_much() {
     let (mut rng, path) = (fastrand::Rng::with_seed(7), tempfile::tempdir().unwrap());
@@ -137,7 +138,7 @@ fn little_and_nothing_are_at_hand_like_much() {
     assert!(offset == end && empty > 10, "{empty} were empty up to {offset}");
 }
 
-/// The index leads over it.
+/// The index lookup skips over the damaged header.
 #[test]
 fn what_is_copied_ends_before_a_damaged_header() {
     let path = tempfile::tempdir().unwrap();
@@ -154,7 +155,7 @@ fn what_is_copied_ends_before_a_damaged_header() {
     assert!(log.read_to_send(10, 100_000, i64::MAX, true).is_err());
 }
 
-/// The index is in its file by then, and a reader takes hundreds of batches at a time.
+/// The index entries are in the file by then, and each read returns hundreds of batches.
 #[test]
 fn small_batches_are_at_hand_too_and_for_readers_of_committed_records_until_something_is_aborted() {
     let path = tempfile::tempdir().unwrap();
@@ -204,7 +205,7 @@ fn an_index_that_is_wrong_changes_nothing_of_what_is_sent() {
         drop((dir, log));
         let index = &crate::rig::files(path.path(), ".index")[0];
         let mut content = fs::read(index).unwrap();
-        // Not the last: what is wrong with that is found when the log is opened.
+        // Spare the last entry, because opening the log would detect its corruption.
         for _ in 0..3 {
             let place = rng.usize(..content.len() / 8 - 1) * 8 + rng.usize(6..8);
             content[place] ^= rng.u8(1..);
@@ -215,7 +216,7 @@ fn an_index_that_is_wrong_changes_nothing_of_what_is_sent() {
     }
 }
 
-/// Whoever sends it later has to count it, or readers that do not read would have all memory.
+/// The sender must account for this memory, or stalled consumers could exhaust it.
 #[test]
 fn memory_that_is_kept_for_a_reader_is_told() {
     for (tail_cache_bytes, max_bytes, is_kept) in [(16 << 20, 400_000, true), (0, 100_000, true), (0, 400_000, false)] {

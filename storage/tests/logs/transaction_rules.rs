@@ -1,4 +1,4 @@
-//! Transactions in a log, one rule at a time.
+//! Directed tests of the log's transaction rules.
 
 use std::fs;
 
@@ -16,7 +16,7 @@ fn pair(key: &str) -> (String, String) {
     (key.to_owned(), "value".to_owned())
 }
 
-/// A record of a transaction, verified if it has to be.
+/// Appends a transactional record, with verification if needed.
 fn in_transaction(log: &PartitionLog, id: i64, epoch: i16, sequence: i32, key: &str) -> Result<Appended, AppendError> {
     let applicant = Applicant { producer_id: id, epoch, sequence, supports_epoch_bump: false };
     let check = match log.begin_verification(applicant, NOW_MS)? {
@@ -46,7 +46,7 @@ fn listed(log: &PartitionLog, from: i64, upper: i64) -> Vec<(i64, i64)> {
     found.iter().map(|txn| (txn.producer_id, txn.first_offset)).collect()
 }
 
-/// What stands in the log: base offset, whether it is a marker, and its delete horizon.
+/// Returns each batch's base offset, whether it is a marker, and its delete horizon.
 fn shown(log: &PartitionLog) -> Vec<(i64, bool, Option<i64>)> {
     let bytes = crate::compacted::chunks(log).concat();
     let show = |batch: Batch<'_>| (batch.base_offset(), batch.is_control(), batch.delete_horizon_ms());
@@ -137,12 +137,12 @@ fn while_a_batch_is_verified_no_later_one_overtakes_it() {
         let bytes = batch((id, 0), sequence, true, &[pair("a")], NOW_MS);
         log.append_in_transaction(bytes, 0, AppendOrigin::Client, check, NOW_MS)
     };
-    // Of a producer that is not known any sequence may come, but not before the lowest that waits.
+    // An unknown producer may use any sequence, but must not overtake the lowest sequence that awaits verification.
     let check = ask(1, 7, false);
     assert_eq!(ask(1, 5, false), check);
     assert!(matches!(send(1, 7, check), Err(AppendError::OutOfOrderSequence { expected: 5, .. })));
     send(1, 5, check).unwrap();
-    // And with an epoch for each transaction it begins at 0.
+    // With an epoch bump per transaction, the sequence must start at 0.
     let check = ask(2, 3, true);
     assert!(matches!(send(2, 3, check), Err(AppendError::OutOfOrderSequence { expected: 0, .. })));
     send(2, 0, check).unwrap();
@@ -204,7 +204,7 @@ fn a_marker_goes_when_its_records_are_gone_and_its_time_has_passed() {
     end(&log, 1, 0, false);
     in_transaction(&log, 2, 0, 0, "a").unwrap();
     end(&log, 2, 0, true);
-    // What they wrote last is not what they wrote in these transactions.
+    // Give both producers later batches, so that these transactions are not retained as their last.
     append(&log, batch((1, 0), 1, false, &[pair("x")], NOW_MS)).unwrap();
     append(&log, batch((2, 0), 1, false, &[pair("y")], NOW_MS)).unwrap();
     let pass = |now_ms| {
@@ -215,12 +215,12 @@ fn a_marker_goes_when_its_records_are_gone_and_its_time_has_passed() {
         (shown, listed(&log, 0, log.log_end_offset()))
     };
     let void = vec![(1, 0)];
-    // Records that are void go at once, but whoever has read them meets the marker.
+    // Aborted records are dropped immediately, but the marker stays for consumers that have read them.
     assert_eq!(pass(10_000), (vec![(1, true, None), (2, false, None), (3, true, None)], void));
     assert_eq!(pass(20_000), (vec![(1, true, Some(21_000)), (2, false, None), (3, true, None)], vec![]));
     assert_eq!(pass(20_999).0[0], (1, true, Some(21_000)));
     append(&log, batch((-1, -1), -1, false, &[pair("a")], NOW_MS)).unwrap();
-    // The first marker goes; in this pass the committed record goes too.
+    // This pass drops the first marker and the committed record.
     assert_eq!(pass(21_000).0, [(3, true, None)]);
     assert_eq!(pass(22_000).0, [(3, true, Some(23_000))]);
     assert_eq!(pass(23_000).0, []);
@@ -239,7 +239,8 @@ fn compaction_keeps_what_a_producer_is_known_by() {
         roll(&log);
         log.compact(pass * 10_000, 1 << 20, &NoLimit).unwrap().unwrap();
     }
-    // Of the first its last sequence, and so the marker behind it; of the second the marker, which has its epoch.
+    // The first producer keeps the batch with its last sequence, and therefore its marker. The second keeps the marker
+    // with its epoch.
     let left: Vec<_> = shown(&log).into_iter().filter(|(base, ..)| *base < 4).collect();
     assert_eq!(left, [(0, false, None), (1, true, None), (3, true, None)]);
     assert!(!read_committed(&log, 0).values().any(|(key, _)| key != "roll"));
@@ -274,7 +275,7 @@ fn nothing_is_compacted_from_the_first_open_transaction_on() {
     assert_eq!(read_committed(&log, 0).keys().copied().collect::<Vec<_>>(), [5, 6, 8]);
 }
 
-/// Several segments with aborted transactions in them, some of which go over more than one.
+/// Writes several segments with aborted transactions, some of which span segments.
 fn write_some(log: &PartitionLog) {
     for round in 0..12 {
         for id in 1..4 {
@@ -310,7 +311,7 @@ fn an_index_of_aborted_transactions_that_is_gone_is_built_again_the_same() {
     let sound = content();
     assert!(sound.len() > 3, "{sound:?}");
 
-    // After a kill all that was not checkpointed is read again.
+    // After a kill, recovery rereads everything that was not checkpointed.
     drop(open_one(&disk, path.path(), config.clone()));
     for file in files(path.path(), "").iter().filter(|file| !file.to_string_lossy().ends_with(".log")) {
         if !file.ends_with("partition.metadata") {
@@ -325,7 +326,7 @@ fn an_index_of_aborted_transactions_that_is_gone_is_built_again_the_same() {
     drop((dir, log));
     assert_eq!(content(), sound);
 
-    // After a clean stop too, if what stands there cannot be right.
+    // An invalid index is rebuilt after a clean shutdown too.
     for (file, bytes) in &sound {
         fs::write(file, &bytes[..bytes.len() - 1]).unwrap();
     }
@@ -396,7 +397,7 @@ fn a_key_that_was_deleted_in_a_transaction_stays_deleted() {
     in_transaction(&log, 1, 0, 0, "a").unwrap();
     end(&log, 1, 0, false);
     append(&log, batch((-1, -1), -1, false, &[pair("x")], NOW_MS)).unwrap();
-    // The first pass ends where this is open, behind a transaction of the other that was aborted.
+    // The first pass ends at this open transaction, which follows the other producer's aborted transaction.
     in_transaction(&log, 2, 0, 0, "b").unwrap();
     let deletion = || {
         let mut builder = BatchBuilder::new(0).producer(1, 0, 1).transactional();

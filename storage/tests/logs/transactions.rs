@@ -1,8 +1,8 @@
-//! Transactions in a log that loses power at any moment, against a list of what was appended.
+//! Model-based tests of transactions in a log that loses power at arbitrary moments.
 //!
-//! Which transactions are open, which were aborted, and what a reader of committed records sees is a function of the
-//! batches in the log, whatever became of the files beside them. Each seed is one life of a log with several failures;
-//! `OTTLA_SEED=<seed>` runs one alone, and `OTTLA_SEEDS=<count>` more of them.
+//! The open transactions, the aborted transactions and the `read_committed` view must be a function of the log's
+//! batches, regardless of damage to the other files. Each seed runs one log through several failures.
+//! `OTTLA_SEED=<seed>` runs only that seed, and `OTTLA_SEEDS=<count>` runs more seeds.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -37,17 +37,17 @@ struct Run {
     config: LogConfig,
     limits: SharedLimits,
     events: Vec<Event>,
-    /// Transactions that were decided before the log was opened last.
+    /// The number of transactions that completed before the log was last opened.
     decided_before: usize,
     high_watermark: i64,
     flushed: i64,
-    /// Records are deleted from the front; else producers' snapshots and indexes are damaged.
+    /// Whether this run deletes records. Otherwise it damages producer snapshots and indexes.
     deletes: bool,
     now_ms: i64,
     value: u64,
 }
 
-/// A storage error ends a life; any other error must have been expected.
+/// Returns the expected rejection. A storage error instead ends the run until the next restart.
 fn refused(result: Result<Appended, AppendError>) -> Outcome<AppendError> {
     match result {
         Err(AppendError::Storage(error)) => Err(error.into()),
@@ -88,20 +88,21 @@ impl Run {
         }
     }
 
-    /// The number of crash states that were looked at.
+    /// Returns the number of crash states checked.
     fn go(mut self) -> u64 {
         for _ in 0..LIVES {
             self.disk.fail_after(self.rng.u64(..400));
-            // Whatever fails now fails for want of power.
+            // Any error here is caused by the simulated power failure.
             let ended = self.live();
             self.fail();
             while self.rng.u32(..4) == 0 {
-                // Again, while it recovers.
+                // Fail again during recovery.
                 self.disk.fail_after(self.rng.u64(..20));
                 let _ = self.open();
                 self.fail();
             }
-            // After a clean stop no snapshot says that there were no producers.
+            // After a clean shutdown, a missing snapshot can mean that there were no producers, so damage nothing
+            // then.
             if !self.deletes && ended.is_err() {
                 self.damage();
             }
@@ -110,7 +111,7 @@ impl Run {
         LIVES as u64
     }
 
-    /// The machine loses its power, or only the process is killed.
+    /// Simulates either a power failure or a process kill.
     fn fail(&mut self) {
         match self.rng.u32(..4) {
             0 => self.disk.end_process(),
@@ -167,7 +168,7 @@ impl Run {
         (0..count).map(|_| pair()).collect()
     }
 
-    /// A producer, and what the log must know of it. Of those with odd ids each transaction has an epoch of its own.
+    /// Returns a random producer and its expected state. Producers with odd IDs bump their epoch for each transaction.
     fn producer(&mut self) -> (i64, Known) {
         let id = self.rng.i64(1..5);
         let unknown = Known { epoch: 0, next_sequence: 0, coordinator_epoch: -1, open: None };
@@ -221,7 +222,7 @@ impl Run {
         self.append(log, (-1, -1, -1), None)
     }
 
-    /// A marker as the coordinator sends it, now and then again.
+    /// Appends a marker as the coordinator would, occasionally a repeated marker.
     fn end_transaction(&mut self, log: &PartitionLog) -> Outcome<()> {
         let (id, known) = self.producer();
         let bumps = id % 2 == 1;
@@ -282,7 +283,7 @@ impl Run {
             let late = refused(log.append_marker(same_epoch, 0, self.now_ms))?;
             assert!(matches!(late, AppendError::InvalidProducerEpoch { .. }), "{late}");
         }
-        // Compaction takes markers, and with them who wrote them.
+        // Compaction removes markers, and with them the coordinator epoch.
         let knows_coordinator =
             log.producers().iter().any(|state| state.producer_id == id && state.coordinator_epoch > 0);
         if knows_coordinator {
@@ -293,7 +294,7 @@ impl Run {
         Ok(())
     }
 
-    /// Between the coordinator's answer and the batch a marker ends the transaction that was asked about.
+    /// A marker ends the transaction between the verification and the append.
     fn use_an_old_guard(&mut self, log: &PartitionLog) -> Outcome<()> {
         let (id, known) = self.producer();
         let asked = log.begin_verification(Run::applicant(id, known.epoch, known.next_sequence), self.now_ms)?;
@@ -315,7 +316,7 @@ impl Run {
         Ok(())
     }
 
-    /// What is not decided is not deleted here, so that its beginning is always in the log.
+    /// Deletes only completed transactions, so that the start of an open transaction is always in the log.
     fn delete_records(&mut self, log: &PartitionLog) -> Outcome<()> {
         let upper = Replayed::of(&self.events).undecided().unwrap_or(self.end());
         let start = log.log_start_offset();
@@ -346,7 +347,7 @@ impl Run {
         self.high_watermark = end;
     }
 
-    /// What a reader of committed records sees, and the list of aborted transactions that it is told.
+    /// Checks the `read_committed` view and the reported aborted transactions.
     fn check_view(&mut self, log: &PartitionLog, replayed: &Replayed) {
         let (start, end) = (log.log_start_offset(), self.end());
         let stable = log.last_stable_offset(end);
@@ -358,7 +359,7 @@ impl Run {
             assert!(seen.iter().all(|(offset, pair)| committed.get(offset) == Some(pair)), "{seen:?} of {committed:?}");
             let last: BTreeMap<&str, i64> =
                 committed.iter().map(|(offset, (key, _))| (key.as_str(), *offset)).collect();
-            // What comes behind the last stable offset replaces nothing yet.
+            // Records beyond the last stable offset do not supersede earlier records yet.
             assert!(last.values().all(|offset| seen.contains_key(offset)), "{seen:?} of {committed:?}");
             return;
         }
@@ -371,7 +372,7 @@ impl Run {
         }
     }
 
-    /// `is_rebuilt` after what stands beside the log was lost: who ended a transaction may have been compacted away.
+    /// `is_rebuilt` is set after auxiliary files were lost; compaction may then have removed the coordinator epoch.
     fn check_producers(&self, log: &PartitionLog, replayed: &Replayed, is_rebuilt: bool) {
         let found: BTreeMap<i64, Known> =
             log.producers().iter().map(|state| (state.producer_id, Known::of(state))).collect();
@@ -386,7 +387,7 @@ impl Run {
         assert_eq!(found.len(), replayed.producers.len());
     }
 
-    /// Files beside the log go, or get other bytes; what a segment's markers say is still in it.
+    /// Removes or corrupts auxiliary files. The markers in the segments remain intact.
     fn damage(&mut self) {
         let dir = Path::new("/data/orders-0");
         let names = self.disk.list(dir).unwrap_or_default();
@@ -395,7 +396,8 @@ impl Run {
             let path = dir.join(&name);
             let is_active = active.as_ref().is_some_and(|active| name.starts_with(active.as_str()));
             match (name.rsplit_once('.').unwrap_or_default().1, self.rng.u32(..6)) {
-                // Without the other indexes nobody believes this one either; missing alone it says that there was none.
+                // Remove the offset index too, to force a rebuild. A missing transaction index alone means that
+                // nothing was aborted.
                 ("txnindex", 0) if !is_active => {
                     self.disk.remove_file(&path).unwrap();
                     let _ = self.disk.remove_file(&path.with_extension("index"));
@@ -405,7 +407,7 @@ impl Run {
                     let length = file.len().unwrap();
                     match self.rng.u64(..=length / 34) {
                         0 if length > 0 => file.truncate(length - 1).unwrap(),
-                        // What a file has whose content was lost.
+                        // Lost contents read as zeros.
                         entry => file.write_at(&[0; 34], entry * 34).unwrap(),
                     }
                 }

@@ -1,4 +1,4 @@
-//! Cutting a log off while others read it, and what is left of what it knew.
+//! Truncating a log under concurrent reads, and the state that remains afterwards.
 
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -16,7 +16,7 @@ use crate::rig::{config, number, partition, tempdir, topic_id};
 
 const NOW_MS: i64 = 1_000;
 const ROUNDS: usize = 300;
-/// So many answers are held while the log goes on.
+/// The number of read results that are held while the log changes.
 const HELD: usize = 20;
 
 fn open(path: &Path, tail_cache_bytes: usize, config: LogConfig) -> (LogDir, PartitionLog) {
@@ -26,7 +26,7 @@ fn open(path: &Path, tail_cache_bytes: usize, config: LogConfig) -> (LogDir, Par
     (dir, log)
 }
 
-/// A batch of one record that says which batch comes before it, whatever stands at their offsets later.
+/// Builds a single-record batch whose key has its predecessor's ID and its own, to detect reads that mix histories.
 fn link(offset: i64, before: u64, own: u64, bytes: usize) -> Vec<u8> {
     let mut builder = BatchBuilder::new(offset);
     builder.append(
@@ -38,7 +38,7 @@ fn link(offset: i64, before: u64, own: u64, bytes: usize) -> Vec<u8> {
     builder.build().to_vec()
 }
 
-/// Who comes before the first batch, and the last; each says the one before it.
+/// Asserts that each batch names the preceding batch as its predecessor.
 fn check_links(read: &[Bytes]) {
     let mut last = None;
     for batch in read.iter().flat_map(|chunk| batches(chunk)) {
@@ -52,7 +52,7 @@ fn check_links(read: &[Bytes]) {
     }
 }
 
-/// What was read, and what it was at that moment.
+/// A read result, and a copy of its bytes from the time of the read.
 struct Held {
     chunks: Vec<Bytes>,
     content: Vec<u8>,
@@ -64,7 +64,7 @@ impl Held {
         Held { content: chunks.concat(), chunks }
     }
 
-    /// The same bytes as ever, in memory and where they are sent from.
+    /// Asserts that the bytes are unchanged, both in memory and in the file used for zero-copy sends.
     fn check(&self) {
         assert!(self.chunks.concat() == self.content, "bytes that were given out have changed");
         for chunk in &self.chunks {
@@ -125,7 +125,7 @@ fn readers_see_one_history_or_an_error() {
                 let (log, done) = (&log, &done);
                 scope.spawn(move || read_until(log, seed ^ reader, done))
             });
-            // By offset, which batch is there.
+            // The ID of the batch at each offset.
             let (mut there, mut next) = (Vec::new(), 1);
             for _ in 0..ROUNDS {
                 let mut sent = Vec::new();
@@ -150,7 +150,7 @@ fn readers_see_one_history_or_an_error() {
     }
 }
 
-/// Reading first makes it certain that parts of the file are lent when it is cut.
+/// Reading first ensures that parts of the file are mapped when it is truncated.
 #[test]
 fn what_was_given_out_stays_as_it_was() {
     let path = tempdir();

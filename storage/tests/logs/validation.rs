@@ -1,4 +1,4 @@
-//! What is let into a log, and in which form.
+//! Which batches a log accepts, and in which form it stores them.
 
 use crate::rig::{RigDisk, append, config, open_one, plain, read_all, tempdir};
 use bytes::{Bytes, BytesMut};
@@ -11,7 +11,7 @@ fn log_with(config: LogConfig, test: impl FnOnce(&PartitionLog)) {
     test(&log);
 }
 
-/// Appends what must not be let in; the log stays as it was.
+/// Asserts that appending the batch fails and leaves the log unchanged.
 fn refuse(log: &PartitionLog, batch: impl Into<Bytes>) -> AppendError {
     let before = (log.log_end_offset(), log.size_bytes());
     let refused = append(log, batch.into()).unwrap_err();
@@ -73,7 +73,7 @@ fn compacted_topics_want_keys() {
 fn times_too_far_away_are_refused() {
     let limited = LogConfig { timestamp_before_max_ms: Some(300), timestamp_after_max_ms: Some(500), ..config() };
     log_with(limited.clone(), |log| {
-        // The clock stands at 1,000.
+        // The current time is 1,000.
         for refused in [699, 1_501] {
             assert!(matches!(refuse(log, plain(1, refused, b"v")), AppendError::InvalidTimestamp { .. }));
         }
@@ -127,7 +127,7 @@ fn compressed_rubbish_of_earlier_releases_stops_no_lookup() {
     log_with(config(), |log| {
         let mut builder = BatchBuilder::new(0).codec(Codec::Zstd, None);
         builder.append(500, None, Some(b"value"), &[]);
-        // They did not look inside.
+        // A batch that does not decompress, as stored by a writer that did not validate records.
         let rubbish = changed(&builder.build().freeze(), |bytes| {
             bytes[61..].fill(7);
             patch::set_create_time(bytes, 500);

@@ -1,4 +1,4 @@
-//! Logs that lose power again and again, and what lies on the disk after each recovery and each clean stop.
+//! Runs logs through repeated power failures, and captures the disk after each recovery and each clean shutdown.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -16,12 +16,12 @@ const FAILURES: usize = 5;
 const STEPS: usize = 80;
 const DATA: &str = "/data";
 
-/// A state, in real files.
+/// A captured disk state, as real files.
 pub(crate) struct Left {
     pub(crate) path: PathBuf,
-    /// The log's first offset.
+    /// The log start offset.
     pub(crate) start: i64,
-    /// What the log gives from there on.
+    /// The log's batches from that offset on.
     pub(crate) content: Vec<u8>,
 }
 
@@ -33,7 +33,7 @@ struct Life {
     epoch: i32,
 }
 
-/// One log's life; its states are put below `to`.
+/// Runs one seed and writes the captured states under `to`.
 pub(crate) fn live(seed: u64, to: &Path) -> Vec<Left> {
     let mut rng = Rng::with_seed(seed);
     let config = LogConfig {
@@ -48,7 +48,7 @@ pub(crate) fn live(seed: u64, to: &Path) -> Vec<Left> {
     let mut states = Vec::new();
     for failure in 0..FAILURES {
         life.disk.fail_after(life.rng.u64(..800));
-        // Whatever fails now fails for want of power.
+        // Any error here is caused by the simulated power failure.
         let _ = life.go_on();
         life.disk.restart(&mut life.rng);
         let (dir, log) = life.open().unwrap_or_else(|error| panic!("seed {seed}: the log does not open: {error}"));
@@ -62,12 +62,12 @@ pub(crate) fn live(seed: u64, to: &Path) -> Vec<Left> {
         states.push(Left { path, start, content: content.clone() });
         states.push(Left { path: stopped, start, content });
     }
-    // Where nothing was ever written, there is no directory.
+    // A log that was never written has no directory.
     states.retain(|left| left.path.join("orders-0").exists());
     states
 }
 
-/// Copies what is below `from` into real files.
+/// Copies the simulated directory `from` into real files.
 fn write_out(disk: &SimDisk, from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for (name, is_dir) in disk.list(from).unwrap() {
@@ -93,7 +93,7 @@ impl Life {
 
     fn go_on(&mut self) -> Result<(), Box<dyn Error>> {
         let (dir, log) = self.open()?;
-        // Of each life a producer of its own: what an earlier one had acknowledged is not asked here.
+        // Use a new producer after each failure, because earlier acknowledgments are not tracked here.
         let (producer, mut sequence) = (self.now_ms, 0);
         for _ in 0..STEPS {
             self.now_ms += self.rng.i64(0..100);
@@ -112,7 +112,7 @@ impl Life {
         Ok(())
     }
 
-    /// Answers by how much the producer's sequence went on.
+    /// Returns how far the producer's sequence advanced.
     fn append(&mut self, log: &PartitionLog, producer: i64, sequence: i32) -> Result<i32, Box<dyn Error>> {
         let mut builder = BatchBuilder::new(0).codec(Codec::ALL[self.rng.usize(..Codec::ALL.len())], None);
         let (is_idempotent, count) = (self.rng.bool(), self.rng.i32(1..8));

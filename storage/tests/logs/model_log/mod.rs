@@ -1,11 +1,11 @@
-//! The log as a list: what every answer must be.
+//! An in-memory model of the log that predicts the result of every operation.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use fastrand::Rng;
 use storage::LogConfig;
 
-/// A batch as it must stand in the log.
+/// A batch as the log must store it.
 pub(crate) struct Stored {
     pub(crate) base: i64,
     pub(crate) bytes: Vec<u8>,
@@ -20,7 +20,7 @@ impl Stored {
     }
 }
 
-/// What becomes of a batch of an idempotent producer.
+/// The expected outcome for an idempotent producer's batch.
 pub(crate) enum Verdict {
     New,
     Duplicate(i64, i64),
@@ -31,18 +31,18 @@ pub(crate) enum Verdict {
 #[derive(Default)]
 struct Producer {
     epoch: i16,
-    /// First sequence and number of records, first offset.
+    /// Each batch's first sequence, record count and base offset.
     batches: VecDeque<(i32, usize, i64)>,
 }
 
 #[derive(Default)]
 pub(crate) struct Model {
-    /// From the log's very beginning; those before `start` may be gone.
+    /// All batches ever appended. Those before `start` may be deleted.
     batches: Vec<Stored>,
     producers: BTreeMap<i64, Producer>,
     pub(crate) start: i64,
     pub(crate) checkpointed_start: i64,
-    /// Epochs of older offsets were forgotten once.
+    /// The log may have dropped the epochs of offsets below this one.
     pub(crate) epochs_from: i64,
 }
 
@@ -75,7 +75,7 @@ impl Model {
         self.batches.push(batch);
     }
 
-    /// Id, epoch and first sequence of the next batch of some producer: mostly what follows, or a retry.
+    /// Returns the ID, epoch and first sequence for a random producer's next batch, usually in sequence or a retry.
     pub(crate) fn next_of_producer(&self, rng: &mut Rng, count: usize) -> (i64, i16, i32) {
         let id = rng.i64(1..5);
         let Some(known) = self.producers.get(&id) else { return (id, 0, 0) };
@@ -109,8 +109,8 @@ impl Model {
         if sequence == next { Verdict::New } else { Verdict::OutOfOrder }
     }
 
-    /// What was read must be a run of whole batches from the one that holds `offset`, as long as the limits allow, and
-    /// may end early, but not before it began.
+    /// Checks that a read returned whole batches within the limits, starting with the batch that contains `offset`.
+    /// The read may be shorter than allowed, but not empty if data is available.
     pub(crate) fn check_read(&self, offset: i64, max_bytes: usize, upper: i64, at_least_one: bool, got: &[u8]) {
         let mut allowed = Vec::new();
         for batch in self.batches_from(offset).take_while(|batch| batch.base < upper && offset < upper) {
@@ -135,7 +135,7 @@ impl Model {
         self.epochs_from = self.epochs_from.max(self.start);
     }
 
-    /// The log start after retention, by Kafka's rules, given where segments begin.
+    /// Returns the log start offset after retention by Kafka's rules, given the segments' base offsets.
     pub(crate) fn retained_start(&self, bases: &[i64], config: &LogConfig, now_ms: i64) -> i64 {
         let of_segment = |place: usize| {
             let (base, next) = (bases[place], bases.get(place + 1).copied().unwrap_or(i64::MAX));
@@ -164,7 +164,7 @@ impl Model {
         self.start.max(start_of(by_time.max(by_size))).min(self.end())
     }
 
-    /// Epoch and end offset for `epoch`, or `None` where the log may have forgotten.
+    /// Returns the epoch and end offset for `epoch`, or `None` if the log may have dropped that information.
     pub(crate) fn end_of_epoch(&self, epoch: i32) -> Option<(i32, i64)> {
         let kept: Vec<&Stored> = self.batches_from(self.start).collect();
         if self.epochs_from > self.start {
@@ -175,12 +175,12 @@ impl Model {
         Some((floor, after.map_or(self.end(), |batch| batch.base)))
     }
 
-    /// Times of appending are the file system's from now on, which is far in the future of this clock.
+    /// After a restart, append times come from file modification times, which are far ahead of the test's clock.
     pub(crate) fn restarted(&mut self) {
         self.batches.iter_mut().for_each(|batch| batch.appended_ms = i64::MAX);
     }
 
-    /// The log start is where a checkpoint or the first segment says.
+    /// After a crash, the log start offset comes from the checkpoint or the first segment.
     pub(crate) fn crashed(&mut self, first_segment: Option<i64>) {
         self.restarted();
         self.start = self.checkpointed_start.max(first_segment.unwrap_or(0));

@@ -1,4 +1,4 @@
-//! What the tests of this crate share: a disk that can be told to fail, and short ways to make logs and batches.
+//! Shared test helpers: a disk with fault injection, and constructors for logs and batches.
 
 #![allow(dead_code, reason = "each test file is a crate of its own and uses a part")]
 
@@ -19,7 +19,7 @@ use storage::{
 
 const LOCK_PATIENCE: Duration = Duration::from_secs(10);
 
-/// What may fail.
+/// An operation that can be made to fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
     Open,
@@ -34,33 +34,33 @@ pub(crate) enum Operation {
     Reserve,
 }
 
-/// What fails, when, how often, and how.
+/// An injected fault.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Fault {
     pub(crate) operation: Operation,
-    /// Only on files whose name ends so.
+    /// Applies only to files whose name has this suffix.
     pub(crate) suffix: &'static str,
-    /// How many go well first.
+    /// The number of operations that succeed first.
     pub(crate) after: u64,
-    /// How many fail then.
+    /// The number of operations that then fail.
     pub(crate) times: u64,
     pub(crate) error: io::ErrorKind,
 }
 
 #[derive(Debug, Default)]
 struct Plan {
-    /// Faults, and how many operations each has seen.
+    /// Each fault, with the number of matching operations so far.
     faults: Mutex<Vec<(Fault, u64)>>,
     failed: AtomicU64,
     syncs: AtomicU64,
     moved: AtomicU64,
     /// Bytes of data files that were read or mapped.
     read_bytes: AtomicU64,
-    /// The most bytes of any file that were read, not mapped, at a time.
+    /// The largest single read of any file, excluding mappings.
     largest_read_bytes: AtomicU64,
 }
 
-/// The operating system's files, without waiting for the device, and with failures on demand.
+/// The real file system, with fault injection and without real fsyncs.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RigDisk {
     plan: Arc<Plan>,
@@ -98,8 +98,8 @@ impl RigFile {
 }
 
 impl RigDisk {
-    /// How many bytes of data files were read or mapped since the last time it was asked, and the most bytes of any file
-    /// that were read at a time, which is what memory it took.
+    /// Returns and resets two counters: the bytes of data files read or mapped, and the largest single read of any
+    /// file, which indicates memory use.
     pub(crate) fn take_read_bytes(&self) -> (u64, u64) {
         let take = |counter: &AtomicU64| counter.swap(0, Ordering::Relaxed);
         (take(&self.plan.read_bytes), take(&self.plan.largest_read_bytes))
@@ -110,7 +110,7 @@ impl RigDisk {
         self.plan.faults.lock().unwrap().push((fault, 0));
     }
 
-    /// Everything works from now on.
+    /// Removes all faults.
     pub(crate) fn heal(&self) {
         self.plan.faults.lock().unwrap().clear();
     }
@@ -120,12 +120,12 @@ impl RigDisk {
         self.plan.failed.load(Ordering::Relaxed)
     }
 
-    /// How many fsyncs of files there were in all.
+    /// Returns the total number of file fsyncs.
     pub(crate) fn syncs(&self) -> u64 {
         self.plan.syncs.load(Ordering::Relaxed)
     }
 
-    /// How many bytes of files were read, mapped and written in all.
+    /// Returns the total bytes read, mapped and written.
     pub(crate) fn moved(&self) -> u64 {
         self.plan.moved.load(Ordering::Relaxed)
     }
@@ -157,7 +157,7 @@ impl Disk for RigDisk {
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         self.plan.meets(Operation::SyncDir, &path.to_string_lossy())
     }
-    /// A program that another test starts has our files, and so the lock, until it begins.
+    /// Retries, because a child process that another test forks inherits the lock until it calls exec.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
         let begun = Instant::now();
         loop {
@@ -216,12 +216,12 @@ impl DiskFile for RigFile {
     }
 }
 
-/// A number that whoever runs the tests may set.
+/// Reads an optional number from the environment.
 pub(crate) fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|text| text.parse().expect("a number"))
 }
 
-/// A directory for one test, in memory where the system has such a place: nothing here is to survive the machine.
+/// Creates a test directory, in memory if possible, because no test needs real durability.
 pub(crate) fn tempdir() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
@@ -237,7 +237,7 @@ pub(crate) fn topic_id(number: u8) -> Uuid {
     Uuid::from_random([number; 16]).unwrap()
 }
 
-/// A configuration without limits in time.
+/// Returns a configuration without time limits.
 pub(crate) fn config() -> LogConfig {
     LogConfig {
         retention_ms: None,
@@ -251,21 +251,21 @@ pub(crate) fn open_dir(disk: &RigDisk, path: &Path) -> LogDir {
     LogDir::open(Arc::new(disk.clone()), path, SharedLimits::default()).unwrap()
 }
 
-/// Partition 0 of the topic, in a directory of its own.
+/// Opens a log directory and partition 0 of the test topic.
 pub(crate) fn open_one(disk: &RigDisk, path: &Path, config: LogConfig) -> (LogDir, PartitionLog) {
     let dir = open_dir(disk, path);
     let log = dir.open_log(&partition(0), topic_id(1), config).unwrap();
     (dir, log)
 }
 
-/// `count` records of one value.
+/// Builds a batch of `count` records with the same value.
 pub(crate) fn plain(count: usize, timestamp: i64, value: &[u8]) -> Bytes {
     let mut builder = BatchBuilder::new(0);
     (0..count).for_each(|_| builder.append(timestamp, None, Some(value), &[]));
     builder.build().freeze()
 }
 
-/// `count` records of an idempotent producer.
+/// Builds a batch of `count` records from an idempotent producer.
 pub(crate) fn idempotent(producer_id: i64, epoch: i16, sequence: i32, count: usize) -> Bytes {
     let mut builder = BatchBuilder::new(0).producer(producer_id, epoch, sequence);
     (0..count).for_each(|_| builder.append(1_000, None, Some(b"idempotent"), &[]));
@@ -276,7 +276,7 @@ pub(crate) fn append(log: &PartitionLog, batch: Bytes) -> Result<Appended, Appen
     log.append_as_leader(batch, 0, AppendOrigin::Client, 1_000)
 }
 
-/// Everything from an offset to the end of the log.
+/// Reads all batches from offset `from` to the log end.
 pub(crate) fn read_all(log: &PartitionLog, from: i64) -> Vec<u8> {
     let (mut offset, mut all) = (from, Vec::new());
     while offset < log.log_end_offset() {
@@ -294,7 +294,7 @@ pub(crate) fn read_all(log: &PartitionLog, from: i64) -> Vec<u8> {
     all
 }
 
-/// Files of partition 0 with this ending, in order.
+/// Returns the files of partition 0 with this suffix, sorted.
 pub(crate) fn files(path: &Path, suffix: &str) -> Vec<std::path::PathBuf> {
     let mut found: Vec<_> = std::fs::read_dir(path.join(format!("{TOPIC}-0")))
         .unwrap()

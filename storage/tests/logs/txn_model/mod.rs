@@ -1,4 +1,4 @@
-//! Transactions as a list of what was appended: what each answer of the log must be; and a reader of committed records.
+//! A model of transactions that predicts the log's results, and a `read_committed` consumer.
 
 #![allow(dead_code, reason = "each test file is a crate of its own and uses a part")]
 
@@ -11,20 +11,20 @@ use storage::{PartitionLog, ProducerState};
 /// A record: key and value.
 pub(crate) type Pair = (String, String);
 
-/// What a batch says.
+/// The contents of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Said {
-    /// Records of a producer, from a sequence on, in a transaction or not.
+    /// A producer's records, starting at a sequence number.
     Records { sequence: i32, transactional: bool, pairs: Vec<Pair> },
-    /// The end of a transaction.
+    /// A transaction marker.
     Marker { committed: bool, coordinator_epoch: i32 },
 }
 
-/// A batch that stands in the log.
+/// A batch in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Event {
     pub(crate) base: i64,
-    /// Id and epoch, or −1 and −1.
+    /// The producer ID and epoch, or −1 for both.
     pub(crate) producer: (i64, i16),
     pub(crate) said: Said,
 }
@@ -38,7 +38,7 @@ impl Event {
     }
 }
 
-/// What is known of a producer.
+/// A producer's expected state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Known {
     pub(crate) epoch: i16,
@@ -58,13 +58,13 @@ impl Known {
     }
 }
 
-/// Everything that follows from a list of batches.
+/// The state derived from a list of batches.
 #[derive(Debug, Default)]
 pub(crate) struct Replayed {
     pub(crate) producers: BTreeMap<i64, Known>,
-    /// Producer, first and last offset, and whether it was committed, by marker.
+    /// Each completed transaction's producer, first and last offset, and whether it committed, in marker order.
     pub(crate) decided: Vec<(i64, i64, i64, bool)>,
-    /// What a reader of committed records sees, by offset.
+    /// The records that a `read_committed` consumer sees, by offset.
     pub(crate) committed: BTreeMap<i64, Pair>,
 }
 
@@ -110,7 +110,7 @@ impl Replayed {
         self.producers.values().filter_map(|known| known.open).min()
     }
 
-    /// Producer and first offset of what was aborted and has a part between two offsets, by marker.
+    /// Returns the producer and first offset of the aborted transactions that overlap `from..upper`, in marker order.
     pub(crate) fn aborted(&self, from: i64, upper: i64) -> Vec<(i64, i64)> {
         let overlaps = |txn: &&(i64, i64, i64, bool)| !txn.3 && txn.2 >= from && txn.1 < upper;
         self.decided.iter().filter(overlaps).map(|txn| (txn.0, txn.1)).collect()
@@ -132,7 +132,7 @@ pub(crate) fn batch(producer: (i64, i16), sequence: i32, transactional: bool, pa
     builder.build().freeze()
 }
 
-/// What stands in the log from its start on, as far as compaction leaves it.
+/// Returns the log's batches that have survived deletion and compaction.
 pub(crate) fn events(log: &PartitionLog) -> Vec<Event> {
     let mut found = Vec::new();
     for_each_batch(log, log.log_start_offset(), log.log_end_offset(), |batch, _| {
@@ -151,7 +151,8 @@ pub(crate) fn events(log: &PartitionLog) -> Vec<Event> {
     found
 }
 
-/// What a consumer with `isolation.level=read_committed` shows its program, from an offset up to the last stable one.
+/// Returns the records that a consumer with `isolation.level=read_committed` delivers, from `from` up to the last
+/// stable offset.
 pub(crate) fn read_committed(log: &PartitionLog, from: i64) -> BTreeMap<i64, Pair> {
     let upper = log.last_stable_offset(log.log_end_offset());
     let mut seen = BTreeMap::new();
@@ -188,7 +189,7 @@ pub(crate) fn read_committed(log: &PartitionLog, from: i64) -> BTreeMap<i64, Pai
     seen
 }
 
-/// Shows each batch, and the offsets of the read that brought it.
+/// Calls `visit` with each batch and the offset range of the read that returned it.
 fn for_each_batch(
     log: &PartitionLog,
     from: i64,
