@@ -1,4 +1,4 @@
-//! Who leads a partition, who may, and who has it: what commands make of it.
+//! Tests of how commands change a partition's leader, ISR, ELR and replicas.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -12,7 +12,7 @@ use state::cluster::{
 
 const PARTITION: PartitionId = PartitionId { topic_id: Uuid([1; 16]), partition: 0 };
 
-/// Brokers 0 to 3, and a partition.
+/// A cluster of brokers 0 to 3 with one partition.
 struct Cluster {
     image: Image,
     incarnations: u8,
@@ -68,7 +68,7 @@ impl Cluster {
         &self.image.topic("t").unwrap().partitions[0]
     }
 
-    /// Leader, ISR, ELR.
+    /// Returns the leader, the ISR and the ELR.
     fn state(&self) -> (i32, &[i32], &[i32]) {
         let partition = self.partition();
         (partition.leader, &partition.isr, &partition.elr)
@@ -84,7 +84,7 @@ impl Cluster {
         self.apply(&Command::AlterPartitions { leader, partitions })
     }
 
-    /// The leader wants another ISR.
+    /// Proposes an ISR change as the leader.
     fn alter_isr(&mut self, isr: &[i32]) -> ErrorCode {
         self.alter(self.run(self.partition().leader), self.change(isr))
     }
@@ -147,7 +147,7 @@ fn who_lost_records_leads_only_when_nobody_has_more() {
     let mut cluster = Cluster::new(&[0, 1], "2");
     cluster.register(0, |new| new.lost_records = true);
     assert_eq!(cluster.state(), (1, &[1][..], &[][..]), "not even in the ELR");
-    // Now the other one too: a common power cut.
+    // The other broker loses records too, as in a shared power failure.
     cluster.register(1, |new| new.lost_records = true);
     assert_eq!(cluster.state(), (NO_LEADER, &[][..], &[][..]));
     cluster.unfence(0);
@@ -173,7 +173,8 @@ fn a_new_disk_leads_only_on_an_operators_word() {
     assert_eq!(cluster.elect(ElectionKind::Unclean), ErrorCode::ELECTION_NOT_NEEDED);
 }
 
-/// One node is all that most people have. However it comes back, it leads what only it has.
+/// Most deployments have a single node. However it restarts, it must lead the partitions of which it is the only
+/// replica.
 #[test]
 fn the_only_replica_always_leads_again() {
     let mut cluster = Cluster::new(&[0], "1");
@@ -272,7 +273,7 @@ fn leaders_get_the_isr_they_ask_for_or_hear_what_to_do() {
     assert_eq!(cluster.alter(leader, asked.clone()), ErrorCode::NONE);
     assert_eq!(cluster.state(), (0, &[0, 1][..], &[][..]));
     assert_eq!(cluster.alter(leader, asked), ErrorCode::INVALID_UPDATE_VERSION, "it came twice");
-    // The same ISR again is a change of the epoch: whatever was asked for before is void.
+    // Proposing the same ISR bumps the partition epoch, which fences earlier proposals.
     let (before, same) = (cluster.change(&[0, 1, 2]), cluster.change(&[0, 1]));
     assert_eq!(cluster.alter(leader, same), ErrorCode::NONE);
     assert_eq!(cluster.alter(leader, before), ErrorCode::INVALID_UPDATE_VERSION);
@@ -431,14 +432,14 @@ fn who_does_not_come_back_is_forgotten_and_nothing_waits_for_it() {
     assert!(cluster.image.broker(1).is_none());
     assert_eq!(cluster.partition().replicas, [0, 1, 2], "until somebody moves them");
     assert_eq!(unregister(&mut cluster, 1), ErrorCode::BROKER_ID_NOT_REGISTERED);
-    // It does come back, as a stranger that has to catch up.
+    // The broker returns after all and has to catch up like a new replica.
     cluster.register(1, |_| {});
     cluster.unfence(1);
     assert_eq!(cluster.state(), (0, &[0, 2][..], &[][..]));
     assert_eq!(cluster.alter_isr(&[0, 1, 2]), ErrorCode::NONE);
 }
 
-/// A directory that a cluster wrote must be read as it was meant.
+/// Metadata written by an existing cluster must keep its meaning.
 #[test]
 fn the_written_forms_of_replication_do_not_change() {
     let mut cluster = Cluster::new(&[0, 1, 2], "3");

@@ -1,4 +1,4 @@
-//! Who is given up, when, and who is not.
+//! Tests of when the controller fences brokers and when it does not.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -9,7 +9,7 @@ use state::liveness::{Heartbeat, Lease, LivenessConfig, Sessions, Standing, Wish
 const CONFIG: LivenessConfig =
     LivenessConfig { heartbeat_interval_ms: 100, session_timeout_ms: 500, suspicion_timeout_ms: 150 };
 
-/// A controller with three brokers, whose commands come into force at once.
+/// A controller with three brokers, whose commands are applied immediately.
 struct Cluster {
     image: Image,
     index: u64,
@@ -64,7 +64,7 @@ impl Cluster {
         self.sessions.heard(self.now_ms, &heartbeat).unwrap()
     }
 
-    /// Time passes, and those named say every 100 ms that they serve. What was decided on the way.
+    /// Advances time while the `living` brokers heartbeat every 100 ms. Returns the proposed commands.
     fn pass(&mut self, ms: u64, living: &[i32]) -> Vec<Command> {
         let end_ms = self.now_ms + ms;
         let mut commands = Vec::new();
@@ -129,7 +129,7 @@ fn a_controller_that_slept_has_heard_nobody_and_fences_nobody() {
     cluster.now_ms += 60_000;
     assert_eq!(cluster.decide(), []);
     assert_eq!(cluster.pass(1_000, &[0, 1, 2]), []);
-    // Who died meanwhile is found out as always.
+    // A broker that died during the pause is still detected.
     cluster.now_ms += 60_000;
     assert_eq!(cluster.pass(600, &[0, 1]).len(), 1);
 }
@@ -156,7 +156,7 @@ fn a_broker_serves_when_it_knows_of_its_own_registration() {
     let unknown = Heartbeat { run: BrokerRun { broker_id: 7, broker_epoch: 0 }, ..heartbeat };
     assert_eq!(cluster.sessions.heard(cluster.now_ms, &unknown), Err(ErrorCode::BROKER_ID_NOT_REGISTERED));
     for (applied_index, is_caught_up) in [(registered_index - 1, false), (registered_index, true)] {
-        // The log goes on all the time.
+        // The log keeps advancing.
         cluster.apply(&Command::ControllerElected {
             controller_id: 1,
             min_insync_replicas: None,
@@ -180,7 +180,7 @@ fn who_stops_waits_until_all_know_who_leads_now() {
     assert_eq!(cluster.leaders(), [1, 1]);
     assert!(!cluster.heard(0, Wish::Stop).may_stop, "the others have not heard of it");
     let stopped_index = cluster.index;
-    // What comes later need not be known.
+    // The other brokers need not have applied later entries.
     cluster.apply(&Command::ControllerElected {
         controller_id: 1,
         min_insync_replicas: None,
@@ -218,7 +218,7 @@ fn a_change_is_in_force_when_all_who_answer_serve_by_it() {
     assert_eq!(follows(&mut cluster, 1, 11), 0);
     assert_eq!(follows(&mut cluster, 2, 12), 11);
     assert_eq!(follows(&mut cluster, 1, 13), 12);
-    // One that stands still is waited for as long as its heartbeat may take, and not until it is fenced.
+    // A stalled broker is waited for only until its heartbeat is overdue, not until it is fenced.
     cluster.index = 20;
     cluster.pass(100, &[0, 1]);
     assert_eq!(cluster.sessions.served_index(), 12);

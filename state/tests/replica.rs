@@ -1,4 +1,4 @@
-//! What replication got wrong elsewhere, one by one.
+//! Tests of replication edge cases that have caused bugs in other systems.
 
 use protocol::ErrorCode;
 use state::cluster::{BrokerRun, IsrChange};
@@ -14,7 +14,7 @@ fn run(broker_id: i32) -> BrokerRun {
     BrokerRun { broker_id, broker_epoch: i64::from(broker_id) + 10 }
 }
 
-/// Of brokers 1, 2 and 3, where two must be in sync.
+/// A partition on brokers 1, 2 and 3 with a minimum ISR size of 2.
 fn assignment(partition_epoch: i32, isr: &[i32]) -> Assignment {
     Assignment {
         leader_epoch: EPOCH,
@@ -41,7 +41,7 @@ fn fetch(broker_id: i32, offset: i64) -> FollowerFetch {
     FollowerFetch { replica: run(broker_id), leader_epoch: EPOCH, offset, last_epoch: EPOCH }
 }
 
-/// A fetch by somebody whose log is like the leader's.
+/// Sends a fetch from a follower whose log matches the leader's.
 fn fetched(leader: &mut PartitionLeader, now_ms: u64, broker_id: i32, offset: i64) {
     let verdict = leader.fetched(now_ms, &fetch(broker_id, offset), |epoch| EpochEnd { epoch, end: offset });
     assert_eq!(verdict, FetchVerdict::Read);
@@ -115,7 +115,7 @@ fn who_left_by_a_request_that_is_not_settled_still_counts() {
     assert_eq!(members(change.clone()), [1, 2]);
     assert_eq!(leader.high_watermark(), 4, "the controller may refuse, and elect broker 3");
     assert_eq!(leader.next_isr_change(LAG_MAX_MS + 2), None, "one at a time");
-    // No answer: it is sent again, as it was.
+    // After a timeout, the same proposal is resent.
     leader.isr_answered(LAG_MAX_MS + 300, 0, Err(ErrorCode::REQUEST_TIMED_OUT));
     assert_eq!(leader.next_isr_change(LAG_MAX_MS + 301), None, "after a pause");
     assert_eq!(leader.next_isr_change(LAG_MAX_MS + 400), change);
@@ -133,14 +133,14 @@ fn who_may_have_joined_counts_until_it_is_known_that_it_has_not() {
     let ask = |leader: &mut PartitionLeader, now_ms| members(leader.next_isr_change(now_ms));
     assert_eq!(ask(&mut leader, 2), [1, 2, 3]);
     leader.isr_answered(3, 0, Err(ErrorCode::REQUEST_TIMED_OUT));
-    // From here on broker 3 is away, and too late to count as caught up.
+    // From here on broker 3 stops fetching and no longer counts as caught up.
     let now_ms = LAG_MAX_MS * 2;
     leader.grown(now_ms, log(11));
     fetched(&mut leader, now_ms, 2, 11);
     assert_eq!(leader.high_watermark(), 10);
     assert_eq!(ask(&mut leader, now_ms), [1, 2, 3]);
     leader.isr_answered(now_ms, 0, Err(ErrorCode::INELIGIBLE_REPLICA));
-    // The first try may still arrive, when broker 3 is eligible again.
+    // The first attempt may still arrive when broker 3 is eligible again.
     assert_eq!(leader.high_watermark(), 10);
     assert_eq!(ask(&mut leader, now_ms + 100), [1, 2], "a change of the epoch alone makes it void");
     leader.follow(now_ms + 101, assignment(1, &[1, 2]));
@@ -170,7 +170,7 @@ fn a_refusal_that_can_only_be_final_is() {
 #[test]
 fn who_joins_has_what_is_committed_and_what_may_be() {
     let mut leader = leader(&[1, 2]);
-    // The high watermark is 4 because this leader is new. Up to 10 everything may have been committed by the last one.
+    // The high watermark is 4 because this leader is new, but the previous leader may have committed up to 10.
     fetched(&mut leader, 1, 3, 9);
     assert_eq!(leader.next_isr_change(2), None);
     fetched(&mut leader, 2, 3, 10);
@@ -192,7 +192,7 @@ fn only_the_run_that_the_cluster_knows_joins() {
     assignment.replicas[2].run = next_run;
     leader.follow(3, assignment.clone());
     assert_eq!(leader.next_isr_change(4).map(|change| change.isr[2]), Some(next_run));
-    // Another run, of which nothing was heard: the position was that of the last one.
+    // A new incarnation that has not fetched yet; the recorded offset belongs to the previous one.
     assignment.replicas[2].run.broker_epoch = 30;
     assignment.partition_epoch = 1;
     leader.follow(5, assignment);
@@ -300,7 +300,7 @@ fn consumers_wait_for_what_they_were_shown_by_the_last_leader() {
 
 fn answered(follower: &mut PartitionFollower, asked: LogRange, now: LogRange, answer: LeaderAnswer) -> FollowerStep {
     let asked = follower.fetch(run(2), asked);
-    // Its epochs are 1 up to 5, 3 up to 8, and 4.
+    // The follower's log has epoch 1 up to offset 5, epoch 3 up to 8, and then epoch 4.
     follower.answered(&asked, answer, now, |epoch| match epoch {
         ..1 => EpochEnd { epoch, end: 0 },
         1..3 => EpochEnd { epoch: 1, end: 5 },
@@ -413,7 +413,7 @@ fn out_of_range_never_means_from_the_beginning() {
     }
 }
 
-/// Broker 3 was in sync and lives, and was taken out of the ISR at 2 ms without the leader's asking.
+/// A leader whose live follower, broker 3, left the ISR at 2 ms without the leader proposing it.
 fn left_by_one() -> PartitionLeader {
     let mut leader = leader(&[1, 2, 3]);
     fetched(&mut leader, 1, 2, 10);

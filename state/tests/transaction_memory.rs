@@ -1,6 +1,6 @@
-//! What transactional ids cost that are known and do nothing: there may be very many, since programs make them up.
+//! Measures the memory of idle transactional IDs, which applications may generate in large numbers.
 //!
-//! The allocator of this test counts what it holds, and what the system's allocator takes beside each piece.
+//! The test's allocator counts live bytes, including the system allocator's per-allocation overhead.
 
 #![allow(unsafe_code, reason = "counting allocations takes an allocator")]
 
@@ -14,7 +14,7 @@ use state::transaction::*;
 
 const IDS: i64 = 100_000;
 const MAX_BYTES: usize = 30_000_000;
-/// What an allocator writes in front of a piece, and rounds it up to.
+/// The system allocator's header size and rounding granularity.
 const HEADER_BYTES: usize = 8;
 const GRAIN_BYTES: usize = 16;
 
@@ -26,7 +26,7 @@ fn cost(bytes: usize) -> usize {
     (bytes + HEADER_BYTES).next_multiple_of(GRAIN_BYTES)
 }
 
-// SAFETY: everything is handed to the system's allocator as it came.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         HELD.fetch_add(cost(layout.size()), Ordering::Relaxed);
@@ -52,12 +52,12 @@ fn take(machine: &mut TransactionCoordinator, out: &Output<TransactionCoordinato
     out.records.iter().for_each(|record| machine.apply(record));
 }
 
-/// A name as Kafka Streams makes them.
+/// A transactional ID in the style of Kafka Streams.
 fn name(number: i64) -> String {
     format!("word-count-application-5f3e0a6c-{number:08}-1")
 }
 
-/// An id that has had a transaction over three partitions.
+/// Creates an ID and runs one transaction over three partitions.
 fn transact(machine: &mut TransactionCoordinator, now: Now, number: i64) {
     let init = InitProducerIdRequest {
         transactional_id: name(number),

@@ -120,7 +120,7 @@ pub enum Command {
     ReportReplicas {
         /// The broker.
         replica: BrokerRun,
-        /// Its findings.
+        /// The broker's findings.
         reports: Vec<ReplicaReport>,
     },
 }

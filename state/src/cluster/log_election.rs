@@ -29,7 +29,7 @@ pub enum Loss {
 pub struct ReplicaLoss {
     /// The replica.
     pub broker_id: i32,
-    /// What it lost.
+    /// The severity of the loss.
     pub loss: Loss,
 }
 
@@ -38,7 +38,7 @@ pub struct ReplicaLoss {
 pub struct LogReport {
     /// The replica.
     pub broker_id: i32,
-    /// Its log. For a damaged log only the end offset is known.
+    /// The replica's log. For a damaged log only the end offset is known.
     pub log: LogSummary,
     /// Whether the log cannot be opened, so that the replica cannot lead.
     pub is_damaged: bool,

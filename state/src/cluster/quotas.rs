@@ -60,7 +60,7 @@ pub struct QuotaAlteration {
     pub changes: BTreeMap<String, Option<QuotaValue>>,
 }
 
-/// What a limit may be.
+/// The numeric type of a quota value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Long,

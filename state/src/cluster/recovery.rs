@@ -1,4 +1,4 @@
-//! What `ottla cluster recover` does to the image when one node restarts a cluster from its own data directory.
+//! Rewrites the image for `ottla cluster recover`, with which one node restarts a cluster from its own data directory.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ const LEADER_EPOCH_GAP: i32 = 10_000;
 const BROKER_EPOCH_GAP: i64 = 1_000_000;
 const PRODUCER_ID_GAP: i64 = 1_000_000_000;
 
-/// What a recovery does with one partition.
+/// The outcome of a recovery for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Takeover {
     /// The recovered node becomes the leader and was in sync according to its metadata.
@@ -33,7 +33,7 @@ impl PartitionState {
         self.replicas.contains(&broker_id) && !self.adding.contains(&broker_id) && self.replicas.iter().all(is_alone)
     }
 
-    /// What a recovery from `node_id` does with this partition, when the other `voters` are lost.
+    /// Returns this partition's outcome in a recovery from `node_id`, when the other `voters` are lost.
     pub fn takeover(&self, node_id: i32, voters: &BTreeSet<i32>) -> Takeover {
         let complete = self.complete_replicas();
         if complete.contains(&node_id) {

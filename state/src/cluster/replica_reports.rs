@@ -1,4 +1,5 @@
-//! What replicas report to the controller: lost records, their logs, and leaders that lack records (metadata version 2).
+//! Handles replicas' reports to the controller: lost records, log summaries, and leaders that lack records (metadata
+//! version 2).
 
 use protocol::ErrorCode;
 use serde::{Deserialize, Serialize};
@@ -13,11 +14,11 @@ use super::partition::{NO_LEADER, PartitionState};
 pub struct ReplicaReport {
     /// The partition.
     pub partition: PartitionId,
-    /// What the replica found.
+    /// The replica's finding.
     pub finding: Finding,
 }
 
-/// What a replica found.
+/// A condition that a replica reports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Finding {
     /// The replica has lost records. It must stop fetching before it reports this.

@@ -1,12 +1,13 @@
-//! What must be true of a group coordinator, whatever happens around it.
+//! Checks the invariants of the group coordinator under any faults.
 //!
-//! 1. A request is answered once. (KIP-62: clients block on JoinGroup and SyncGroup.)
-//! 2. In one generation of a group, a partition has one owner.
-//! 3. A commit that was acknowledged is seen by every later fetch, unless something later replaced or deleted it.
-//! 4. An offset is deleted only on request, or after its retention or its empty group's, and never under a reader.
-//! 5. Generations only grow, and only the members of the newest commit.
-//! 6. No two members share an id, or an instance id.
-//! 7. A leader learns of everybody who is told that it leads.
+//! - Every request gets exactly one response. (Clients block on JoinGroup and SyncGroup; KIP-62.)
+//! - Within one generation, each partition has one owner.
+//! - An acknowledged commit is visible to every later fetch, unless it was replaced or deleted since.
+//! - An offset is deleted only on request or after its retention or that of its empty group, and never while a member
+//!   subscribes to its topic.
+//! - Generations only increase, and only members of the latest generation commit.
+//! - No two members share a member ID or an instance ID.
+//! - A leader's member list includes every member of its generation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,10 +20,10 @@ use state::machine::Now;
 
 use crate::client::{owned_partitions, topics_of};
 
-/// What made the machine decide: a request, or that time passed.
+/// The request that triggered a call, or `None` for a timer.
 pub(crate) type Cause = Option<GroupRequest>;
 
-/// A record that committed an offset, where it stands in the log.
+/// An offset commit record and its log position.
 struct Commit {
     position: usize,
     key: OffsetKey,
@@ -30,34 +31,34 @@ struct Commit {
     producer: Option<i64>,
 }
 
-/// A record about a group, where it stands in the log.
+/// A group metadata record and its log position.
 struct Generation {
     position: usize,
     group_id: String,
     generation_id: i32,
-    /// Wall clock, if nobody is left.
+    /// The wall-clock time at which the group became empty, if it is.
     empty_since_ms: Option<i64>,
 }
 
-/// Keeps its own book of the log and of what was acknowledged.
+/// An independent model of the log and of the acknowledged results.
 #[derive(Default)]
 pub(crate) struct Checker {
     commits: Vec<Commit>,
-    /// Position, key, and whether it ended everything before.
+    /// Position and key.
     tombstones: Vec<(usize, OffsetKey)>,
     /// Position, producer, committed.
     markers: Vec<(usize, i64, bool)>,
     /// Position and group.
     group_tombstones: Vec<(usize, String)>,
-    /// What the log says of groups.
+    /// The group metadata records in the log.
     generations: Vec<Generation>,
-    /// Offsets that were acknowledged. Every commit of a run has an offset of its own, which its repetitions share.
+    /// The acknowledged offsets. Each commit in a run uses a unique offset, shared only by its retries.
     acknowledged: BTreeSet<i64>,
-    /// Group, its incarnation, generation, partition, to owner.
+    /// Maps (group, incarnation, generation, partition) to the owner.
     owners: BTreeMap<(String, usize, i32, String), String>,
-    /// Of the machine that runs now: group and incarnation to generation.
+    /// The latest generation that the current machine returned from JoinGroup, by group and incarnation.
     joined: BTreeMap<(String, usize), i32>,
-    /// Of the log: group and incarnation to generation.
+    /// The latest generation returned from SyncGroup, by group and incarnation. It is logged, so it survives reloads.
     synced: BTreeMap<(String, usize), i32>,
     pub(crate) offsets_seen: u64,
     pub(crate) assignments: u64,
@@ -79,8 +80,8 @@ impl Checker {
                 if let Some(GroupRequest::OffsetCommit(request)) = cause
                     && request.committer.generation_id >= 0
                 {
-                    // While members join, the last generation may still commit; while the next one has no assignment
-                    // yet, nobody may. So it is always the one in the log.
+                    // The previous generation may commit during the join phase, and no member may commit while the
+                    // assignment is pending. The committing generation is therefore always the logged one.
                     let newest = self.generation_id(&key.group_id);
                     assert_eq!(request.committer.generation_id, newest, "{key:?}: a zombie commits");
                 }
@@ -99,7 +100,7 @@ impl Checker {
                 let by_request = matches!(cause, Some(GroupRequest::DeleteGroups(ids)) if ids.contains(group_id));
                 let state = machine.describe(std::slice::from_ref(group_id))[0].state;
                 assert!(by_request || cause.is_none(), "{group_id} was deleted by a bystander");
-                // A second deletion in one request finds nothing any more.
+                // If a request deletes the same group twice, the group is already gone the second time.
                 assert!(matches!(state, ClassicGroupState::Empty | ClassicGroupState::Dead), "{group_id} is in use");
                 self.group_tombstones.push((position, group_id.clone()));
             }
@@ -114,7 +115,7 @@ impl Checker {
         }
     }
 
-    /// The group's last generation in the log. A deleted group starts anew.
+    /// The group's latest generation in the log since its last deletion.
     fn newest_generation(&self, group_id: &str) -> Option<&Generation> {
         let deleted = self.group_tombstones.iter().rfind(|(_, group)| group == group_id).map(|(position, _)| *position);
         let newest = self.generations.iter().rfind(|generation| generation.group_id == group_id);
@@ -125,7 +126,7 @@ impl Checker {
         self.newest_generation(group_id).map_or(0, |newest| newest.generation_id)
     }
 
-    /// The machine deletes an offset: was it asked to, or has the offset had its time?
+    /// Checks that a deleted offset was either requested to be deleted or had expired.
     fn check_tombstone(&self, key: &OffsetKey, now: Now, cause: &Cause, machine: &GroupCoordinator) {
         let is_read = || {
             let group = machine.describe(std::slice::from_ref(&key.group_id)).remove(0);
@@ -151,12 +152,12 @@ impl Checker {
         }
     }
 
-    /// How often the group has been deleted before that position: each time, its generations start anew.
+    /// The number of times that the group was deleted before `position`. Each deletion restarts its generations.
     fn incarnation(&self, group_id: &str, position: usize) -> usize {
         self.group_tombstones.iter().filter(|(at, group)| *at < position && group == group_id).count()
     }
 
-    /// The log lost its end, and a new machine took over.
+    /// Handles a failover that truncated the log to `length`.
     pub(crate) fn truncated(&mut self, length: usize) {
         self.commits.retain(|commit| commit.position < length);
         self.tombstones.retain(|(position, _)| *position < length);
@@ -166,7 +167,7 @@ impl Checker {
         self.joined.clear();
     }
 
-    /// The machine answered a JoinGroup. The log has this length, and everything in it is applied.
+    /// Checks a JoinGroup response. The log has `length` records, all applied.
     pub(crate) fn joined(&mut self, group_id: &str, response: &JoinResponse, length: usize) {
         if response.error.is_error() {
             return;
@@ -177,7 +178,7 @@ impl Checker {
         assert!(next >= last && next > 0, "{group_id}: generation {next} joined after {last}");
     }
 
-    /// One call answered these JoinGroup requests of one group.
+    /// Checks the JoinGroup responses that one call produced for one group.
     pub(crate) fn joined_together(&self, responses: &[&JoinResponse]) {
         let Some(leader) = responses.iter().find(|response| response.leader == response.member_id) else { return };
         for response in responses.iter().filter(|response| response.generation_id == leader.generation_id) {
@@ -186,7 +187,7 @@ impl Checker {
         }
     }
 
-    /// A member was told its assignment, and this answer is about to leave.
+    /// Checks a SyncGroup response that is about to be sent.
     pub(crate) fn synced(&mut self, group_id: &str, owner: &str, generation: i32, assignment: &[u8], length: usize) {
         let incarnation = self.incarnation(group_id, length);
         let last = self.synced.insert((group_id.to_owned(), incarnation), generation).unwrap_or(0);
@@ -199,13 +200,13 @@ impl Checker {
         }
     }
 
-    /// The answer that this offset is committed is about to leave.
+    /// Records that the commit of `offset` is about to be acknowledged.
     pub(crate) fn acknowledged(&mut self, offset: i64) {
         assert!(self.commits.iter().any(|commit| commit.value.offset == offset), "{offset} is not in the log");
         self.acknowledged.insert(offset);
     }
 
-    /// The machine answered a fetch. Of the log, `committed` records are safe.
+    /// Checks an OffsetFetch response. The first `committed` records of the log are committed.
     pub(crate) fn fetched(&mut self, group: &FetchedGroup, committed: usize) {
         for topic in &group.topics {
             for partition in &topic.partitions {
@@ -244,14 +245,15 @@ impl Checker {
         assert!(deleted.is_none_or(|deleted| seen.position > deleted), "{key:?} came back from the dead");
     }
 
-    /// Whether a commit counts: at once outside a transaction, else when the marker is safe.
+    /// Whether a commit has taken effect: immediately outside a transaction, otherwise once its commit marker is
+    /// committed.
     fn is_final(&self, commit: &Commit, committed: usize) -> bool {
         let Some(producer) = commit.producer else { return true };
         let end = self.markers.iter().find(|(at, id, _)| *id == producer && *at > commit.position);
         end.is_some_and(|(at, _, is_commit)| *is_commit && *at < committed)
     }
 
-    /// Nobody is in a group twice.
+    /// Checks that no member ID or instance ID appears twice in a group.
     pub(crate) fn members(machine: &GroupCoordinator, group_ids: &[String]) {
         for group in machine.describe(group_ids) {
             let mut ids = BTreeSet::new();
@@ -266,7 +268,7 @@ impl Checker {
     }
 }
 
-/// The join answers in a list of answers.
+/// Returns the successful JoinGroup responses among `responses`.
 pub(crate) fn joins<'a>(responses: impl Iterator<Item = &'a GroupResponse>) -> Vec<&'a JoinResponse> {
     let joins = responses.filter_map(|response| match response {
         GroupResponse::Join(response) if response.error.is_none() => Some(response),

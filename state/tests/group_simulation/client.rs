@@ -1,4 +1,4 @@
-//! A consumer, as the coordinator sees it: one request at a time, and a mind of its own.
+//! A simulated classic consumer with one request in flight at a time.
 
 use std::collections::BTreeMap;
 
@@ -15,9 +15,9 @@ pub(crate) const HEARTBEAT_MS: u64 = 2_500;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// Wants in.
+    /// Needs to send JoinGroup.
     Out,
-    /// Knows its generation, wants its assignment.
+    /// Has joined and needs to send SyncGroup.
     Joined,
     /// Has its assignment.
     Stable,
@@ -31,7 +31,7 @@ pub(crate) struct Client {
     /// Joins with version 9.
     pub(crate) skips_assignment: bool,
     pub(crate) topics: Vec<&'static str>,
-    /// What it last joined with.
+    /// The subscription of the last JoinGroup.
     joined_topics: Vec<&'static str>,
     pub(crate) session_timeout_ms: i32,
     pub(crate) rebalance_timeout_ms: i32,
@@ -40,9 +40,9 @@ pub(crate) struct Client {
     pub(crate) member_id: String,
     pub(crate) generation_id: i32,
     pub(crate) owned: Vec<String>,
-    /// What it will hand in as leader.
+    /// The assignment to send as the leader.
     plan: Vec<(String, Bytes)>,
-    /// The request it waits for, and until when.
+    /// The request in flight and its timeout.
     pub(crate) asked: Option<(u64, u64)>,
     pub(crate) next_heartbeat_ms: u64,
     pub(crate) next_try_ms: u64,
@@ -73,7 +73,7 @@ impl Client {
         }
     }
 
-    /// The process dies, and with it all it knew.
+    /// Simulates a crash, which loses all of the client's state.
     pub(crate) fn crash(&mut self) {
         self.is_running = false;
         self.forget();
@@ -92,7 +92,7 @@ impl Client {
         self.owned.clear();
     }
 
-    /// Whether the application has subscribed anew since it joined.
+    /// Whether the subscription has changed since the last join.
     pub(crate) fn wants_other_topics(&self) -> bool {
         self.joined_topics != self.topics
     }
@@ -162,7 +162,7 @@ impl Client {
         commit(&self.group_id, committer, topic, partition.parse().expect("a number"), offset)
     }
 
-    /// Takes the answer it waited for; `None` means that the coordinator has moved.
+    /// Handles the response to the request in flight. `None` means that the coordinator has moved.
     pub(crate) fn hear(&mut self, response: Option<&GroupResponse>, now_ms: u64) {
         self.asked = None;
         self.next_try_ms = now_ms + 100;
@@ -248,7 +248,7 @@ pub(crate) fn commit(
     })
 }
 
-/// Deals the partitions of each topic to those who subscribe to it.
+/// Assigns each topic's partitions round-robin to its subscribers.
 fn assign(response: &JoinResponse) -> Vec<(String, Bytes)> {
     let mut plan: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for topic in TOPICS {

@@ -1,12 +1,12 @@
-//! Random lives of consumer groups, from seeds.
+//! Seeded simulation of classic consumer groups.
 //!
-//! Each schedule is a handful of consumers that join, work, crash, come back and leave while requests and answers
-//! get lost, clocks jump, the log commits late and the coordinator is replaced, with or without the end of its log.
-//! Then the storm ends: the groups must settle, and once everybody is gone nothing may be left.
+//! In each schedule a few consumers join, commit, crash, restart and leave. Meanwhile requests and responses are lost,
+//! clocks jump, the log commits late, and the coordinator is replaced, sometimes without the tail of its log. Once the
+//! faults stop, the groups must stabilize, and after all members have left, no state may remain.
 //!
-//! `world` runs a schedule, `client` is a consumer, `checker` holds what must be true.
+//! `world` runs a schedule, `client` simulates a consumer and `checker` checks the invariants.
 //!
-//! `GROUP_SIM_SEED=n` runs one schedule, `GROUP_SIM_RUNS=n` that many.
+//! `GROUP_SIM_SEED=n` runs one schedule; `GROUP_SIM_RUNS=n` runs `n` schedules.
 
 mod checker;
 mod client;
@@ -31,7 +31,7 @@ fn random_schedules_keep_every_promise() {
     outcomes.iter().for_each(|outcome| total.add(outcome));
     println!("{} schedules: {total:?}", outcomes.len());
     if runs >= SIMULATION.runs {
-        // A storm in a teacup proves nothing: what the checker watches must have happened, and often.
+        // Verify that the scenarios under test occurred often enough.
         assert!(total.reloads > 2 * runs && total.records_lost > runs / 2, "{total:?}");
         assert!(total.commits_acknowledged > 4 * runs && total.offsets_seen > 10 * runs, "{total:?}");
         assert!(total.assignments > 8 * runs && total.fenced > runs / 20, "{total:?}");

@@ -1,4 +1,4 @@
-//! One schedule: clients, a network that loses, a log that commits late, a coordinator that is replaced.
+//! Runs one schedule: clients, a lossy network, a log that commits late, and coordinator failovers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ const CALM_MS: u64 = 120_000;
 const GROUPS: [&str; 3] = ["g0", "g1", "simple"];
 const PRODUCERS: [i64; 2] = [7, 8];
 
-/// What happened, for the test of the test.
+/// Event counts, used to check the simulation's coverage.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcome {
     pub(crate) requests: u64,
@@ -53,7 +53,7 @@ struct Asked {
     request: GroupRequest,
 }
 
-/// An answer that waits for the log.
+/// A response that waits for the log to commit.
 struct Waiting {
     length: usize,
     id: u64,
@@ -66,21 +66,21 @@ pub(crate) struct World {
     now: Now,
     machine: GroupCoordinator,
     log: Vec<GroupRecord>,
-    /// Records of the log that can no longer be lost.
+    /// The number of committed records, which a failover cannot lose.
     committed: usize,
     clients: Vec<Client>,
-    /// Requests on their way.
+    /// Requests in flight.
     requests: Vec<(u64, Asked)>,
-    /// Copies of requests that will come once more, when nobody expects them.
+    /// Duplicates of requests, to be delivered late.
     late: Vec<GroupRequest>,
-    /// Requests that the machine has.
+    /// Requests that the machine has received but not answered.
     asked: BTreeMap<u64, Asked>,
-    /// Answers that wait for the log.
+    /// Responses that wait for the log to commit.
     waiting: Vec<Waiting>,
-    /// Answers on their way. `None`: the coordinator has moved.
+    /// Responses in flight. `None` means that the coordinator has moved.
     replies: Vec<(usize, u64, Option<GroupResponse>)>,
     is_storm: bool,
-    /// 2 is as bad as it gets.
+    /// The inverse fault rate; 2 gives the most faults.
     calmness: u32,
     next_id: u64,
     next_offset: i64,
@@ -134,8 +134,8 @@ impl World {
         }
         self.is_storm = false;
         self.settle();
-        // A static member that came back with other topics gets them with the next generation, which its return does not
-        // bring about.
+        // A static member that returned with a new subscription gets it only in the next generation, and its return
+        // does not trigger one. Force a rebalance.
         self.clients.iter_mut().for_each(|client| client.phase = Phase::Out);
         self.settle();
         self.check_settled();
@@ -164,14 +164,14 @@ impl World {
             }
             _ => self.bystander_step(),
         }
-        // Timers may fire late, and too early.
+        // Timers may fire late or early.
         if self.rng.u8(0..4) == 0 || self.machine.next_deadline_ms().is_some_and(|at_ms| at_ms <= self.now.monotonic_ms)
         {
             self.expire();
         }
     }
 
-    /// Some schedules are stormier than others.
+    /// Injects a fault, at a rate that varies between schedules.
     fn trouble(&mut self) {
         match self.rng.u32(0..self.calmness) {
             0 => self.clock_trouble(),
@@ -186,7 +186,7 @@ impl World {
             0 => self.clients[index].crash(),
             1 => self.clients[index].is_running = true,
             2 => self.clients[index].topics = some_topics(&mut self.rng),
-            // The leader has seen new partitions; or an application subscribes anew.
+            // The client rejoins, as when the leader sees new partitions or the application resubscribes.
             3..8 => self.clients[index].phase = Phase::Out,
             8 => {
                 let leave = self.clients[index].leave();
@@ -255,7 +255,7 @@ impl World {
         self.take(out, &None);
     }
 
-    /// What a shell does with an output: append, apply, hold the answers back.
+    /// Processes an output as the broker does: appends and applies the records, and holds back the responses.
     fn take(&mut self, out: Output<GroupCoordinator>, cause: &Cause) {
         for record in &out.records {
             self.checker.appended(self.log.len(), record, self.now, cause, &self.machine);
@@ -285,7 +285,7 @@ impl World {
         self.release_committed();
     }
 
-    /// What an answer says when it is made.
+    /// Checks a response at the time it is produced.
     fn check_decided(&mut self, request: &GroupRequest, response: &GroupResponse) {
         match (request, response) {
             (GroupRequest::Join(request), GroupResponse::Join(response)) => {
@@ -314,7 +314,7 @@ impl World {
         }
     }
 
-    /// An answer leaves the coordinator: from here on, what it says must stay true.
+    /// Sends a response. Its content must stay true from here on.
     fn release(&mut self, id: u64, asked: Asked, response: GroupResponse, length: usize) {
         match (&asked.request, &response) {
             (GroupRequest::Sync(request), GroupResponse::Sync(response)) if response.error.is_none() => {
@@ -370,7 +370,7 @@ impl World {
         }
     }
 
-    /// Another broker takes over, with all that was committed and some of what was not.
+    /// Fails over to a coordinator that has all committed records and some uncommitted ones.
     fn reload(&mut self) {
         let length = self.rng.usize(self.committed..=self.log.len());
         let lost = self.log.len() - length;
@@ -395,14 +395,14 @@ impl World {
         if let Some((stable, offsets)) = before {
             let (stable_now, offsets_now) = self.durable();
             assert_eq!(offsets, offsets_now, "the log and the machine did not agree");
-            // Rebalances that were under way are forgotten; what was stable is as it was.
+            // Rebalances in progress are lost, but stable groups must be unchanged.
             for group in stable {
                 assert!(stable_now.contains(&group), "was {group:?}, is {stable_now:?}");
             }
         }
     }
 
-    /// What a machine and its successor must agree on: stable groups, and all offsets.
+    /// Returns the state that must survive a failover: stable groups and all offsets.
     fn durable(&mut self) -> (Vec<DescribedGroup>, Vec<i64>) {
         let groups = self.machine.describe(&GROUPS.map(str::to_owned));
         let stable = groups.into_iter().filter(|group| group.state == ClassicGroupState::Stable).collect();
@@ -413,7 +413,7 @@ impl World {
         (stable, offsets.collect())
     }
 
-    /// Administrators, monitors, transactions, consumers without a group.
+    /// Sends a request from a non-member: an administrator, a monitor, a transaction or a standalone consumer.
     fn bystander_step(&mut self) {
         let group = GROUPS[self.rng.usize(0..GROUPS.len())].to_owned();
         let topic = TOPICS[self.rng.usize(0..TOPICS.len())].to_owned();
@@ -457,13 +457,13 @@ impl World {
         self.send(None, GroupRequest::TxnOffsetCommit(request));
     }
 
-    /// The transaction coordinator writes its marker into the log, past the machine.
+    /// Appends a transaction marker directly to the log, as the transaction coordinator does.
     fn end_transaction(&mut self, producer_id: i64) {
         let marker = GroupRecord::TxnEnd { producer_id, committed: self.rng.bool() };
         self.take(Output { records: vec![marker], ..Output::default() }, &None);
     }
 
-    /// Nothing is lost any more, and nobody changes their mind.
+    /// Runs without faults or subscription changes.
     fn settle(&mut self) {
         let end_ms = self.now.monotonic_ms + CALM_MS;
         while self.now.monotonic_ms < end_ms {
@@ -494,7 +494,7 @@ impl World {
         }
     }
 
-    /// Everybody who runs is in, and every partition that somebody wants is owned by one of them.
+    /// Checks that every running client is stable and that every subscribed partition has an owner.
     fn check_settled(&self) {
         for group in &GROUPS[..2] {
             let running: Vec<&Client> =
@@ -519,7 +519,7 @@ impl World {
         }
     }
 
-    /// Everybody goes, by the door or not; once their time is over nothing is left, and no question is open.
+    /// Stops all clients, gracefully or not. After the timeouts, no state and no unanswered request may remain.
     fn end(&mut self) {
         for index in 0..self.clients.len() {
             if self.clients[index].is_running && self.rng.bool() {

@@ -1,4 +1,4 @@
-//! A consumer of either protocol, as real ones behave.
+//! A simulated consumer of either group protocol.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,17 +16,17 @@ pub(crate) fn id(topic: usize) -> Uuid {
     Uuid([topic as u8 + 1; 16])
 }
 
-/// How a client works.
+/// A client's rebalance protocol.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Speaks {
     Consumer,
-    /// Classic, and gives everything back before it joins again.
+    /// Classic, and revokes all partitions before it rejoins.
     Eager,
-    /// Classic, and keeps on reading until it is told what to give back.
+    /// Classic, and keeps its partitions until an assignment revokes them.
     Cooperative,
 }
 
-/// What a classic client waits for.
+/// The phase of a classic client.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Phase {
     Out,
@@ -38,14 +38,14 @@ pub(crate) enum Phase {
 pub(crate) struct Client {
     pub(crate) speaks: Speaks,
     pub(crate) name: String,
-    /// Empty until a classic client is told.
+    /// Empty until a classic client receives its ID.
     pub(crate) member_id: String,
-    /// Or the generation. 0 when it is not in.
+    /// The member epoch or generation ID; 0 while not a member.
     pub(crate) epoch: i32,
     pub(crate) reads: BTreeSet<(usize, i32)>,
     pub(crate) phase: Phase,
     says_everything: bool,
-    /// From the leader, until it has sent it.
+    /// The assignment that the client has computed as the leader and not sent yet.
     plan: Vec<(String, Bytes)>,
 }
 
@@ -68,7 +68,7 @@ impl Client {
         self.speaks == Speaks::Consumer
     }
 
-    /// It has lost its membership and knows it.
+    /// Handles the loss of membership.
     pub(crate) fn is_out(&mut self) {
         self.reads.clear();
         self.epoch = 0;
@@ -79,7 +79,7 @@ impl Client {
         }
     }
 
-    /// No answer came.
+    /// Handles a request that got no response.
     pub(crate) fn heard_nothing(&mut self) {
         self.says_everything = true;
         if matches!(self.phase, Phase::Joining(_) | Phase::Syncing(_)) {
@@ -113,7 +113,7 @@ impl Client {
         }
     }
 
-    /// Whether it has to give something back.
+    /// Handles a heartbeat response and returns whether it revokes partitions.
     pub(crate) fn consumer_answer(&mut self, answer: ConsumerHeartbeatResponse) -> bool {
         match answer.error {
             ErrorCode::NONE => {}
@@ -191,7 +191,7 @@ impl Client {
         })
     }
 
-    /// Whether it has to give something back.
+    /// Handles a SyncGroup response and returns whether it revokes partitions.
     pub(crate) fn synced(&mut self, answer: SyncResponse) -> bool {
         self.phase = Phase::Out;
         if answer.error.is_error() {
@@ -206,7 +206,7 @@ impl Client {
         };
         let gives_back = !self.reads.is_subset(&assigned);
         self.reads = assigned;
-        // Whoever gave something back joins again at once.
+        // A client that revoked partitions rejoins immediately.
         self.phase = if gives_back { Phase::Out } else { Phase::In };
         gives_back
     }
@@ -224,7 +224,7 @@ impl Client {
         match error {
             ErrorCode::REBALANCE_IN_PROGRESS => self.phase = Phase::Out,
             ErrorCode::ILLEGAL_GENERATION => {
-                // It keeps its id, but takes its partitions for lost.
+                // The client keeps its ID but treats its partitions as lost.
                 let member_id = std::mem::take(&mut self.member_id);
                 self.is_out();
                 self.member_id = member_id;
@@ -247,7 +247,7 @@ fn unnamed(topics: &[TopicPartition]) -> BTreeSet<(usize, i32)> {
     topics.iter().flat_map(|of| of.partitions.iter().map(|partition| (topic(&of.topic), *partition))).collect()
 }
 
-/// The leader deals evenly and lets people keep what they have; but nobody gets what another still has.
+/// Computes the leader's balanced, sticky assignment, withholding partitions that another member still owns.
 fn plan(members: &[state::group::JoinedMember], counts: [i32; 2]) -> Vec<(String, Bytes)> {
     let claims = members.iter().map(|member| {
         let said: ConsumerProtocolSubscription = internal::decode(member.metadata.clone()).unwrap();

@@ -1,14 +1,13 @@
-//! Random lives of a group whose members speak both protocols, from seeds, so that it changes from one to the other and
-//! back while members are in.
+//! Seeded simulation of a group with members of both protocols, which is upgraded and downgraded online.
 //!
-//! Clients join, are assigned, give back, leave, die and come back; requests and answers get lost, topics grow, and the
-//! coordinator crashes after any record. At no time may two clients read one partition. When the storm is over, the
-//! group must be of the protocol that its members ask for, and everybody must have an even share; and when all are gone
-//! and the group is deleted, nothing may be left.
+//! Clients join, receive and revoke partitions, leave, crash and return. Requests and responses are lost, topics grow,
+//! and the coordinator crashes after any record. Two clients must never own the same partition. Once the faults stop,
+//! the group must use the protocol that its members require and have a balanced assignment. After all members leave
+//! and the group is deleted, no state may remain.
 //!
-//! `world` runs a schedule, `client` is a consumer of either protocol.
+//! `world` runs a schedule and `client` simulates a consumer of either protocol.
 //!
-//! `MIGRATION_SIM_SEED=n` runs one schedule, `MIGRATION_SIM_RUNS=n` that many.
+//! `MIGRATION_SIM_SEED=n` runs one schedule; `MIGRATION_SIM_RUNS=n` runs `n` schedules.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -34,7 +33,7 @@ fn random_schedules_keep_every_promise() {
     outcomes.iter().for_each(|outcome| total.add(outcome));
     println!("{runs} schedules: {total:?}");
     if runs >= SIMULATION.runs {
-        // What the checks are about must have happened, and often.
+        // Verify that the scenarios under test occurred often enough.
         assert!(total.crashes > 3 * runs && total.changes_lost > runs / 20, "{total:?}");
         assert!(total.upgrades > runs / 2 && total.downgrades > runs / 2, "{total:?}");
         assert!(total.rebalances_told > 3 * runs && total.given_back > runs / 2, "{total:?}");

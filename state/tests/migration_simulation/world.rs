@@ -1,4 +1,4 @@
-//! One schedule: clients of both protocols around one coordinator that crashes.
+//! Runs one schedule: clients of both protocols and a coordinator that crashes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,11 +17,11 @@ const STEPS: usize = 200;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Outcome {
     pub(crate) crashes: u64,
-    /// Changes of the protocol that were decided, but not logged.
+    /// Protocol migrations that were lost in a crash before they were logged.
     pub(crate) changes_lost: u64,
     pub(crate) upgrades: u64,
     pub(crate) downgrades: u64,
-    /// Classic members that were told to join again.
+    /// The number of times a classic member was told to rejoin.
     pub(crate) rebalances_told: u64,
     pub(crate) given_back: u64,
 }
@@ -45,7 +45,7 @@ pub(crate) struct World {
     machine: GroupCoordinator,
     log: Vec<GroupRecord>,
     clients: Vec<Client>,
-    /// How the classic clients of this world work: the two kinds have no strategy in common.
+    /// The protocol of all classic clients in this schedule, because eager and cooperative clients share no assignor.
     classic: Speaks,
     born: usize,
     asked: u64,
@@ -117,7 +117,7 @@ impl World {
                 match dice {
                     20..22 => drop(self.clients.remove(client)),
                     22..26 => self.leave(client),
-                    // Now and then the last consumer goes.
+                    // Remove consumer protocol members often enough to trigger downgrades.
                     26..34 => match self.clients.iter().position(Client::is_consumer) {
                         Some(consumer) => self.leave(consumer),
                         None => self.beat(client, true),
@@ -146,7 +146,7 @@ impl World {
         TOPICS.map(|name| self.image.topic(name).expect("nobody deletes it").partition_count())
     }
 
-    /// A coordinator that has all of the log but its end.
+    /// Restarts the coordinator from the log without its last `lost` records.
     fn crash(&mut self, lost: usize) {
         self.outcome.crashes += 1;
         self.log.truncate(self.log.len() - lost);
@@ -161,7 +161,7 @@ impl World {
         }
     }
 
-    /// Takes what was decided; false if the coordinator crashed on the way, and no answer left.
+    /// Applies a call's output. Returns false if the coordinator crashed before sending the responses.
     fn take(&mut self, out: Output<GroupCoordinator>, may_crash: bool) -> bool {
         let change = Change::of(&out.records);
         let records = out.records.len();
@@ -171,7 +171,7 @@ impl World {
         }
         if may_crash && records > 0 && self.random.usize(..10) == 0 {
             let lost = match change {
-                // The log takes it as a whole or not at all.
+                // A migration's records are appended atomically.
                 Some(_) => self.random.choice([0, records]).expect("there are two"),
                 None => self.random.usize(..=records),
             };
@@ -192,7 +192,7 @@ impl World {
             self.take(out, false);
         }
         self.set_clock(until_ms);
-        // Whoever was silent for too long has noticed that itself.
+        // A client whose session has expired notices that itself.
         let members = self.members();
         for client in &mut self.clients {
             if client.epoch > 0 && !members.contains(&client.member_id) {
@@ -314,7 +314,7 @@ impl World {
         }
     }
 
-    /// The storm is over: everybody is heard of.
+    /// Runs without faults, with every client heartbeating.
     fn settle(&mut self) {
         for _ in 0..100 {
             for client in 0..self.clients.len() {
@@ -333,8 +333,8 @@ impl World {
         assert_eq!(listed[0].state, "Stable");
         let read: BTreeSet<(usize, i32)> = self.clients.iter().flat_map(|client| client.reads.clone()).collect();
         let counts = self.counts();
-        // Nobody watches topics for classic members among themselves but their leader, who would join again; ours
-        // does not. What grew after their last generation may be missing.
+        // In a classic group only the leader reacts to new partitions, and the simulated leader does not. Partitions
+        // added after the last generation may therefore be unassigned.
         let all: BTreeSet<_> =
             (0..TOPICS.len()).flat_map(|topic| (0..counts[topic]).map(move |p| (topic, p))).collect();
         if expected == "consumer" {
@@ -364,7 +364,8 @@ enum Change {
 }
 
 impl Change {
-    /// A classic group that never had an assignment is not in the log: no record of its own says that it ends.
+    /// Detects a migration in `records`. A classic group that never had an assignment is not logged, so its upgrade
+    /// has no tombstone.
     fn of(records: &[GroupRecord]) -> Option<Change> {
         let becomes_classic = records.iter().any(|record| {
             matches!(record, GroupRecord::GroupMetadata { value: Some(value), .. } if !value.members.is_empty())

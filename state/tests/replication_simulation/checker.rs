@@ -1,11 +1,12 @@
-//! What must be true: one list of committed records, which only grows, and which everybody has who may lead.
+//! Checks the replication invariant: the committed records form one append-only list, and every eligible leader has
+//! all of them.
 
 use std::collections::BTreeMap;
 
 use crate::log::{Log, Record};
 
-/// As many of a log's last records are compared when somebody may lead: the logs' epochs say that the others are equal
-/// too.
+/// The number of trailing records compared for an eligible leader. The leader epochs imply that the earlier ones
+/// match.
 const COMPARED: i64 = 40;
 
 #[derive(Default)]
@@ -19,7 +20,7 @@ impl Checker {
         &self.committed
     }
 
-    /// Somebody may be shown the records of `log` up to `high_watermark`; those before `from` were looked at.
+    /// Checks the records of `log` from `from` up to `high_watermark`, which have become visible to consumers.
     pub(crate) fn shown(&mut self, log: &Log, from: i64, high_watermark: i64, is_leader: bool) {
         let from = from.max(log.start());
         for (offset, record) in (from..high_watermark).zip(log.read(from)) {
@@ -34,7 +35,7 @@ impl Checker {
         }
     }
 
-    /// Whoever may lead has everything that is committed, and a power cut would leave it there.
+    /// Checks that an eligible leader has all committed records, and has flushed them if `is_durable`.
     pub(crate) fn may_lead(&self, who: i32, log: &Log, is_durable: bool) {
         let end = self.committed.len() as i64;
         let kept = if is_durable { log.flushed() } else { log.end() };
@@ -48,7 +49,7 @@ impl Checker {
         self.acknowledged.push(id);
     }
 
-    /// When all is quiet: what was acknowledged is there, and nothing is there twice.
+    /// The final check: every acknowledged record is committed, and none is duplicated.
     pub(crate) fn check_all(&self) {
         let mut places: BTreeMap<u64, usize> = BTreeMap::new();
         for (offset, record) in self.committed.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Producers that ask again until they are acknowledged, and consumers that read from whom they find.
+//! Simulated clients: producers that retry until acknowledged, and consumers that read from any replica.
 
 use protocol::ErrorCode;
 use state::cluster::NO_LEADER;
@@ -11,16 +11,16 @@ use crate::world::{Event, World};
 const PATIENCE_MS: u64 = 300;
 const READ_MAX: usize = 20;
 
-/// Writes one record after the other, and reads all.
+/// A client that produces one record at a time and consumes all records.
 #[derive(Default)]
 pub(crate) struct Client {
-    /// The record that it is about to write, or waits for.
+    /// The record that is about to be produced or awaits its acknowledgement.
     id: u64,
     tries: u32,
     waiting: Option<Waiting>,
     pub(crate) acknowledged: u64,
     position: i64,
-    /// The newest it has heard of.
+    /// The highest leader epoch seen.
     leader_epoch: i32,
 }
 
@@ -75,7 +75,7 @@ impl World {
         let is_lost = leader == NO_LEADER || self.rng.u8(0..8) == 0;
         let index = if is_lost { self.rng.usize(0..self.brokers.len()) } else { leader as usize };
         if self.is_storm && self.rng.u8(0..4) == 0 {
-            // Somebody who does not care.
+            // A fire-and-forget producer.
             self.next_record += 1;
             self.append(index, self.next_record, true);
         }
@@ -94,7 +94,7 @@ impl World {
         self.clients[number].waiting = Some(Waiting { at, leader_epoch, end, until_ms });
     }
 
-    /// Where a record ends, now that it is in the log; or it was there before.
+    /// Appends a record unless it is a duplicate, and returns the leader epoch and its end offset.
     fn append(&mut self, index: usize, id: u64, is_new: bool) -> Option<(i32, i64)> {
         let (now_ms, is_durable, acks_all) = (self.now_ms, self.setup.is_durable, self.acks_all);
         let Broker { log, process: Some(process), paused_until_ms, .. } = &mut self.brokers[index] else { return None };
@@ -121,7 +121,7 @@ impl World {
         Some((epoch, end))
     }
 
-    /// Reads from a leader, or from a follower that has the offset. What was there stays there.
+    /// Reads from the leader or from a follower that has the offset, and checks that visible records never change.
     fn read(&mut self, number: usize) {
         let index = self.rng.usize(0..self.brokers.len());
         let (client, broker) = (&mut self.clients[number], &self.brokers[index]);

@@ -1,4 +1,4 @@
-//! The quorum that keeps the metadata log, and the controller that leads it.
+//! Simulates the metadata quorum and the active controller.
 
 use protocol::{ErrorCode, Uuid};
 use state::cluster::{Applied, BrokerRun, Command, Image, MetadataVersion, RegisterBroker};
@@ -26,7 +26,7 @@ impl Controller {
     }
 }
 
-/// Who wants to know what came of a command.
+/// The recipient of a command's result.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Asker {
     Nobody,
@@ -48,7 +48,7 @@ impl Asker {
 }
 
 impl World {
-    /// Asks for a change. It may get lost, and it may be made long after the asker gave up.
+    /// Proposes a command. It may be lost, or applied long after the proposer has timed out.
     pub(crate) fn propose(&mut self, from: Option<usize>, command: Command, asker: Asker) {
         if let Some(event) = asker.told(Err(ErrorCode::REQUEST_TIMED_OUT)) {
             self.push(TIMEOUT_MS, event);
@@ -88,7 +88,7 @@ impl World {
         }
     }
 
-    /// From here on the cluster knows what the broker has lost.
+    /// Notes a registration, after which the cluster knows about the broker's data loss.
     fn note_registration(&mut self, image: &mut Image, new: &RegisterBroker) {
         let epoch = |image: &Image| image.broker(new.broker_id).map(|broker| broker.epoch);
         let process = self.brokers[new.broker_id as usize].process.as_ref();
@@ -153,7 +153,7 @@ impl World {
         }
     }
 
-    /// A connection with a broker broke, or nobody listens there any more.
+    /// Reports a broken or refused connection to a broker.
     pub(crate) fn take_hint(&mut self, run: BrokerRun, is_refused: bool) {
         let now_ms = self.now_ms;
         if let Some(controller) = &mut self.controller {
@@ -187,7 +187,7 @@ impl World {
         let sessions = Sessions::new(self.now_ms, LIVENESS, index as u64, self.image(), replaced);
         self.controller = Some(Controller { broker, sessions, index });
         self.election_due_ms = None;
-        // It connects to all, and some are not there.
+        // The new controller connects to all brokers and finds that some are down.
         for index in 0..self.brokers.len() {
             let id = self.brokers[index].id;
             if let (None, Some(known)) = (&self.brokers[index].process, self.image().broker(id)) {

@@ -1,4 +1,4 @@
-//! A partition's log on a disk that may forget what was not flushed.
+//! A simulated partition log that can lose unflushed records.
 
 use state::replica::{EpochEnd, LogRange};
 
@@ -12,7 +12,7 @@ pub(crate) struct Record {
 pub(crate) struct Log {
     start: i64,
     records: Vec<Record>,
-    /// Leader epochs and where each began.
+    /// Leader epochs and their start offsets.
     epochs: Vec<(i32, i64)>,
     flushed: i64,
 }
@@ -30,14 +30,14 @@ impl Log {
         self.flushed
     }
 
-    /// As replication is told of it, where only what is flushed counts, or everything.
+    /// The log's offsets. With `is_durable`, only flushed records are acknowledged.
     pub(crate) fn range(&self, is_durable: bool) -> LogRange {
         let end = self.end();
         let last_epoch = self.records.last().map_or(-1, |record| record.epoch);
         LogRange { start: self.start, end, kept: if is_durable { self.flushed } else { end }, last_epoch }
     }
 
-    /// Of records from `offset` on, and none before the log's start.
+    /// Returns the records from `offset`, or from the log start if that is later.
     pub(crate) fn read(&self, offset: i64) -> &[Record] {
         &self.records[usize::try_from(offset - self.start).unwrap_or(0).min(self.records.len())..]
     }
@@ -50,7 +50,7 @@ impl Log {
     pub(crate) fn begin_epoch(&mut self, epoch: i32) {
         if self.epochs.last().is_none_or(|(last, _)| *last < epoch) {
             let end = self.end();
-            // An epoch that wrote nothing leaves no trace.
+            // Drop epochs that wrote no records.
             self.epochs.retain(|(_, start)| *start < end);
             self.epochs.push((epoch, end));
         }
@@ -64,8 +64,8 @@ impl Log {
         EpochEnd { epoch: self.epochs[place].0, end }
     }
 
-    /// Leaders of later epochs, this broker perhaps, may have begun here and written nothing: they leave no trace, or the
-    /// log would say that the epoch of this record ended before it.
+    /// Appends a record. Later epochs that started at this offset and wrote nothing are dropped; otherwise the log
+    /// would report that this record's epoch ended before it.
     pub(crate) fn append(&mut self, record: Record) {
         let end = self.end();
         self.epochs.retain(|(_, start)| *start < end);
@@ -87,7 +87,7 @@ impl Log {
         *self = Log { start: offset, flushed: offset, ..Log::default() };
     }
 
-    /// As DeleteRecords does.
+    /// Advances the log start offset, like DeleteRecords.
     pub(crate) fn delete_until(&mut self, offset: i64) {
         if offset > self.start {
             self.records.drain(..usize::try_from(offset - self.start).expect("it is larger"));
@@ -96,7 +96,7 @@ impl Log {
         }
     }
 
-    /// The machine stops at once; some of what was not flushed may have reached the disk.
+    /// Simulates a power failure, which keeps a random prefix of the unflushed records.
     pub(crate) fn lose_power(&mut self, rng: &mut fastrand::Rng) {
         let left = rng.i64(self.flushed..=self.end());
         self.truncate_to(left);

@@ -1,17 +1,16 @@
-//! Random lives of a replicated partition, from seeds.
+//! Seeded simulation of a replicated partition.
 //!
-//! Each schedule is a cluster of three to five brokers with one partition, producers that ask again until they are
-//! acknowledged, and consumers. Brokers are killed, lose their memory or their disk, are rolled back,
-//! are paused, cut off, stopped and
-//! started again; fetches get lost, late and twice; metadata arrives late, and what is asked of the controller may
-//! happen long after nobody waits for it; replicas move. Then the storm ends: nothing that was acknowledged or shown
-//! may be lost, doubled or another, and everything must work again.
+//! Each schedule has three to five brokers, one partition, producers that retry until acknowledged, and consumers.
+//! Brokers are killed, paused, partitioned, rolled back, stopped and restarted, and lose power or their disk. Fetches
+//! are lost, delayed and duplicated, metadata arrives late, proposals may be applied long after they timed out, and
+//! replicas are reassigned. Once the faults stop, no acknowledged or consumed record may be lost, duplicated or
+//! changed, and the partition must be fully available again.
 //!
-//! `world` runs a schedule, `process` is what a broker does, `reports` what it tells the controller about its log,
-//! `controller` the quorum and its leader, `client` writes
-//! and reads, `storm` makes trouble, `log` is a disk, `checker` holds what must be true.
+//! `world` runs a schedule, `process` simulates a broker, `reports` sends its log reports, `controller` simulates the
+//! quorum, `client` produces and consumes, `storm` injects faults, `log` simulates a disk and `checker` checks the
+//! invariants.
 //!
-//! `REPLICATION_SIM_SEED=n` runs one schedule, `REPLICATION_SIM_RUNS=n` that many.
+//! `REPLICATION_SIM_SEED=n` runs one schedule; `REPLICATION_SIM_RUNS=n` runs `n` schedules.
 
 mod checker;
 mod client;
@@ -41,7 +40,7 @@ fn random_schedules_keep_every_promise() {
     outcomes.iter().for_each(|outcome| total.add(outcome));
     println!("{} schedules: {total:?}", outcomes.len());
     if runs >= SIMULATION.runs {
-        // A storm in a teacup proves nothing: what the checker watches must have happened, and often.
+        // Verify that the scenarios under test occurred often enough.
         assert!(total.acknowledged > 20 * runs && total.leader_epochs > 2 * runs, "{total:?}");
         assert!(total.truncations > runs / 2 && total.isr_changes > 5 * runs, "{total:?}");
         assert!(total.disks_hurt > runs / 2 && total.reassigned > runs / 8 && total.from_elr > runs / 4, "{total:?}");
@@ -56,7 +55,7 @@ fn the_same_seed_gives_the_same_run() {
     }
 }
 
-/// Whoever of them is killed, and whatever it was: leader, follower or controller.
+/// The killed broker may be the leader, a follower or the controller.
 #[test]
 fn a_killed_broker_stops_acknowledgements_for_less_than_a_second() {
     for seed in 0..100 {
@@ -65,7 +64,7 @@ fn a_killed_broker_stops_acknowledgements_for_less_than_a_second() {
     }
 }
 
-/// Records that were acknowledged by the leader alone are still there after it has handed over.
+/// Records acknowledged with acks=1 survive a planned leadership transfer.
 #[test]
 fn planned_moves_lose_nothing() {
     for seed in 0..50 {

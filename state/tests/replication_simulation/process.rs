@@ -1,4 +1,4 @@
-//! What a broker does with its replica of the partition.
+//! Simulates a broker's handling of its replica.
 
 use protocol::ErrorCode;
 use state::cluster::{AlterPartition, BrokerRun, Command, ElectionKind, NO_LEADER};
@@ -15,22 +15,22 @@ use crate::world::{Event, LIVENESS, PARTITION, World};
 const LAG_MAX_MS: u64 = 400;
 const FETCH_TIMEOUT_MS: u64 = 120;
 
-/// It takes no more records, so that others can have all before it hands over.
+/// A leader that accepts no more writes, so that its followers can catch up before a leadership transfer.
 #[derive(Clone, Copy)]
 pub(crate) struct Drain {
     pub(crate) until_ms: u64,
-    /// Whether it stops then, or only lets the preferred leader lead.
+    /// Whether the broker then shuts down, or only yields to the preferred leader.
     pub(crate) stops: bool,
 }
 
-/// One run of a broker.
+/// Identifies one incarnation of a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ProcessId {
     pub(crate) broker: usize,
     pub(crate) number: u64,
 }
 
-/// What a process does, or hears.
+/// An event that a broker process handles.
 #[derive(Clone, Debug)]
 pub(crate) enum Task {
     Fetch { turn: u64 },
@@ -70,9 +70,9 @@ pub(crate) struct Broker {
     pub(crate) directory: u8,
     /// Whether the log may have lost its end since the last registration.
     pub(crate) lost_records: bool,
-    /// Up to where its records were compared with what is committed.
+    /// The offset up to which this log has been checked against the committed records.
     pub(crate) checked: i64,
-    /// The high watermark that a restart finds.
+    /// The checkpointed high watermark, which a restart reads.
     pub(crate) checkpoint: i64,
     pub(crate) process: Option<Process>,
     pub(crate) paused_until_ms: u64,
@@ -165,7 +165,7 @@ impl World {
         }
     }
 
-    /// What the metadata says of the partition is what this broker is.
+    /// Applies a metadata image: becomes leader or follower, or drops the replica.
     fn follow_image(&mut self, id: ProcessId, index: usize) {
         let (now_ms, is_durable) = (self.now_ms, self.setup.is_durable);
         let broker = &mut self.brokers[id.broker];
@@ -174,7 +174,7 @@ impl World {
         let image = &self.images[index];
         let run = image.broker(*broker_id).map(|known| known.epoch);
         if index <= process.index || run.is_none() || run != process.broker_epoch {
-            // An image of before this run says what another run was.
+            // An image from before this registration describes an earlier incarnation.
             return;
         }
         process.index = index;
@@ -196,7 +196,7 @@ impl World {
                     let range = log.range(is_durable);
                     let leader = PartitionLeader::new(now_ms, config, assignment, range, high_watermark);
                     *role = Role::Leader(Box::new(leader));
-                    // Answers to what another leader was asked say nothing about this one.
+                    // Ignore responses to proposals from an earlier leader epoch.
                     process.isr_attempt = None;
                 }
             }
@@ -289,7 +289,7 @@ impl World {
         self.check_who_may_lead(Some(id.broker));
     }
 
-    /// The leader's log is flushed a little after each append, and once for all that came meanwhile.
+    /// Schedules a flush shortly after an append. One flush covers all appends until then.
     pub(crate) fn flush_soon(&mut self, index: usize) {
         let delay_ms = self.rng.u64(1..8);
         let Some(process) = &mut self.brokers[index].process else { return };
@@ -311,7 +311,7 @@ impl World {
         }
     }
 
-    /// After anything that a leader heard: what it may show now must be right, and it may want another ISR.
+    /// Runs after every leader event: checks the newly visible records and proposes an ISR change if needed.
     pub(crate) fn look_after_leader(&mut self, index: usize) {
         self.check_shown(index);
         let now_ms = self.now_ms;

@@ -1,4 +1,4 @@
-//! What goes wrong, and what operators do meanwhile.
+//! Injects faults and operator actions.
 
 use state::cluster::{Command, ElectionKind, MetadataVersion, NO_LEADER, Reassignment};
 
@@ -38,7 +38,7 @@ impl World {
         }
     }
 
-    /// Its machine closes the connections, and refuses new ones.
+    /// Kills a broker process. Its host closes the connections and refuses new ones.
     pub(crate) fn kill(&mut self, index: usize) {
         if self.brokers[index].process.is_some() {
             self.end_process(index);
@@ -49,7 +49,7 @@ impl World {
         (0..self.brokers.len()).for_each(|index| self.kill(index));
     }
 
-    /// The broker is killed, and its volume returns to an earlier state. Nothing on it shows that.
+    /// Kills a broker and silently rolls its volume back to an earlier state.
     fn roll_back(&mut self, index: usize) {
         if self.brokers[index].process.is_some() && self.partition().leader != NO_LEADER && self.may_hurt(index) {
             self.end_process(index);
@@ -76,7 +76,7 @@ impl World {
         self.push(pause_ms, Event::Start(index));
     }
 
-    /// Nobody hears of it. What was not flushed may be gone.
+    /// Cuts a broker's power. Its peers are not notified, and unflushed records may be lost.
     fn cut_power(&mut self, index: usize) {
         if self.brokers[index].process.is_none() || (!self.setup.is_durable && !self.may_hurt(index)) {
             return;
@@ -108,7 +108,7 @@ impl World {
         self.weak.is_none_or(|weak| self.partition().isr.contains(&weak) && !self.damaged.contains(&weak))
     }
 
-    /// One disk at a time: the next only when the last one that was hurt has everything again.
+    /// Allows damage to one disk at a time: another only after the last damaged replica has caught up.
     fn may_hurt(&mut self, index: usize) -> bool {
         let id = self.brokers[index].id;
         let may = self.setup.min_isr > 1 && (self.weak == Some(id) || self.is_weak_healed());
@@ -120,7 +120,7 @@ impl World {
         may
     }
 
-    /// Hands over what it leads, and stops or goes on.
+    /// Starts a leadership transfer, followed by a shutdown if `stops`.
     pub(crate) fn drain(&mut self, index: usize, stops: bool) {
         let until_ms = self.now_ms + 500;
         if let Some(process) = &mut self.brokers[index].process
@@ -139,7 +139,7 @@ impl World {
         self.propose(None, Command::ReassignPartitions(vec![reassignment]), Asker::Nobody);
     }
 
-    /// As DeleteRecords does: the leader's log begins later, never behind what is committed.
+    /// Advances the leader's log start offset, at most to the high watermark, like DeleteRecords.
     fn delete_records(&mut self) {
         let (now_ms, is_durable) = (self.now_ms, self.setup.is_durable);
         for broker in &mut self.brokers {

@@ -1,4 +1,4 @@
-//! One schedule: brokers, clients, a network, and time.
+//! Runs one schedule: brokers, clients, the network and simulated time.
 
 use std::collections::BTreeMap;
 
@@ -19,12 +19,12 @@ const CLIENTS: usize = 3;
 const STORM_MS: u64 = 4_000;
 const CALM_MS: u64 = 10_000;
 
-/// What kind of cluster it is.
+/// The cluster configuration of a schedule.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Setup {
     pub(crate) brokers: usize,
     pub(crate) min_isr: usize,
-    /// Whether replicas answer for flushed records only.
+    /// Whether replicas acknowledge only flushed records.
     pub(crate) is_durable: bool,
     pub(crate) version: MetadataVersion,
 }
@@ -33,7 +33,7 @@ impl Setup {
     pub(crate) fn random(seed: u64) -> Setup {
         let mut rng = fastrand::Rng::with_seed(!seed);
         let is_durable = rng.bool();
-        // With one replica in sync, its disk is all there is.
+        // With a minimum ISR size of 1, one disk may hold the only copy, so it must be durable.
         let min_isr = if is_durable && rng.u8(0..4) == 0 { 1 } else { 2 };
         let version = if seed.is_multiple_of(3) { MetadataVersion::V1 } else { MetadataVersion::V2 };
         Setup { brokers: rng.usize(3..6), min_isr, is_durable, version }
@@ -44,7 +44,7 @@ impl Setup {
     }
 }
 
-/// What happened, for the test of the test.
+/// Event counts, used to check the simulation's coverage.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcome {
     pub(crate) acknowledged: u64,
@@ -113,16 +113,16 @@ pub(crate) struct World {
     pub(crate) next_attempt: u64,
     pub(crate) next_record: u64,
     pub(crate) brokers: Vec<Broker>,
-    /// After each entry of the metadata log.
+    /// The image after each entry of the metadata log.
     pub(crate) images: Vec<Image>,
     pub(crate) controller: Option<Controller>,
     pub(crate) election_due_ms: Option<u64>,
     pub(crate) clients: Vec<Client>,
     pub(crate) checker: Checker,
     pub(crate) outcome: Outcome,
-    /// Brokers whose disk lacks something, which the cluster has not been told.
+    /// Brokers that have lost records without the controller knowing yet.
     pub(crate) damaged: Vec<i32>,
-    /// Whose disk was hurt last.
+    /// The broker whose disk was damaged last.
     pub(crate) weak: Option<i32>,
     /// Whether that disk was rolled back, which its broker cannot detect.
     pub(crate) is_weak_rolled_back: bool,
@@ -204,7 +204,7 @@ impl World {
         self.outcome
     }
 
-    /// Everybody is there again: all must be written, replicated and known everywhere soon.
+    /// Runs without faults and checks that writes resume and all replicas catch up in time.
     fn settle(&mut self) {
         let deadline_ms = self.now_ms + CALM_MS;
         let wanted: Vec<u64> = self.clients.iter().map(|client| client.acknowledged + 2).collect();
@@ -230,7 +230,7 @@ impl World {
         partition.isr.len() == 3 && !partition.is_reassigning() && partition.replicas.iter().all(is_complete)
     }
 
-    /// The longest time without an acknowledgement, of whichever client, after somebody was killed.
+    /// Kills a random broker and returns the longest time in which no client got an acknowledgement.
     pub(crate) fn gap_after_a_kill_ms(mut self) -> u64 {
         self.pass(1_000);
         (self.longest_gap_ms, self.last_acknowledged_ms) = (0, self.now_ms);
@@ -240,7 +240,7 @@ impl World {
         self.longest_gap_ms.max(self.now_ms - self.last_acknowledged_ms)
     }
 
-    /// Brokers are stopped one after the other, and leaders moved, while records are written with acks=1.
+    /// Performs rolling restarts and leadership transfers while producing with acks=1.
     pub(crate) fn move_leaders_about(mut self) {
         self.acks_all = false;
         for turn in 0..9 {
@@ -302,7 +302,7 @@ impl World {
         self.brokers[id.broker].process.as_ref().is_some_and(|process| process.number == id.number)
     }
 
-    /// Whether a broker is paused: it does then what it would have done now.
+    /// If the broker is paused, defers the event until it resumes and returns true.
     fn waits(&mut self, broker: usize, event: impl FnOnce() -> Event) -> bool {
         let wait_ms = self.brokers[broker].paused_until_ms.saturating_sub(self.now_ms);
         if wait_ms > 0 {
@@ -316,7 +316,7 @@ impl World {
         self.events.insert((self.now_ms + delay_ms, self.next_event), event);
     }
 
-    /// From one broker to another.
+    /// Sends a message between brokers, subject to network faults.
     pub(crate) fn send(&mut self, from: usize, to: usize, event: Event) {
         let is_cut = [from, to].iter().any(|broker| self.brokers[*broker].cut_until_ms > self.now_ms);
         if from != to && (is_cut || (self.is_storm && self.rng.u8(0..16) == 0)) {
@@ -335,7 +335,7 @@ impl World {
         if is_slow { self.rng.u64(5..300) } else { self.rng.u64(1..4) }
     }
 
-    /// Whether a broker runs and reaches the others.
+    /// Whether a broker is running and can reach the others.
     pub(crate) fn is_connected(&self, broker: usize) -> bool {
         let Broker { process, paused_until_ms, cut_until_ms, .. } = &self.brokers[broker];
         process.is_some() && *paused_until_ms <= self.now_ms && *cut_until_ms <= self.now_ms
@@ -354,7 +354,7 @@ impl World {
         partition_of(self.image())
     }
 
-    /// What a broker may show from now on is compared with what was shown before.
+    /// Checks a broker's newly visible records against those that were visible before.
     pub(crate) fn check_shown(&mut self, index: usize) {
         let broker = &mut self.brokers[index];
         let high_watermark = broker.high_watermark();
@@ -369,7 +369,7 @@ impl World {
         }
     }
 
-    /// Everybody who may lead, or one of them, has what is committed.
+    /// Checks that every eligible leader, or just the broker `only`, has all committed records.
     pub(crate) fn check_who_may_lead(&self, only: Option<usize>) {
         let partition = self.partition();
         for id in partition.isr.iter().chain(&partition.elr) {

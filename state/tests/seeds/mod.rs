@@ -1,19 +1,19 @@
-//! Running a simulation from many seeds, each on one of two threads.
+//! Runs a simulation from many seeds on two threads.
 
 use std::fmt::Debug;
 
 const THREADS: u64 = 2;
 
-/// A simulation, by the name of its variables and of its test.
+/// Names a simulation's environment variables and test target.
 pub(crate) struct Simulation {
-    /// `{variables}_SEED` asks for one schedule, `{variables}_RUNS` for so many.
+    /// `{variables}_SEED` selects one schedule and `{variables}_RUNS` sets the number of schedules.
     pub(crate) variables: &'static str,
     pub(crate) test: &'static str,
-    /// When nothing else is asked for.
+    /// The default number of schedules.
     pub(crate) runs: u64,
 }
 
-/// Says how to see a failure again.
+/// Prints the command that reproduces a failure if dropped during a panic.
 struct Schedule<'a>(&'a Simulation, u64);
 
 impl Drop for Schedule<'_> {
@@ -26,7 +26,7 @@ impl Drop for Schedule<'_> {
 }
 
 impl Simulation {
-    /// One outcome a schedule. When somebody asks for a single one, it is printed, and there are none.
+    /// Returns one outcome per schedule. If a single seed is selected, prints its outcome and returns none.
     pub(crate) fn outcomes<O: Debug + Send>(&self, run: impl Fn(u64) -> O + Sync) -> Vec<O> {
         let run = |seed| {
             let _schedule = Schedule(self, seed);

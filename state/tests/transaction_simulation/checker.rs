@@ -1,11 +1,11 @@
-//! What must be true of a transaction coordinator, whatever happens around it.
+//! Checks the invariants of the transaction coordinator under any faults.
 //!
-//! 1. A transaction ends the same way in every partition, and the way its producer was told. It commits only if its
-//!    producer asked for that.
-//! 2. No partition hears of an end that is not committed to the coordinator's log.
-//! 3. An end that is logged is not undone, and completed only when every partition has heard of it.
-//! 4. A producer id and epoch belong to one instance of a producer.
-//! 5. What was told to a producer is in the log that a new coordinator loads.
+//! - A transaction has the same outcome in every partition and in the response to its producer. It commits only if the
+//!   producer requested a commit.
+//! - No partition receives a marker before the outcome is committed to the coordinator's log.
+//! - A logged outcome is never reversed, and is completed only after every partition has its marker.
+//! - A producer ID and epoch belong to one producer instance.
+//! - Every result sent to a producer is in the log that a new coordinator loads.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,17 +16,17 @@ use crate::partition::{Partition, Record};
 
 #[derive(Default)]
 pub(crate) struct Checker {
-    /// Transaction to whether it committed: as partitions or its producer heard.
+    /// Whether each transaction committed, as observed by its partitions or its producer.
     ends: BTreeMap<u64, bool>,
-    /// Transactions whose producers want them to commit.
+    /// Transactions whose producers requested a commit.
     wanted: BTreeSet<u64>,
-    /// Producer id and epoch to whose it is.
+    /// The client that owns each producer ID and epoch.
     grants: BTreeMap<(i64, i16), usize>,
     pub(crate) rotations: u64,
 }
 
 impl Checker {
-    /// A record is appended to the log.
+    /// Checks a record that is appended to the log.
     pub(crate) fn appended(&mut self, log: &[TransactionRecord], record: &TransactionRecord, partitions: &[Partition]) {
         let before = newest(log, &record.transactional_id);
         let Some(next) = &record.value else {
@@ -50,7 +50,7 @@ impl Checker {
         }
     }
 
-    /// A partition took a marker that ended these records.
+    /// Checks a marker that a partition accepted, and the records that it ended.
     pub(crate) fn marked(&mut self, committed_log: &[TransactionRecord], marker: &Markers, ended: &[Record]) {
         let state = match marker.committed {
             true => TransactionState::PrepareCommit,
@@ -66,12 +66,12 @@ impl Checker {
         }
     }
 
-    /// A producer has written all it wanted.
+    /// Records that a producer has finished writing and will commit.
     pub(crate) fn wants_to_commit(&mut self, transaction: u64) {
         self.wanted.insert(transaction);
     }
 
-    /// A producer is told that its transaction ended.
+    /// Records the outcome that was reported to a producer.
     pub(crate) fn told(&mut self, transaction: u64, committed: bool) {
         self.end(transaction, committed);
     }
@@ -83,7 +83,7 @@ impl Checker {
         assert!(is_wanted, "transaction {transaction} committed before its producer was through");
     }
 
-    /// A producer is told what it goes on with.
+    /// Checks a producer ID and epoch that were granted to a client.
     pub(crate) fn granted(&mut self, producer_id: i64, producer_epoch: i16, client: usize) {
         assert!(producer_id >= 0 && (0..i16::MAX).contains(&producer_epoch), "{producer_id} {producer_epoch}");
         let owner = *self.grants.entry((producer_id, producer_epoch)).or_insert(client);
@@ -91,7 +91,7 @@ impl Checker {
     }
 }
 
-/// What a log says of an id at its end.
+/// Returns the latest metadata of a transactional ID in `log`.
 pub(crate) fn newest<'a>(log: &'a [TransactionRecord], transactional_id: &str) -> Option<&'a TransactionMetadata> {
     log.iter().rfind(|record| record.transactional_id == transactional_id)?.value.as_ref()
 }

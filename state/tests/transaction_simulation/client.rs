@@ -1,4 +1,4 @@
-//! A transactional producer: one at a time it begins, writes and ends, and asks again when it hears nothing.
+//! A simulated transactional producer. It has one request in flight at a time and retries after a timeout.
 
 use protocol::ErrorCode;
 use state::transaction::{
@@ -12,14 +12,14 @@ use crate::partition::Record;
 pub(crate) const TOPIC: &str = "t";
 pub(crate) const TIMEOUT_MS: i32 = 20_000;
 
-/// What a producer is about.
+/// A producer's current operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Doing {
-    /// As a new instance, or with what it has.
+    /// InitProducerId, as a new instance or with its current ID and epoch.
     Init {
         goes_on: bool,
     },
-    /// Only before KIP-890.
+    /// AddPartitionsToTxn, used only before KIP-890.
     Add {
         partition: i32,
     },
@@ -32,7 +32,7 @@ pub(crate) enum Doing {
     },
 }
 
-/// What it hears.
+/// A response to the producer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Answer {
     Producer(ProducerResponse),
@@ -45,13 +45,13 @@ pub(crate) struct Client {
     pub(crate) is_running: bool,
     pub(crate) producer_id: i64,
     pub(crate) producer_epoch: i16,
-    /// The number of its transaction; no other has it.
+    /// The unique number of the current transaction.
     pub(crate) transaction: u64,
-    /// Partitions it was told are in the transaction.
+    /// The partitions confirmed to be in the transaction.
     added: Vec<i32>,
     pub(crate) written: u32,
     pub(crate) doing: Option<Doing>,
-    /// The number of the message, and until when it waits for the answer.
+    /// The number of the message in flight and its timeout.
     pub(crate) asked: Option<(u64, u64)>,
     pub(crate) next_try_ms: u64,
     pub(crate) commits_heard: u32,
@@ -75,7 +75,7 @@ impl Client {
         }
     }
 
-    /// Whether it has to say that it will write to a partition before it does.
+    /// Whether the producer must add the partition explicitly before writing to it.
     pub(crate) fn has_to_add(&self, partition: i32) -> bool {
         !self.version.bumps_epoch() && !self.added.contains(&partition)
     }
@@ -85,7 +85,7 @@ impl Client {
         Record { id, transaction: self.transaction, producer_id, producer_epoch }
     }
 
-    /// What it asks the coordinator. Records go to partitions instead.
+    /// Builds the coordinator request for `doing`. Records are sent to partitions instead.
     pub(crate) fn request(&self, doing: Doing) -> TransactionRequest {
         let (producer_id, producer_epoch) = (self.producer_id, self.producer_epoch);
         match doing {
@@ -123,7 +123,7 @@ impl Client {
         }
     }
 
-    /// Takes an answer. `next_transaction` is the number of the next one.
+    /// Handles a response. `next_transaction` is the number for the next transaction.
     pub(crate) fn hear(&mut self, answer: Answer, now_ms: u64, next_transaction: u64) {
         self.asked = None;
         let Some(doing) = self.doing else { return };
@@ -155,7 +155,7 @@ impl Client {
         }
     }
 
-    /// The next transaction, with what it was told or with what it has.
+    /// Starts the next transaction, adopting the response's producer ID and epoch if `is_new_producer`.
     fn begin(&mut self, answer: Answer, is_new_producer: bool, transaction: u64) {
         if let (Answer::Producer(response), true) = (answer, is_new_producer) {
             (self.producer_id, self.producer_epoch) = (response.producer_id, response.producer_epoch);

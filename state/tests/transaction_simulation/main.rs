@@ -1,13 +1,14 @@
-//! Random lives of transactional producers, from seeds.
+//! Seeded simulation of transactional producers.
 //!
-//! Each schedule is a handful of producers, of before and after KIP-890, that begin, write, commit, abort, stall and
-//! come back as somebody else, while requests, records and markers get lost, late and twice, the log commits late, and
-//! the coordinator is replaced, with or without the end of its log. Then the storm ends: every transaction must have
-//! come to its end, the same one in every partition, and nothing may be stuck.
+//! In each schedule a few producers, from before and after KIP-890, begin, write, commit, abort, stall and restart as
+//! new instances. Meanwhile requests, records and markers are lost, delayed and duplicated, the log commits late, and
+//! the coordinator is replaced, sometimes without the tail of its log. Once the faults stop, every transaction must
+//! complete, with the same outcome in every partition.
 //!
-//! `world` runs a schedule, `client` is a producer, `partition` a partition, `checker` holds what must be true.
+//! `world` runs a schedule, `client` simulates a producer, `partition` simulates a partition and `checker` checks the
+//! invariants.
 //!
-//! `TRANSACTION_SIM_SEED=n` runs one schedule, `TRANSACTION_SIM_RUNS=n` that many.
+//! `TRANSACTION_SIM_SEED=n` runs one schedule; `TRANSACTION_SIM_RUNS=n` runs `n` schedules.
 
 mod checker;
 mod client;
@@ -33,7 +34,7 @@ fn random_schedules_keep_every_promise() {
     outcomes.iter().for_each(|outcome| total.add(outcome));
     println!("{} schedules: {total:?}", outcomes.len());
     if runs >= SIMULATION.runs {
-        // A storm in a teacup proves nothing: what the checker watches must have happened, and often.
+        // Verify that the scenarios under test occurred often enough.
         assert!(total.reloads > 5 * runs && total.records_lost > 2 * runs, "{total:?}");
         assert!(total.commits > 3 * runs && total.aborts > 4 * runs && total.timeouts > runs, "{total:?}");
         assert!(total.stale_markers > runs && total.marker_retries > runs / 2, "{total:?}");

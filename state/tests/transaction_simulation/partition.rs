@@ -1,17 +1,16 @@
-//! A partition, as far as transactions are concerned: it knows each producer's epoch, what is open, and whom it
-//! believes.
+//! A simulated partition that tracks each producer's epoch, coordinator epoch and open transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::ErrorCode;
 use state::transaction::Markers;
 
-/// Something a producer wrote.
+/// A produced record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
-    /// No other has it, so that a repetition is known.
+    /// A unique ID, used to detect duplicates.
     pub(crate) id: u64,
-    /// The transaction it belongs to, as its producer sees it.
+    /// The producer's number for the record's transaction.
     pub(crate) transaction: u64,
     pub(crate) producer_id: i64,
     pub(crate) producer_epoch: i16,
@@ -21,7 +20,7 @@ pub(crate) struct Record {
 struct Producer {
     epoch: i16,
     coordinator_epoch: i32,
-    /// Of no known end.
+    /// The records of the open transaction.
     open: Vec<Record>,
 }
 
@@ -48,8 +47,8 @@ impl Partition {
         ErrorCode::NONE
     }
 
-    /// Takes a marker: what it ends, or why it is refused. Of version 2 it has to be newer than what is known, so
-    /// that one which comes twice cannot end the next transaction.
+    /// Applies a marker and returns the records that it ends. In transaction version 2 the marker's epoch must be
+    /// higher than the known one, so that a duplicate marker cannot end the next transaction.
     pub(crate) fn mark(&mut self, marker: &Markers) -> Result<Vec<Record>, ErrorCode> {
         let is_known = self.producers.contains_key(&marker.producer_id);
         let producer = self.producers.entry(marker.producer_id).or_default();
@@ -65,7 +64,7 @@ impl Partition {
         Ok(std::mem::take(&mut producer.open))
     }
 
-    /// What is open of a producer.
+    /// The records of a producer's open transaction.
     pub(crate) fn open(&self, producer_id: i64) -> &[Record] {
         self.producers.get(&producer_id).map_or(&[], |producer| &producer.open)
     }

@@ -1,4 +1,4 @@
-//! One schedule: producers, partitions, a network that loses, a log that commits late, a coordinator that is replaced.
+//! Runs one schedule: producers, partitions, a lossy network, a log that commits late, and coordinator failovers.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ const IDS: [&str; 3] = ["a", "b", "c"];
 const EXPIRATION_MS: i64 = 3_600_000;
 const PATIENCE_MS: u64 = 1_000;
 
-/// What happened, for the test of the test.
+/// Event counts, used to check the simulation's coverage.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcome {
     pub(crate) reloads: u64,
@@ -44,7 +44,7 @@ impl Outcome {
     }
 }
 
-/// Whose message, and what it was about then.
+/// The sender of a message and its state at the time of sending.
 #[derive(Clone, Copy, Debug)]
 struct Sender {
     client: usize,
@@ -55,22 +55,22 @@ struct Sender {
 
 #[derive(Clone, Debug)]
 enum Message {
-    /// From a producer, or from the broker that it writes to.
+    /// A coordinator request from a producer, or from the broker that it writes to.
     Request(Sender, TransactionRequest),
-    /// From a broker to its own partition, once the coordinator has agreed.
+    /// A broker's append to its own partition, after the coordinator has approved it.
     Append(Sender, Record, i32),
     Marker(Markers, i32),
     Written(MarkersWritten),
     Answer(Sender, Answer),
 }
 
-/// What may be let out when the log is committed up to a length.
+/// An output that is released once the log is committed far enough.
 enum Waiting {
     Reply(Option<Sender>, TransactionResponse),
     Effect(TransactionEffect),
 }
 
-/// An order to write markers that is not answered yet.
+/// A marker write attempt that has no result yet.
 struct Order {
     markers: Markers,
     results: Vec<(String, i32, MarkerResult)>,
@@ -88,7 +88,7 @@ pub(crate) struct World {
     committed: usize,
     waiting: Vec<(usize, Waiting)>,
     network: Vec<Message>,
-    /// Messages that came, and come again much later.
+    /// Duplicates of delivered messages, to be delivered much later.
     late: Vec<Message>,
     orders: BTreeMap<MarkerAttempt, Order>,
     partitions: Vec<Partition>,
@@ -138,7 +138,7 @@ impl World {
         world
     }
 
-    /// One id is close to its last epoch.
+    /// Starts one transactional ID close to epoch exhaustion.
     fn use_up_epochs(&mut self) {
         let value = TransactionMetadata {
             producer_id: 7,
@@ -210,7 +210,7 @@ impl World {
         self.clients.len() - 1
     }
 
-    /// A producer thinks of something, or asks again.
+    /// Lets a producer start its next operation or retry the current one.
     fn client_goes_on(&mut self, index: usize) {
         let now_ms = self.now.monotonic_ms;
         let client = &self.clients[index];
@@ -222,7 +222,8 @@ impl World {
             return;
         }
         if !self.clients[index].version.bumps_epoch() {
-            // Before KIP-890 a request that is repeated must not arrive later, and nothing in the protocol helps.
+            // Before KIP-890 the protocol has no defense against a delayed duplicate request, so drop the earlier
+            // attempt.
             self.network.retain(|message| !matches!(message, Message::Request(sender, _) if sender.client == index));
         }
         let doing = match self.clients[index].doing {
@@ -281,7 +282,7 @@ impl World {
         }
     }
 
-    /// What KIP-890 protects against, and what always had to be harmless.
+    /// Whether a message may be duplicated: those that KIP-890 protects against, and those that were always harmless.
     fn may_come_twice(&self, message: &Message) -> bool {
         match message {
             Message::Request(sender, _) | Message::Append(sender, _, _) => {
@@ -292,7 +293,7 @@ impl World {
         }
     }
 
-    /// Whoever ordered a marker hears that it failed; all others wait in vain.
+    /// Drops a message. A lost marker is reported as failed; other senders have to time out.
     fn lose(&mut self, message: Message) {
         match message {
             Message::Marker(markers, partition) => {
@@ -325,7 +326,8 @@ impl World {
         self.marker_answered(markers.attempt, partition, MarkerResult::Answered(error));
     }
 
-    /// The order is answered when every partition is heard of; what comes later is for nobody.
+    /// Records one partition's result. The attempt completes when all partitions have reported, and later results are
+    /// ignored.
     fn marker_answered(&mut self, attempt: MarkerAttempt, partition: i32, result: MarkerResult) {
         let Some(order) = self.orders.get_mut(&attempt) else { return };
         if order.results.iter().any(|(_, answered, _)| *answered == partition) {
@@ -371,7 +373,8 @@ impl World {
         }
     }
 
-    /// What a shell does with an output: append, apply, hold back the rest.
+    /// Processes an output as the broker does: appends and applies the records, and holds back the responses and
+    /// effects.
     fn take(&mut self, out: Output<TransactionCoordinator>, sender: Option<Sender>) {
         for record in out.records {
             self.checker.appended(&self.log, &record, &self.partitions);
@@ -421,7 +424,7 @@ impl World {
         assert!(self.orders.insert(attempt, order).is_none(), "{attempt:?} was ordered twice");
     }
 
-    /// An answer leaves the coordinator: from here on, what it says must stay true.
+    /// Sends a response. Its content must stay true from here on.
     fn reply(&mut self, sender: Sender, response: TransactionResponse) {
         let answer = match response {
             TransactionResponse::InitProducerId(response) | TransactionResponse::EndTxn(response) => {
@@ -436,7 +439,7 @@ impl World {
             (Doing::Write { record, partition }, Answer::Error(ErrorCode::NONE)) => {
                 match self.clients[sender.client].version.bumps_epoch() {
                     true => self.network.push(Message::Append(sender, record, partition)),
-                    // Verified and written at once: what a partition's guard is for.
+                    // Verify and append atomically, which a real partition's verification guard ensures.
                     false => self.append(sender, record, partition),
                 }
             }
@@ -462,8 +465,7 @@ impl World {
         self.now.wall_ms += i64::try_from(ms).expect("not that long");
     }
 
-    /// Another coordinator takes over, or the same one loads again, with all that was committed and some of what was
-    /// not.
+    /// Fails over or reloads the coordinator, keeping all committed records and some uncommitted ones.
     fn replace_coordinator(&mut self) {
         let length = self.rng.usize(self.committed..=self.log.len());
         self.outcome.reloads += 1;
@@ -474,7 +476,7 @@ impl World {
         if self.rng.bool() {
             self.coordinator_epoch += 1;
         } else {
-            // It waits for what it ordered before.
+            // A reload in the same epoch first waits for the earlier marker writes to finish.
             self.network.retain(|message| !matches!(message, Message::Marker(..)));
             self.late.retain(|message| !matches!(message, Message::Marker(..)));
             self.orders.clear();
@@ -482,7 +484,7 @@ impl World {
         self.load();
     }
 
-    /// A machine as the bytes of the log make it.
+    /// Loads a new machine from the encoded log.
     fn load(&mut self) {
         let totals = self.machine.totals();
         self.outcome.commits += totals.commits;
@@ -509,7 +511,7 @@ impl World {
         }
     }
 
-    /// Nothing is lost any more and every producer is gone: transactions end by their time.
+    /// Stops all faults and producers, so that open transactions time out.
     fn settle(&mut self) {
         self.is_storm = false;
         self.network.append(&mut self.late);
@@ -521,7 +523,7 @@ impl World {
         assert!(self.network.is_empty() && self.orders.is_empty());
     }
 
-    /// Time passes, and everything that can happen does.
+    /// Advances time by `ms`, delivering all messages and committing the log.
     fn go_on_for(&mut self, ms: u64) {
         let end_ms = self.now.monotonic_ms + ms;
         while self.now.monotonic_ms < end_ms {
@@ -534,7 +536,7 @@ impl World {
                     self.client_goes_on(index);
                 }
             }
-            // Alone, the coordinator does nothing before its next deadline.
+            // Without clients, skip ahead to the coordinator's next deadline.
             let is_alone = self.clients.iter().all(|client| !client.is_running);
             let due_ms = self.machine.next_deadline_ms().filter(|_| is_alone).unwrap_or(0).min(end_ms);
             self.pass_ms(due_ms.saturating_sub(self.now.monotonic_ms).max(100));
