@@ -1,6 +1,6 @@
-//! A disk whose every fsync takes two seconds: what needs no disk is as fast as ever, and reading goes on.
+//! With every fsync taking two seconds, reads and requests that need no disk must stay fast.
 //!
-//! A test binary of its own: it measures latencies, and tests beside it would too.
+//! This is a separate test binary because concurrent tests would distort its latency measurements.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -28,20 +28,20 @@ use crate::faulty::{Fault, create, record};
 
 const STALL: Duration = Duration::from_secs(2);
 const MEASURED: Duration = Duration::from_secs(7);
-/// How long the same is measured before, to know what this machine adds.
+/// Duration of the baseline measurement before the stall.
 const UNDISTURBED: Duration = Duration::from_secs(1);
 const BETWEEN: Duration = Duration::from_millis(5);
-/// Above what it was undisturbed.
+/// Allowed p99 increase over the baseline.
 const P99_MAX: Duration = Duration::from_millis(50);
-/// More than the threads that may block in the broker.
+/// More producers than the broker has blocking threads.
 const PRODUCERS: i32 = 40;
-/// Partitions whose segments they fill.
+/// Number of partitions whose segments the producers fill.
 const ROLLING: i32 = 8;
-/// Partitions that begin empty.
+/// Number of initially empty partitions.
 const FRESH: i32 = 4000;
-/// Clients that use them for the first time, more than the broker has workers.
+/// Clients that open the empty partitions; more than the broker has worker threads.
 const OPENERS: i32 = 8;
-/// Topics that are deleted.
+/// Number of topics to delete.
 const DOOMED: i32 = 3;
 const GROUP: &str = "steady";
 
@@ -52,7 +52,7 @@ struct Probe {
 }
 
 impl Probe {
-    /// Asks again and again.
+    /// Repeats a request for `length` and records its latencies.
     async fn run<F: Future<Output = ()>>(name: &'static str, length: Duration, ask: impl Fn() -> F) -> Probe {
         let begun = Instant::now();
         let mut latencies = Vec::new();
@@ -77,12 +77,12 @@ impl Probe {
         let told =
             || format!("{}: p99 of {count} answers is {p99:?}, before {before:?}, the worst {worst:?}", self.name);
         assert!(p99 < P99_MAX + before, "[timeout] {}", told());
-        // One that waits for a flush waits for two seconds, however rare it is.
+        // Even a single request that waits for a flush takes two seconds.
         assert!(worst < STALL / 2, "[timeout] {}", told());
     }
 }
 
-/// A member that has the partitions of `calm` and stays.
+/// A long-lived group member that owns the partitions of `calm`.
 async fn steady_member(cluster: &Cluster) -> GroupConsumer {
     let config = GroupConfig {
         start: StartOffset::Earliest,
@@ -96,7 +96,7 @@ async fn steady_member(cluster: &Cluster) -> GroupConsumer {
     member
 }
 
-/// Everything that waits for the disk, more of it than the broker has threads.
+/// Starts every kind of disk-bound operation, with more concurrency than the broker has threads.
 fn press(address: &str, tasks: &mut JoinSet<()>) {
     for index in 0..PRODUCERS {
         let address = address.to_string();
@@ -104,7 +104,7 @@ fn press(address: &str, tasks: &mut JoinSet<()>) {
             let cluster = Cluster::connect(&address, "press").await.unwrap();
             let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
             loop {
-                // Every second batch begins a segment, which flushes the last one.
+                // Every second batch rolls a segment, which flushes the previous one.
                 let _ = producer.send("rolling", index % ROLLING, &[record(600_000)]).await;
                 let _ = producer.send("fresh", index, &[record(10)]).await;
             }
@@ -155,7 +155,7 @@ async fn fetch(connection: &Connection, partition: &FetchPartition, topic: &Fetc
     assert!(!found.error_code.is_error() && found.records.is_some(), "{:?}", found.error_code);
 }
 
-/// A broker that has just been started on what the test needs, so that nothing of it is in memory.
+/// Prepares the test data and restarts the broker, so that none of it is in memory.
 async fn prepared() -> BrokerProcess {
     let mut broker = BrokerProcess::start(&["log.segment.bytes=1048576", "offsets.topic.num.partitions=1"]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();

@@ -200,7 +200,7 @@ impl Container {
         Beside { process: Some(podman.spawn().expect("podman is installed")), broker: self }
     }
 
-    /// A record written and read again inside the container, through the broker at `address`.
+    /// Produces and consumes a record inside the container, through the broker at `address`.
     pub(crate) fn round_trip(&self, address: &str) {
         let script = format!(
             "export OTTLA_BOOTSTRAP_SERVER={address}; ottla topic create there-and-back --if-not-exists >&2 && \
@@ -210,12 +210,12 @@ impl Container {
         assert_eq!(self.sh(&script), "a\tb\n");
     }
 
-    /// SIGTERM. Answers the exit code, and how long it took.
+    /// Sends SIGTERM. Returns the exit code and the shutdown time.
     pub(crate) fn stop(&self) -> (i32, Duration) {
         let pid = rustix::process::Pid::from_raw(self.pid() as i32).expect("a running container has a process");
         let asked = Instant::now();
         rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
-        // Without podman in between, which itself takes a while to notice.
+        // Poll the process directly, because podman is slow to notice the exit.
         while rustix::process::test_kill_process(pid).is_ok() && asked.elapsed() < DEADLINE {
             std::thread::sleep(Duration::from_millis(2));
         }
@@ -224,15 +224,15 @@ impl Container {
     }
 }
 
-/// A network of containers that reaches nothing else, removed when the test ends.
+/// An isolated container network, removed when the test ends.
 pub(crate) struct Network {
     pub(crate) name: String,
-    /// Its addresses without their last byte.
+    /// The first three octets of the network's addresses.
     subnet: String,
 }
 
 impl Network {
-    /// Makes one, or says why these tests cannot.
+    /// Creates a network, or skips the test if podman cannot.
     pub(crate) fn create() -> Option<Network> {
         let name = format!("ottla-test-{}", std::process::id());
         let made = podman(&["network", "create", "--internal", "--disable-dns", &name]);
@@ -247,7 +247,7 @@ impl Network {
         Some(network)
     }
 
-    /// The address of a container by its number, from 1 on.
+    /// The address of container `number`, counted from 1.
     pub(crate) fn address(&self, number: u8) -> String {
         format!("{}.{}", self.subnet, 10 + number)
     }
@@ -259,14 +259,14 @@ impl Drop for Network {
     }
 }
 
-/// A program that runs beside a broker, ended when the test ends.
+/// A program that runs next to a broker and is stopped when the test ends.
 pub(crate) struct Beside<'c> {
     process: Option<Child>,
     broker: &'c Container,
 }
 
 impl Beside<'_> {
-    /// Waits for its end, which has to be a good one. Answers its standard output.
+    /// Waits for a successful exit and returns stdout.
     pub(crate) fn wait(mut self, within: Duration) -> String {
         let mut process = self.process.take().expect("it is waited for once");
         let id = process.id();
@@ -307,7 +307,7 @@ impl Drop for Beside<'_> {
 impl Drop for Container {
     fn drop(&mut self) {
         let (_, log) = self.logs();
-        // What runs in its network goes with it.
+        // `--depend` also removes the containers that share this one's network.
         podman(&["rm", "--force", "--volumes", "--depend", "--time", "0", &self.name]);
         if log.contains("panicked at") {
             eprintln!("the broker panicked:\n{log}");

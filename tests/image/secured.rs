@@ -1,8 +1,8 @@
-//! Set-ups with passwords and certificates, as people start Kafka's images with them.
+//! SASL and TLS configurations that are commonly used with Kafka images.
 
 use crate::podman::{Container, READY, Wanted, image};
 
-/// What a tool is given to connect by TLS with a password.
+/// Client properties for `SASL_SSL`.
 fn client(user: &str, password: &str, mechanism: &str, authority: &str) -> String {
     format!(
         "security.protocol=SASL_SSL\nsasl.mechanism={mechanism}\nsasl.username={user}\nsasl.password={password}\n\
@@ -29,7 +29,7 @@ fn one_variable_makes_it_safe() {
     assert!(!out.contains("her-secret") && !err.contains("her-secret"), "{err}");
 }
 
-/// Testcontainers' module for Node.js with `withSaslSslListener`: the user is made by a step that its script adds.
+/// The Testcontainers module for Node.js with `withSaslSslListener`, whose start script creates the user.
 #[test]
 fn node_with_a_password() {
     let Some(image) = image() else { return };

@@ -1,6 +1,6 @@
-//! How each Testcontainers module starts Kafka: the environment, the command that waits for a script, the script that it
-//! copies into the running container, and the line it waits for. What each does is a fact about that module; the mapped
-//! port is 32768 where it would be any.
+//! Reproduces how each Testcontainers module starts Kafka: its environment, the command that waits for a script, the
+//! script that it copies into the running container, and the log line that it waits for. Port 32768 stands in for the
+//! randomly mapped port.
 
 use crate::podman::{Container, Wanted, image};
 
@@ -8,10 +8,10 @@ struct Module {
     environment: Vec<(&'static str, &'static str)>,
     options: &'static [&'static str],
     command: &'static [&'static str],
-    /// Where the script goes, and what it says.
+    /// The script's path and content.
     script: Option<(&'static str, &'static str)>,
     awaited: &'static str,
-    /// Where a client inside the container's network finds the broker.
+    /// The broker's address within the container's network.
     inside: &'static str,
 }
 
@@ -40,7 +40,7 @@ fn with_one_replica(rest: &[(&'static str, &'static str)]) -> Vec<(&'static str,
     ONE_REPLICA.iter().chain(rest).copied().collect()
 }
 
-/// Modules that start a broker which is its own controller.
+/// The environment of modules that start a combined broker and controller.
 fn kraft(listeners: &'static str) -> Vec<(&'static str, &'static str)> {
     with_one_replica(&[
         ("KAFKA_LISTENERS", listeners),
@@ -54,7 +54,7 @@ fn kraft(listeners: &'static str) -> Vec<(&'static str, &'static str)> {
     ])
 }
 
-/// Modules that start a ZooKeeper beside it.
+/// The environment of modules that also start ZooKeeper.
 fn zookeeper() -> Vec<(&'static str, &'static str)> {
     with_one_replica(&[
         ("KAFKA_LISTENERS", "PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092"),
@@ -140,13 +140,13 @@ fn java_confluent_of_old() {
     advertise(&container, "BROKER://box:9092", added);
 }
 
-/// Tells the running broker where it is reached from outside.
+/// Sets the running broker's advertised listeners dynamically.
 fn advertise(container: &Container, bootstrap: &str, added: &str) {
     let mut command = vec!["kafka-configs", "--alter", "--bootstrap-server", bootstrap];
     command.extend(["--entity-type", "brokers", "--entity-name", "1", "--add-config", added]);
     let (code, out, err) = container.exec(&command);
     assert_eq!(code, Some(0), "{out}{err}");
-    // Whoever asks on that listener is sent there, and on the other one is not.
+    // Only clients of the updated listener get the new address.
     let told = |bootstrap: &str| container.sh(&format!("ottla cluster -o json -b {bootstrap}"));
     assert!(told("localhost:9093").contains("32768"), "{}", told("localhost:9093"));
     assert!(told("localhost:9092").contains("9092"), "{}", told("localhost:9092"));
@@ -159,7 +159,7 @@ fn go() {
         "KAFKA_REST_BOOTSTRAP_SERVERS",
         "PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094",
     ));
-    // From its option WithClusterID. The script formats with another id all the same, and goes on when that is refused.
+    // Set by the `WithClusterID` option. The script still formats with another ID and ignores the resulting error.
     environment.push(("CLUSTER_ID", "test-cluster"));
     start(&Module {
         environment,
@@ -206,7 +206,7 @@ fn python() {
 #[test]
 fn python_kraft() {
     let mut environment = kraft("PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094");
-    // 16 random bytes in the ordinary alphabet of base64, with its padding.
+    // 16 random bytes in standard padded base64.
     environment.push(("CLUSTER_ID", "+9/Ax6o1SkSd+2Hn/2Zq3A=="));
     start(&Module {
         environment,
@@ -245,7 +245,7 @@ fn node() {
         inside: "box:9092",
     };
     let Some(container) = start(&module) else { return };
-    // It waits for a listening port, looked for from inside in one of these ways: 0x2385 is 9093.
+    // The module detects the listening port from inside the container in one of these ways. 0x2385 is 9093.
     let listening = "cat /proc/net/tcp* | awk '{print $2}' | grep -i :2385";
     assert!(!container.sh(listening).is_empty());
     assert_eq!(container.exec(&["bash", "-c", "</dev/tcp/localhost/9093"]).0, Some(0));
@@ -312,7 +312,7 @@ fn rust_apache() {
     let wanted = Wanted { options: module.options, environment: &module.environment, command: module.command };
     let Some(image) = image() else { return };
     let container = Container::run(image, &wanted);
-    // Written from inside, by whoever the container's user is.
+    // The script is written from inside, as the container's user.
     container.sh(
         "printf '#!/usr/bin/env bash\\nexport KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://127.0.0.1:32768,BROKER://localhost:9093\\n\
          /etc/kafka/docker/run \\n' > /opt/kafka/testcontainers_start.sh",

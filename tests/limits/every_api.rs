@@ -12,7 +12,7 @@ use crate::limited::{AUTHORIZER, Client, Limited, MIB, all_ok};
 
 /// The name of the topic and the group that exist, and the value of every string.
 const NAME: &str = "existing";
-/// A list has as many items as fit into this, so that decoding it whole would already exceed the limit for most APIs.
+/// Size of an amplified list, chosen so that decoding it in full would exceed the limit for most APIs.
 const LIST_BYTES: usize = 2 * MIB;
 const LIST_ITEMS_MAX: usize = 60_000;
 const LONG_TEXT_BYTES: usize = 32_000;
@@ -106,7 +106,7 @@ impl Generator {
     }
 }
 
-/// A whole frame. `None` if the request has no such field.
+/// Generates a complete frame. Returns `None` if the request has no such field.
 fn frame(api: &ApiInfo, version: i16, amplified: Amplified) -> Option<Vec<u8>> {
     let is_flexible = api.flexible_from.is_some_and(|first| version >= first);
     let mut generator =
@@ -122,7 +122,7 @@ fn frame(api: &ApiInfo, version: i16, amplified: Amplified) -> Option<Vec<u8>> {
     generator.was_amplified.then(|| [&(body.len() as u32).to_be_bytes(), &body[..]].concat())
 }
 
-/// The newest version that names topics by their names, which makes the generated requests refer to one that exists.
+/// The newest version that uses topic names, so that the generated requests refer to an existing topic.
 fn version_of(api: &ApiInfo, newest: i16) -> i16 {
     fn has_id(kind: &Kind, version: i16) -> bool {
         match kind {
@@ -143,7 +143,7 @@ fn every_api_stays_within_the_limit_with_amplified_input() {
     let (mut answered, mut refused) = (0, 0);
     for advertised in client.send(&ApiVersionsRequest::default(), 0).api_keys {
         let api = ALL.iter().find(|api| api.key == advertised.api_key).unwrap();
-        // An earlier request may have deleted them.
+        // An earlier request may have deleted the topic and the group.
         client.create(NAME, 2, &[]);
         assert!(all_ok(&client.commit(NAME, NAME, 0..1, &"m".repeat(1024))));
         let version = version_of(api, advertised.max_version);

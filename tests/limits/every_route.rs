@@ -37,7 +37,7 @@ fn every_route_stays_within_the_limit_with_amplified_input() {
     let broker = Limited::start(&AUTHORIZER);
     let mut all = routes::lines(&broker.process);
     all.extend(MORE.map(str::to_owned));
-    // What deletes comes last.
+    // Call the DELETE routes last.
     all.sort_by_key(|route| route.contains("DELETE"));
 
     let mut client = broker.connect();

@@ -92,7 +92,7 @@ fn clients_that_do_not_read_their_responses_hold_no_memory() {
     let sync = SyncGroupRequest { group_id: "g".into(), generation_id, member_id, ..Default::default() };
     assert_eq!(client.send(&sync, 3).error_code, ErrorCode::NONE);
 
-    // Each response has 9 MB, more than the socket takes.
+    // Each response is 9 MB, more than the socket buffers hold.
     let describe = DescribeGroupsRequest { groups: vec!["g".into(); 10], ..Default::default() };
     let mut stalled: Vec<_> = (0..20).map(|_| broker.connect()).collect();
     stalled.iter_mut().for_each(|client| client.write(&describe, 5));

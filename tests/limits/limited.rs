@@ -21,7 +21,7 @@ use crate::http_client::send;
 
 pub(crate) const MIB: usize = 1 << 20;
 const LIMIT_BYTES: u64 = 64 << 20;
-/// A debug build on a busy machine takes long over a million items.
+/// Generous, because a debug build on a busy machine is slow to process a million items.
 const TIMEOUT: Duration = Duration::from_secs(300);
 pub(crate) const AUTHORIZER: [&str; 2] =
     ["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"];
@@ -159,7 +159,7 @@ pub(crate) fn produce_request(topic: &str, partitions: std::ops::Range<i32>, bat
     ProduceRequest { acks: 1, timeout_ms: 30_000, topic_data: vec![topic], ..Default::default() }
 }
 
-/// Runs `work` on that many threads at once.
+/// Runs `work` concurrently on `threads` threads.
 pub(crate) fn in_parallel(threads: usize, work: impl Fn() + Sync) {
     std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(&work))));
 }

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::http_client::send;
 use crate::limited::{AUTHORIZER, Limited, MIB, all_ok, in_parallel};
 
-/// `count` records that have 60 MiB together, at times from 1000 on. Each value names schema 1.
+/// A batch of `count` records totaling 60 MiB, with timestamps from 1000. Each value refers to schema ID 1.
 fn expanding(codec: Codec, count: usize) -> Bytes {
     let mut value = vec![b'a'; 60 * MIB / count];
     value[..5].copy_from_slice(&[0, 0, 0, 0, 1]);

@@ -65,7 +65,7 @@ fn large_describe_configs_requests_delay_no_small_request() {
     let (mut slowest, begun) = (Duration::ZERO, Instant::now());
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            // More than the broker has workers.
+            // More clients than the broker has worker threads.
             in_parallel(6, || assert_eq!(broker.connect().send(&large, 4).results.len(), 500));
             is_done.store(true, Ordering::Relaxed);
         });

@@ -1,4 +1,4 @@
-//! Logs of Apache Kafka, read by ours.
+//! Ottla reads logs written by Apache Kafka.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -17,7 +17,7 @@ use crate::broker_process::OTTLA;
 use crate::kafka::Printed;
 use crate::places::tree;
 
-/// The broker does not begin on a directory that is Kafka's, and touches nothing in it.
+/// The broker refuses to start on a Kafka data directory and leaves it unchanged.
 pub(crate) fn refuses_to_serve(data: &Path) {
     let before = tree(data);
     let output = Command::new(OTTLA)
@@ -31,12 +31,12 @@ pub(crate) fn refuses_to_serve(data: &Path) {
     assert_eq!(tree(data), before);
 }
 
-/// Every log in a directory of Kafka's gives what Kafka's consumer found in it.
+/// Checks that every log in a Kafka data directory yields the records that Kafka's consumer read.
 pub(crate) fn assert_read(data: &Path, was_clean: bool, expected: &Printed) {
     let dir = LogDir::open(Arc::new(OsDisk), data, SharedLimits::default()).unwrap();
     assert_eq!(dir.was_clean(), was_clean);
     let found = dir.partitions().unwrap();
-    // Which transactions were aborted is in the log, whatever became of the files beside it.
+    // Aborted transactions must be recoverable from the log alone, without the transaction indexes.
     let theirs = if was_clean { Vec::new() } else { take_indexes(data) };
     for topic in KAFKAS {
         let place = found.iter().find(|found| *found.partition.topic == *topic).unwrap();
@@ -53,7 +53,7 @@ pub(crate) fn assert_read(data: &Path, was_clean: bool, expected: &Printed) {
     for (index, content) in &theirs {
         assert!(fs::read(index).unwrap() == *content, "{} is not as Kafka wrote it", index.display());
     }
-    // All others too: Kafka's own.
+    // Also read Kafka's internal topics.
     for place in found.iter().filter(|found| !KAFKAS.contains(&&*found.partition.topic)) {
         let id = place.topic_id.unwrap_or(Uuid::ZERO);
         if place.topic_id.is_some() {
@@ -63,8 +63,7 @@ pub(crate) fn assert_read(data: &Path, was_clean: bool, expected: &Printed) {
     }
 }
 
-/// Removes the indexes of segments with aborted transactions; answers those of logs that are not compacted, where all of
-/// it can be known again.
+/// Deletes the transaction indexes. Returns the contents of those from uncompacted logs, which can be rebuilt exactly.
 fn take_indexes(data: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut taken = Vec::new();
     for topic in KAFKAS {
@@ -114,7 +113,7 @@ fn assert_log(topic: &str, log: &PartitionLog, expected: &Printed) {
     assert_producers_are_known(log, &all);
 }
 
-/// The last batch of each producer of this topic, sent again, is one that is there already.
+/// Checks that resending each producer's last batch is detected as a duplicate.
 fn assert_producers_are_known(log: &PartitionLog, all: &[Batch<'_>]) {
     let is_last = |(place, batch): &(usize, &Batch<'_>)| {
         let later = &all[place + 1..];
@@ -138,7 +137,7 @@ fn assert_producers_are_known(log: &PartitionLog, all: &[Batch<'_>]) {
     }
 }
 
-/// The records that a consumer shows its program when it reads committed ones only, read in pieces.
+/// Returns the records that a `read_committed` consumer would deliver, using small reads.
 fn committed(log: &PartitionLog) -> Vec<String> {
     let (mut offset, mut lines) = (log.log_start_offset(), Vec::new());
     let stable = log.last_stable_offset(log.log_end_offset());
@@ -172,7 +171,7 @@ fn again(producer_id: i64, epoch: i16, sequence: i32, count: i64) -> bytes::Byte
     builder.build().freeze()
 }
 
-/// All batches; whatever was compacted at the end is passed over.
+/// Reads all batches, skipping any offsets that compaction removed at the end.
 fn read(log: &PartitionLog) -> Vec<u8> {
     let (mut offset, mut all) = (log.log_start_offset(), Vec::new());
     while offset < log.log_end_offset() {
@@ -192,7 +191,7 @@ fn read(log: &PartitionLog) -> Vec<u8> {
     all
 }
 
-/// Records of a batch as `Clients.java` shows them.
+/// Formats a batch's records as `Clients.java` does.
 fn shown(batch: &Batch<'_>) -> Vec<String> {
     let show = |record: Record<'_>| {
         let show = |header: Header<'_>| format!("{}={}", String::from_utf8_lossy(header.key), hex(header.value));

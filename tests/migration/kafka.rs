@@ -1,4 +1,4 @@
-//! Apache Kafka: a broker, and its clients and tools.
+//! Runs an Apache Kafka broker, its clients and its tools.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -6,10 +6,10 @@ use std::{env, fs};
 
 use tempfile::TempDir;
 
-/// Whose files are compared; `KAFKA_VERSION` picks another.
+/// The Kafka release to test against, unless `KAFKA_VERSION` is set.
 const RELEASE: &str = "4.3.1";
 
-/// Few partitions, and a cleaner that never rests.
+/// Few partitions and a continuously running log cleaner.
 const SETTINGS: &[&str] = &[
     "log.cleaner.backoff.ms=20",
     "offsets.topic.num.partitions=1",
@@ -22,14 +22,14 @@ fn target() -> PathBuf {
     env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from)
 }
 
-/// A release that is on this machine.
+/// A locally available Kafka release.
 pub(crate) struct Release {
     jars: PathBuf,
     xtask: PathBuf,
 }
 
 impl Release {
-    /// `None`, with a line that says so, where there is none; it must be there where `CI` is set.
+    /// Returns `None` and prints a message if the release is missing. Panics instead if `CI` is set.
     pub(crate) fn find() -> Option<Release> {
         let release = env::var("KAFKA_VERSION").unwrap_or_else(|_| RELEASE.to_owned());
         let (jars, xtask) = (target().join("oracle").join(release), target().join("debug/xtask"));
@@ -41,7 +41,7 @@ impl Release {
         None
     }
 
-    /// A JVM that has the release's programs.
+    /// A `java` command with the release on its classpath.
     pub(crate) fn java(&self) -> Command {
         let mut java = Command::new("java");
         java.args(["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);
@@ -50,7 +50,7 @@ impl Release {
         java
     }
 
-    /// Runs commands of `Clients.java`, each a list of words, in one process; answers what they printed.
+    /// Runs `Clients.java` commands in one process and returns their output.
     pub(crate) fn clients(&self, commands: &[Vec<String>]) -> Printed {
         let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/migration/Clients.java");
         let mut java = self.java();
@@ -67,18 +67,18 @@ pub(crate) fn command(words: &[&str]) -> Vec<String> {
     words.iter().map(|word| (*word).to_owned()).collect()
 }
 
-/// What `Clients.java` printed.
+/// The output of `Clients.java`.
 pub(crate) struct Printed(pub(crate) String);
 
 impl Printed {
-    /// Lines of one kind about one topic, without these two words, in the order in which they came.
+    /// Returns the lines that start with `kind` and `topic`, in order and without that prefix.
     pub(crate) fn of(&self, kind: &str, topic: &str) -> Vec<&str> {
         let start = format!("{kind} {topic} ");
         self.0.lines().filter_map(|line| line.strip_prefix(&start)).collect()
     }
 }
 
-/// A broker of its own, stopped when this is dropped.
+/// A Kafka broker, stopped on drop.
 pub(crate) struct Kafka<'r> {
     release: &'r Release,
     dir: TempDir,
@@ -102,10 +102,10 @@ impl Kafka<'_> {
         self.oracle(&["stop", self.dir.path().to_str().unwrap()]);
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL.
     pub(crate) fn kill(&self) {
         self.oracle(&["kill", self.dir.path().to_str().unwrap(), "1"]);
-        // Until it is gone, which is when `stop` ends.
+        // `stop` waits until the process is gone.
         self.stop();
     }
 
@@ -113,7 +113,7 @@ impl Kafka<'_> {
         self.dir.path().join("1/data")
     }
 
-    /// What the broker complained of since it started.
+    /// The broker's log since startup.
     pub(crate) fn complaints(&self) -> String {
         fs::read_to_string(self.dir.path().join("1/out.log")).unwrap()
     }

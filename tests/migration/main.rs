@@ -1,6 +1,7 @@
-//! From Apache Kafka to Ottla and back, as `docs/migration.md` says it.
+//! Migration from Apache Kafka to Ottla and back, as described in `docs/migration.md`.
 //!
-//! One Kafka serves all of it: it is filled, killed, started on logs of ours, stopped, and started on others.
+//! One Kafka broker is used throughout: it is filled, killed, restarted on Ottla's logs, stopped and restarted on
+//! newer ones.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -23,7 +24,7 @@ use places::copy;
 
 /// Topics that Kafka's clients fill on Kafka.
 const KAFKAS: [&str; 3] = ["k-codecs", "k-compacted", "k-transactions"];
-/// And on Ottla.
+/// Topics that Kafka's clients fill on Ottla.
 const OURS: [&str; 2] = ["o-codecs", "o-compacted"];
 
 const SETTINGS: [&str; 4] = [
@@ -33,7 +34,7 @@ const SETTINGS: [&str; 4] = [
     "log.roll.ms=50",
 ];
 
-/// A command about several topics.
+/// Builds a command for several topics.
 fn about(words: &[&str], topics: &[&str]) -> Vec<String> {
     command(&[words, topics].concat())
 }
@@ -52,11 +53,11 @@ fn logs_are_read_in_both_directions_after_any_end() {
         about(&["read", &ottla.address], &OURS),
     ]);
     phase("filled");
-    // It also makes our topics on Kafka, which then hold our logs.
+    // Mirroring also creates Ottla's topics on Kafka, whose logs are replaced below.
     mirror_both(&release, &kafka.address, &ottla.address, &printed);
     phase("mirrored");
 
-    // Both die, and Kafka comes back with our logs in it.
+    // Kill both brokers and restart Kafka with Ottla's logs.
     let (killed, stopped) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     kafka.kill();
     ottla.crash();
@@ -68,7 +69,7 @@ fn logs_are_read_in_both_directions_after_any_end() {
     OURS.iter().for_each(|topic| to_kafka::assert_same(topic, &found, &printed));
     phase("killed and read");
 
-    // Both stop, and Kafka comes back with what we left now, and with our groups.
+    // Stop both brokers cleanly and restart Kafka with Ottla's logs and group offsets.
     kafka.stop();
     let mut ottla = ottla.restart();
     assert_eq!(ottla.stop().code(), Some(0));
@@ -113,7 +114,7 @@ fn mirror_both(release: &Release, kafka: &str, ottla: &str, printed: &Printed) {
     mirror::assert_copied(&OURS, &copied, printed);
 }
 
-/// Copies both data directories as they are now.
+/// Snapshots both data directories.
 fn keep(kafkas: &Path, ours: &Path, to: &Path) {
     copy(kafkas, &to.join("kafka"));
     copy(ours, &to.join("ottla"));

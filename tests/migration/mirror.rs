@@ -1,4 +1,4 @@
-//! MirrorMaker, configured as `docs/migration.md` says.
+//! MirrorMaker, configured as described in `docs/migration.md`.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use crate::kafka::{Printed, Release};
 
-/// A running MirrorMaker. It is killed when this is dropped: it commits what it copied as it goes.
+/// A running MirrorMaker. It is killed on drop, which is safe because it commits its progress continuously.
 pub(crate) struct Mirror {
     process: Child,
     dir: TempDir,
@@ -27,7 +27,7 @@ impl Mirror {
         Mirror { process: java.spawn().unwrap(), dir }
     }
 
-    /// What it complained of so far.
+    /// MirrorMaker's log so far.
     pub(crate) fn log(&self) -> String {
         fs::read_to_string(self.dir.path().join("log")).unwrap()
     }
@@ -43,7 +43,7 @@ impl Drop for Mirror {
     }
 }
 
-/// The page's block, with our addresses and topics, both directions at once, and less patience.
+/// The documented properties, with the test's addresses and topics, both directions enabled and shorter intervals.
 fn properties(kafka: &str, ottla: &str) -> String {
     let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/migration.md")).unwrap();
     let (_, block) = page.split_once("```properties\n").unwrap();
@@ -63,13 +63,14 @@ fn properties(kafka: &str, ottla: &str) -> String {
     text
 }
 
-/// The copies have every record that counts, with its time, key, value and headers, and groups lost nothing.
+/// Checks that every committed record was copied with its timestamp, key, value and headers, and that no group skips
+/// records.
 pub(crate) fn assert_copied(topics: &[&str], copied: &Printed, expected: &Printed) {
     for topic in topics {
         let (found, wanted) = (contents(copied, topic), contents(expected, topic));
         assert!(!wanted.is_empty() && found == wanted, "{topic}: {found:#?} is not {wanted:#?}");
     }
-    // It had read 40 records; some of them may come again.
+    // The group had read 40 records, some of which may be redelivered.
     for place in copied.of("committed", "readers") {
         let mut words = place.split(' ');
         let (_, offset) = (words.next(), words.next().unwrap());

@@ -1,9 +1,9 @@
-//! Directories, and what lies in them.
+//! File system helpers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Copies a directory with everything in it.
+/// Copies a directory recursively.
 pub(crate) fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
@@ -12,7 +12,7 @@ pub(crate) fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Everything below a directory, in order.
+/// Returns all paths under a directory, sorted.
 pub(crate) fn tree(dir: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for path in fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
@@ -25,7 +25,7 @@ pub(crate) fn tree(dir: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Files below a directory with this ending, in order.
+/// Returns the files under a directory that end in `suffix`, sorted.
 pub(crate) fn files(dir: &Path, suffix: &str) -> Vec<PathBuf> {
     let ends = |path: &PathBuf| path.is_file() && path.to_string_lossy().ends_with(suffix);
     tree(dir).into_iter().filter(ends).collect()

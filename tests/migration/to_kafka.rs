@@ -1,4 +1,4 @@
-//! Logs of ours under Apache Kafka.
+//! Apache Kafka reads logs written by Ottla.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::kafka::{Printed, command};
 use crate::places::{copy, files};
 
-/// Puts our log of a topic in the place of Kafka's, which keeps its topic id.
+/// Replaces Kafka's log of a topic with Ottla's, keeping Kafka's topic ID.
 pub(crate) fn take_over(ours: &Path, kafkas: &Path, topic: &str) {
     let name = format!("{topic}-0");
     let metadata = fs::read(kafkas.join(&name).join("partition.metadata")).unwrap();
@@ -15,14 +15,15 @@ pub(crate) fn take_over(ours: &Path, kafkas: &Path, topic: &str) {
     fs::write(kafkas.join(&name).join("partition.metadata"), metadata).unwrap();
 }
 
-/// A cluster counts producer ids from 0, and so does the other: new producers must not be taken for those of old.
+/// Deletes the producer snapshots. Both clusters allocate producer IDs from 0, so new producers could be mistaken for
+/// old ones.
 pub(crate) fn forget_producers(kafkas: &Path, topic: &str) {
     for snapshot in files(&kafkas.join(format!("{topic}-0")), ".snapshot") {
         fs::remove_file(snapshot).unwrap();
     }
 }
 
-/// Nothing in the broker's log is about a log of ours.
+/// Asserts that Kafka logged no warning or error about Ottla's logs.
 pub(crate) fn assert_content(complaints: &str) {
     let about_logs = |line: &&str| {
         let levels = line.contains("WARN") || line.contains("ERROR") || line.contains("FATAL");
@@ -35,7 +36,7 @@ pub(crate) fn assert_content(complaints: &str) {
     assert!(found.is_empty(), "{found:#?}");
 }
 
-/// Kafka's consumer finds on Kafka what it found on Ottla.
+/// Asserts that Kafka's consumer read the same data from Kafka as from Ottla.
 pub(crate) fn assert_same(topic: &str, on_kafka: &Printed, on_ottla: &Printed) {
     for kind in ["record", "range", "time"] {
         let (found, expected) = (on_kafka.of(kind, topic), on_ottla.of(kind, topic));
@@ -47,7 +48,7 @@ pub(crate) fn assert_same(topic: &str, on_kafka: &Printed, on_ottla: &Printed) {
     }
 }
 
-/// Every record of new producers came behind what was there, and none was taken for a copy.
+/// Asserts that all records of new producers were appended and none was dropped as a duplicate.
 pub(crate) fn assert_appended(topic: &str, found: &Printed) {
     let range = found.of("range", topic)[0];
     let end: i64 = range.rsplit(' ').next().unwrap().parse().unwrap();
@@ -55,7 +56,7 @@ pub(crate) fn assert_appended(topic: &str, found: &Printed) {
     assert_eq!(offsets, (end..end + 15).collect::<Vec<i64>>(), "{topic}");
 }
 
-/// What `DumpLogSegments` is to be asked about every file below a directory.
+/// Returns `DumpLogSegments` commands that cover every file under a directory.
 pub(crate) fn dumps(dir: &Path) -> Vec<Vec<String>> {
     let joined = |suffixes: &[&str], only: &str| {
         let all = suffixes.iter().flat_map(|suffix| files(dir, suffix));
@@ -71,12 +72,12 @@ pub(crate) fn dumps(dir: &Path) -> Vec<Vec<String>> {
     ]
 }
 
-/// The files of partitions; an index of which nothing was needed is empty.
+/// Whether this is a non-empty partition file. Unused indexes are empty.
 fn is_segment(path: &Path) -> bool {
     !path.to_string_lossy().contains("ottla-metadata") && fs::metadata(path).unwrap().len() > 0
 }
 
-/// Of all these dumps none told of damage, and all told something.
+/// Asserts that every dump produced output and none reported corruption.
 pub(crate) fn assert_clean(found: &Printed, dirs: &[PathBuf]) {
     let text = &found.0;
     for word in ["isvalid: false", "invalid bytes", "Mismatches", "Found", "rror"] {

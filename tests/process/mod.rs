@@ -1,4 +1,4 @@
-//! The program in a process of its own, on a port of its own.
+//! Runs the binary in a child process on a free port.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -7,27 +7,27 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-/// For anything to happen, on a machine that is busy with other tests.
+/// Timeout for any wait, on a machine that is busy with other tests.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
-/// A broker with a directory of its own. It is killed when the test ends.
+/// A broker with a temporary directory, killed when the test ends.
 pub(crate) struct Broker {
     process: Child,
     pub(crate) address: String,
-    /// Where its Schema Registry is.
+    /// The address of its Schema Registry.
     pub(crate) registry: String,
     directory: TempDir,
 }
 
 impl Broker {
-    /// A broker with an empty directory. `words` come first on its command line.
+    /// Starts a broker on an empty directory, with `words` as its first arguments.
     pub(crate) fn start(words: &[&str]) -> Broker {
         let directory = tempfile::tempdir().unwrap();
         let (process, [address, registry]) = start_process(&directory, "127.0.0.1:0", words);
         Broker { process, address, registry, directory }
     }
 
-    /// Asks it to stop, as Ctrl-C does, and starts it again with the same directory and port.
+    /// Stops the broker with SIGINT and restarts it with the same directory and port.
     pub(crate) fn restart(&mut self) {
         interrupt(&self.process);
         assert_eq!(self.process.wait().unwrap().code(), Some(0), "it stops cleanly when asked");
@@ -35,7 +35,7 @@ impl Broker {
     }
 }
 
-/// Answers the process, and where it and its Schema Registry listen.
+/// Returns the process and the addresses of its Kafka listener and Schema Registry.
 fn start_process(directory: &TempDir, listen: &str, words: &[&str]) -> (Child, [String; 2]) {
     let mut process = ottla()
         .args(words)
@@ -62,7 +62,7 @@ pub(crate) fn ottla() -> Command {
     for name in ["OTTLA_BOOTSTRAP_SERVER", "OTTLA_CLIENT_CONFIG", "SCHEMA_REGISTRY_URL"] {
         command.env_remove(name);
     }
-    // Nobody is asked whom the test has not started.
+    // Never contact a registry that the test did not start.
     command.env("OTTLA_REGISTRY_URL", "none").stdin(Stdio::null());
     command
 }
@@ -73,7 +73,7 @@ pub(crate) fn interrupt(process: &Child) {
     assert!(status.success());
 }
 
-/// Reads the log until it says where the broker listens, and goes on reading so that the broker never waits.
+/// Parses the listen addresses from the log, then keeps draining it so that the broker never blocks.
 fn listeners(mut log: impl BufRead + Send + 'static) -> Result<[String; 2], String> {
     let (sender, receiver) = mpsc::channel();
     std::thread::spawn(move || {

@@ -1,7 +1,7 @@
-//! The second promise: what a release has stored opens in every later one, whole.
+//! Data compatibility: every later release must read all data that a release has stored.
 //!
-//! `samples/VERSION` has the data directories of that release, one that was stopped and one that was killed, and beside
-//! each what a client has to find in it. `sample.rs` makes them; `three_nodes.rs` does both for a cluster.
+//! `samples/VERSION` holds that release's data directories, one stopped and one killed, each with a listing of what
+//! clients must find in it. `sample.rs` creates them, and `three_nodes.rs` creates and checks the cluster samples.
 
 mod contents;
 mod coordinated;
@@ -33,16 +33,16 @@ use self::coordinated::{producers, transaction_of, transactions_settle};
 use crate::broker_process::{BrokerProcess, DEADLINE, OTTLA};
 use crate::transactional::read;
 
-/// A topic of one idempotent producer, and a group that has read some of it.
+/// A topic written by an idempotent producer, and a group that has consumed part of it.
 const NUMBERED: &str = "numbered";
 const CLASSIC: &str = "classic";
-/// A topic of transactions, and the transactional id of the one that is open.
+/// A transactional topic, and the transactional ID of the open transaction.
 const TRANSACTIONS: &str = "transactions";
 const OPEN: &str = "open";
-/// How the directories ended.
+/// Sample names, by how the broker was shut down.
 const STOPPED: &str = "stopped";
 const KILLED: &str = "killed";
-/// Keeps the group members of a sample alive during a test, and accepts records with its timestamps, which are far ahead.
+/// Keeps a sample's group members alive during the test, and accepts its far-future timestamps.
 const PATIENT: [&str; 2] =
     ["group.consumer.session.timeout.ms=600000", "log.message.timestamp.after.max.ms=9223372036854775807"];
 
@@ -60,7 +60,7 @@ async fn what_was_killed_opens_whole() {
     }
 }
 
-/// The samples of each release.
+/// The sample directory of each release.
 fn releases() -> Vec<PathBuf> {
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/samples");
     let mut releases: Vec<PathBuf> = fs::read_dir(samples).unwrap().map(|entry| entry.unwrap().path()).collect();
@@ -104,7 +104,7 @@ fn compare(expected: &[String], found: &[String], sample: &Path) {
     assert!(differences.is_empty(), "{} is read differently:\n{differences}", sample.display());
 }
 
-/// Whoever wrote to the directory before does so again.
+/// Checks that the sample's producers can continue writing.
 async fn goes_on(cluster: &Cluster) {
     an_idempotent_producer(cluster).await;
     an_open_transaction(cluster).await;
@@ -122,7 +122,7 @@ async fn goes_on(cluster: &Cluster) {
     member.leave().await.unwrap();
 }
 
-/// What it sends again is known, and what comes next is new.
+/// A resent batch is deduplicated, and the next sequence number is accepted.
 async fn an_idempotent_producer(cluster: &Cluster) {
     let place = TopicPartition::new(NUMBERED, 0);
     let producer = producers(cluster, &place).await.remove(0);
@@ -150,7 +150,7 @@ fn one_record(mut batch: BatchBuilder) -> Bytes {
     batch.build().freeze()
 }
 
-/// Its producer writes one more record, and commits all of them.
+/// The open transaction's producer writes one more record and commits.
 async fn an_open_transaction(cluster: &Cluster) {
     let place = TopicPartition::new(TRANSACTIONS, 0);
     let transaction = transaction_of(cluster, OPEN).await;

@@ -1,4 +1,4 @@
-//! A directory of a release to come is refused before anything in it is touched.
+//! A data directory from a newer release is rejected without being modified.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -35,7 +35,7 @@ fn a_newer_format_is_refused_with_the_cure_and_left_alone() {
     drop(broker.restart());
 }
 
-/// All files below a directory, with what is in them.
+/// Returns all files under a directory, with their contents.
 fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     let files = paths.map(|path| match path.is_dir() {

@@ -1,8 +1,8 @@
-//! The first promise: what a release offers, every later one does.
+//! Interface compatibility: every later release must keep the interfaces of a release.
 //!
-//! `programs.txt` is what the last release offers, a line a thing: `NAME: WORD WORD`. Today's lines come out of the
-//! product itself. A name that is gone is a broken promise, and so is a word that is gone, as `default=1` is when the
-//! default becomes 3. A word that limits is the other way about: it may go, and none may come.
+//! `programs.txt` lists the last release's interfaces, one per line as `NAME: WORD WORD`. The current lines are
+//! generated from the product. A missing name or word is a breaking change, for example `default=1` when the default
+//! becomes 3. Words that express a restriction work the other way: they may be removed but not added.
 
 mod broker;
 mod chart;
@@ -14,10 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-/// Beginnings of words that say what is not possible.
+/// Prefixes of the words that express a restriction.
 const LIMITS: [&str; 5] = ["default-only", "from=", "needs=", "one-of=", "to="];
 
-/// Names, and what is said of each.
+/// Interface names with their attribute words.
 #[derive(Default)]
 struct Offers(BTreeMap<String, BTreeSet<String>>);
 
@@ -36,7 +36,7 @@ impl Offers {
         words.fold(format!("{name}:"), |line, word| format!("{line} {word}"))
     }
 
-    /// What became of each promise that no longer holds.
+    /// Returns each released interface that `today` breaks, with a description of the change.
     fn broken(&self, today: &Offers) -> BTreeMap<&str, String> {
         let of_name = |(name, released): (&'_ String, _)| match today.0.get(name) {
             None => Some("is gone".to_owned()),
@@ -57,7 +57,7 @@ fn holds(released: &BTreeSet<String>, today: &BTreeSet<String>) -> bool {
     released.iter().all(is_kept) && today.iter().all(is_no_narrower)
 }
 
-/// Whether what was possible within `known` is within `limit`.
+/// Whether `limit` permits everything that `known` permitted.
 fn includes(limit: &str, known: &str) -> bool {
     let number = |text: &str| text.parse::<i128>().unwrap_or_else(|_| panic!("no number in {limit} or {known}"));
     match (limit.split_once('='), known.split_once('=')) {

@@ -1,4 +1,4 @@
-//! Who may do what, as clients of a whole broker meet it.
+//! End-to-end authorization.
 
 use std::fs;
 use std::path::Path;
@@ -61,7 +61,8 @@ async fn without_an_authorizer_nobody_is_made_to_believe_in_rules() {
     assert_eq!(codes, [ErrorCode::SECURITY_DISABLED; 2]);
 }
 
-/// The next request of an open connection meets a new rule; the log says who was refused what, and what would allow it.
+/// A new ACL applies to the next request on an open connection. The log names the principal, the denied operation and
+/// the ACL that would allow it.
 #[tokio::test]
 async fn rules_are_in_force_at_once_and_after_a_crash() {
     let mut broker = BrokerProcess::start(&[AUTHORIZER, "allow.everyone.if.no.acl.found=true"]);
@@ -89,7 +90,7 @@ async fn rules_are_in_force_at_once_and_after_a_crash() {
     assert_eq!((described.error_code, described.resources.len()), (ErrorCode::NONE, 1));
 }
 
-/// A salted password is as good as a password: it is neither kept nor told.
+/// A salted password is as sensitive as the password, so it is neither stored nor logged.
 #[tokio::test]
 async fn credentials_are_kept_without_what_they_are_made_of() {
     let salted = *b"salted password of thirty-two by";

@@ -1,4 +1,4 @@
-//! The alerts and the dashboard ask for nothing that the broker does not tell.
+//! The alerts and the dashboard use only metrics that the broker exports.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -7,7 +7,7 @@ use crate::broker_process::BrokerProcess;
 use crate::metrics::{Samples, scrape, used};
 use crate::series::spelled_out;
 
-/// Words of `text` that are names of ours.
+/// Extracts the broker's metric names from `text`.
 fn names(text: &str) -> BTreeSet<String> {
     let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
     let ours = |word: &&str| ["kafka_", "ottla_", "process_"].iter().any(|prefix| word.starts_with(prefix));
@@ -24,7 +24,7 @@ fn read(file: &str) -> String {
 
 #[tokio::test]
 async fn every_metric_of_alerts_and_dashboard_is_exposed() {
-    // With users there are certificates, too.
+    // A SASL_SSL listener adds the certificate metrics.
     let listeners = "listeners=PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0";
     let broker = BrokerProcess::start(&[listeners, "ottla.users=alice:a-secret", "authorizer.class.name="]);
     let _used = used(&broker).await;
@@ -45,7 +45,7 @@ async fn every_metric_of_alerts_and_dashboard_is_exposed() {
     assert!(missing.is_empty(), "the dashboard asks for {missing:?}");
 }
 
-/// Names that people's own rules and dashboards use, whatever ours do.
+/// Metric names that users' existing rules and dashboards rely on.
 #[tokio::test]
 async fn the_names_that_people_have_already_are_exposed() {
     let broker = BrokerProcess::start(&[]);
@@ -78,8 +78,8 @@ async fn the_names_that_people_have_already_are_exposed() {
     }
 }
 
-/// What is asked for by the dashboards and rules that come with Strimzi, with Confluent's monitoring stacks and with
-/// Grafana's library for Kafka. COMPAT.md says which of their names mean nothing here.
+/// Metrics used by the dashboards and rules of Strimzi, Confluent's monitoring stacks and Grafana's Kafka library.
+/// `COMPAT.md` lists the ones that do not apply to Ottla.
 const ASKED_FOR: &str = "\
     kafka_cluster_partition_{atminisr,replicascount,underminisr,underreplicated} \
     kafka_controller_controllerstats_uncleanleaderelections{_total,persec} \
@@ -114,7 +114,7 @@ async fn every_query_of_common_dashboards_finds_its_series() {
     let exposed = exposed(&scrape(&broker));
     let wanted: BTreeSet<String> = ASKED_FOR.split_whitespace().flat_map(spelled_out).collect();
     assert!(wanted.len() > 90, "{}", wanted.len());
-    // Of summaries it is the quantiles that are asked for.
+    // For summaries, the dashboards use the quantiles.
     let missing: Vec<_> = wanted.difference(&exposed).collect();
     assert!(missing.is_empty(), "{missing:#?}");
 }

@@ -1,4 +1,4 @@
-//! Whatever arrives on the port, the answer is one log line that tells the cure, and nobody else notices.
+//! Invalid input on the Kafka port produces one log line with a remedy and does not affect other clients.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -15,13 +15,13 @@ fn connect(broker: &BrokerProcess) -> TcpStream {
     stream
 }
 
-/// Sends bytes; answers what came back until the broker closed the connection.
+/// Sends bytes and reads until the broker closes the connection. Returns the client's address and the bytes received.
 fn send(broker: &BrokerProcess, bytes: &[u8]) -> (String, Vec<u8>) {
     let mut stream = connect(broker);
     let client = stream.local_addr().unwrap().to_string();
     stream.write_all(bytes).unwrap();
     let mut answer = Vec::new();
-    // A reset is as good an end as an orderly one.
+    // A connection reset also counts as a close.
     let _ = stream.read_to_end(&mut answer);
     (client, answer)
 }

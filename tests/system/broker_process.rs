@@ -1,4 +1,4 @@
-//! A broker in a process of its own, on a loopback port that it chose, in a directory that goes with the test.
+//! Runs a broker in a child process, on a free loopback port and in a temporary directory.
 
 use std::ffi::OsString;
 use std::fs;
@@ -16,41 +16,42 @@ use tempfile::TempDir;
 
 /// The binary under test.
 pub(crate) const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
-/// For anything to happen, on a machine that is busy with other tests. A wait that exceeds it may start its panic message
-/// with `[timeout]`, and `cargo xtask test` then retries the test once. An assertion about data must not do that.
+/// Timeout for any wait, on a machine that is busy with other tests. A wait that exceeds it may start its panic
+/// message with `[timeout]`, and `cargo xtask test` then retries the test once. An assertion about data must not do
+/// that.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 
 /// A running broker. It is killed when the test ends.
 pub(crate) struct BrokerProcess {
     process: Child,
-    /// Where it listens.
+    /// The address of the first listener.
     pub(crate) address: String,
-    /// What it logged so far.
+    /// The log output so far.
     log: Arc<Mutex<String>>,
-    /// Reads the log until the process has ended.
+    /// The thread that reads the log until the process exits.
     follower: Option<JoinHandle<()>>,
     directory: Arc<TempDir>,
-    /// The program and its first arguments, as it was started.
+    /// The program and leading arguments, kept for restarts.
     program: Vec<OsString>,
     settings: Vec<String>,
-    /// From the start of the process until it said that it is ready.
+    /// Time from process start to the ready log line.
     pub(crate) ready_after: Duration,
 }
 
 impl BrokerProcess {
-    /// Starts one on an empty directory, with `key=value` settings on top.
+    /// Starts a broker on an empty directory, with additional `key=value` settings.
     pub(crate) fn start(settings: &[&str]) -> BrokerProcess {
         BrokerProcess::start_as(Command::new(OTTLA), settings)
     }
 
-    /// The same through `command`.
+    /// Like `start`, using `command`.
     pub(crate) fn start_as(command: Command, settings: &[&str]) -> BrokerProcess {
         let directory = Arc::new(tempfile::tempdir().expect("a temporary directory"));
         let settings = settings.iter().map(|setting| setting.to_string()).collect();
         BrokerProcess::spawn(command, directory, settings)
     }
 
-    /// Starts one through `command`, whose last words are the broker's own.
+    /// Starts a broker in `directory` through `command`, to which the broker's arguments are appended.
     pub(crate) fn start_through(command: Command, directory: Arc<TempDir>) -> BrokerProcess {
         BrokerProcess::spawn(command, directory, Vec::new())
     }
@@ -64,7 +65,7 @@ impl BrokerProcess {
         for setting in &settings {
             command.args(["--set", setting]);
         }
-        // They are ours, and to the broker they look like keys of its own.
+        // The broker would read the test harness's variables as settings.
         for name in ["OTTLA_SEED", "OTTLA_CYCLES", "OTTLA_BIN", "OTTLA_SAMPLE", "OTTLA_PREVIOUS_BIN"] {
             command.env_remove(name);
         }
@@ -88,7 +89,7 @@ impl BrokerProcess {
         }
     }
 
-    /// The same broker again, after it ended.
+    /// Restarts the broker with the same directory and settings.
     pub(crate) fn restart(self) -> BrokerProcess {
         let (directory, settings, program) = (Arc::clone(&self.directory), self.settings.clone(), self.program.clone());
         drop(self);
@@ -98,24 +99,23 @@ impl BrokerProcess {
         BrokerProcess::spawn(command, directory, settings)
     }
 
-    /// The same with more settings.
+    /// Like `restart`, with additional settings.
     #[allow(dead_code, reason = "tests of several brokers use it")]
     pub(crate) fn restart_with(mut self, more: &[&str]) -> BrokerProcess {
         self.settings.extend(more.iter().map(|setting| setting.to_string()));
         self.restart()
     }
 
-    /// Where its data lies.
     pub(crate) fn data_dir(&self) -> PathBuf {
         self.directory.path().join("data")
     }
 
-    /// What it logged so far.
+    /// Returns the log output so far.
     pub(crate) fn log(&self) -> String {
         self.log.lock().expect("nobody panicked").clone()
     }
 
-    /// Waits until the log has a line with all of `words`, and answers it.
+    /// Waits for a log line that contains all of `words`, and returns it.
     pub(crate) fn await_line(&self, words: &[&str]) -> String {
         let begun = Instant::now();
         loop {
@@ -128,14 +128,14 @@ impl BrokerProcess {
         }
     }
 
-    /// Where it serves health and metrics.
+    /// The address of the health and metrics listener.
     pub(crate) fn http_address(&self) -> String {
         let line = self.await_line(&["over HTTP", "address="]);
         let (_, address) = line.split_once("address=").expect("it was looked for");
         address.trim().to_string()
     }
 
-    /// Its process id.
+    /// The process ID.
     pub(crate) fn id(&self) -> u32 {
         self.process.id()
     }
@@ -145,7 +145,7 @@ impl BrokerProcess {
         self.status_bytes("VmRSS:")
     }
 
-    /// The same without what is a file's, such as the program, which is large as tests build it.
+    /// Anonymous RSS in bytes. This excludes mapped files such as the executable, which is large in test builds.
     pub(crate) fn anonymous_bytes(&self) -> u64 {
         self.status_bytes("RssAnon:")
     }
@@ -157,7 +157,7 @@ impl BrokerProcess {
         kib * 1024
     }
 
-    /// SIGTERM; waits until it ended.
+    /// Sends SIGTERM and waits for the exit.
     pub(crate) fn stop(&mut self) -> ExitStatus {
         self.signal(Signal::TERM);
         let begun = Instant::now();
@@ -170,20 +170,20 @@ impl BrokerProcess {
         }
     }
 
-    /// SIGKILL, as a crash. Its log is whole afterwards.
+    /// Sends SIGKILL and waits until the log has been read completely.
     pub(crate) fn crash(&mut self) {
         self.signal(Signal::KILL);
         self.process.wait().expect("it is our child");
         self.finish_log();
     }
 
-    /// SIGSTOP: it stands still, and its connections stay open.
+    /// Sends SIGSTOP. The broker's connections stay open.
     #[allow(dead_code, reason = "tests of several brokers use it")]
     pub(crate) fn pause(&self) {
         self.signal(Signal::STOP);
     }
 
-    /// SIGCONT: it goes on as if nothing had been.
+    /// Sends SIGCONT.
     #[allow(dead_code, reason = "tests of several brokers use it")]
     pub(crate) fn resume(&self) {
         self.signal(Signal::CONT);
@@ -215,7 +215,7 @@ impl Drop for BrokerProcess {
     }
 }
 
-/// Reads the log as it comes; sends the address once it is there.
+/// Collects the log on a thread and sends the listen address when it appears.
 fn follow(stderr: impl std::io::Read + Send + 'static, log: Arc<Mutex<String>>) -> (Receiver<String>, JoinHandle<()>) {
     let (sender, receiver) = mpsc::channel();
     let follower = std::thread::spawn(move || {
@@ -223,7 +223,7 @@ fn follow(stderr: impl std::io::Read + Send + 'static, log: Arc<Mutex<String>>) 
             if let Some((_, rest)) = line.split_once("listeners=[")
                 && let Some(address) = rest.split([',', ']']).next()
             {
-                // The first of several. Nobody listens any more once the test has its address.
+                // Send the first listener's address. The receiver may already be gone.
                 let _ = sender.send(address.to_string());
             }
             let mut log = log.lock().expect("nobody panicked");

@@ -1,4 +1,4 @@
-//! What clients measure of themselves, from the subscription to `/metrics` (KIP-714).
+//! Client telemetry (KIP-714), from the subscription to `/metrics`.
 
 use std::time::{Duration, Instant};
 
@@ -54,12 +54,12 @@ async fn connect(broker: &BrokerProcess, client_id: &str) -> Connection {
     Connection::connect(&broker.address, client_id).await.unwrap()
 }
 
-/// Whether or not the broker says that one may.
+/// Requests the subscriptions, even if the broker does not advertise the API.
 async fn ask(connection: &Connection, client_instance_id: Uuid) -> GetTelemetrySubscriptionsResponse {
     connection.send_version(&GetTelemetrySubscriptionsRequest { client_instance_id }, 0).await.unwrap()
 }
 
-/// Whether a client that connects now is told that it may push.
+/// Whether the broker advertises the telemetry APIs to a new connection.
 async fn is_offered(broker: &BrokerProcess) -> bool {
     let connection = connect(broker, "newcomer").await;
     let (ask, push) =
@@ -72,7 +72,7 @@ async fn push(connection: &Connection, push: &PushTelemetryRequest) -> ErrorCode
     connection.send_version(push, 0).await.unwrap().error_code
 }
 
-/// A protobuf field of bytes.
+/// Encodes a length-delimited Protobuf field.
 fn field(number: u8, content: &[u8]) -> Vec<u8> {
     let mut field = vec![number << 3 | 2];
     let mut length = content.len();
@@ -84,7 +84,7 @@ fn field(number: u8, content: &[u8]) -> Vec<u8> {
     [&field[..], content].concat()
 }
 
-/// A counter that has grown by `value`.
+/// Encodes a counter with a delta of `value`.
 fn counter(metric: &str, attributes: &[(&str, &str)], value: f64) -> Vec<u8> {
     let text = |number, text: &str| field(number, text.as_bytes());
     let pair = |(key, value): &(&str, &str)| field(7, &[text(1, key), field(2, &text(1, value))].concat());
@@ -95,7 +95,7 @@ fn counter(metric: &str, attributes: &[(&str, &str)], value: f64) -> Vec<u8> {
     field(2, &[text(1, metric), field(7, &sum)].concat())
 }
 
-/// What a client pushes whose counter has grown by `value`.
+/// Encodes a push payload with one counter delta.
 fn payload(metric: &str, value: f64) -> Vec<u8> {
     field(1, &field(2, &counter(metric, &[], value)))
 }
@@ -110,7 +110,7 @@ fn of(granted: &GetTelemetrySubscriptionsResponse, codec: Codec, metrics: &[u8])
     }
 }
 
-/// Asks until the broker finds that it is time.
+/// Retries the subscription request until it is no longer throttled.
 async fn ask_in_time(connection: &Connection, id: Uuid) -> GetTelemetrySubscriptionsResponse {
     let begun = Instant::now();
     loop {
@@ -233,7 +233,7 @@ async fn what_cannot_be_taken_is_refused_and_counted() {
         let granted = ask_in_time(&connection, granted.client_instance_id).await;
         assert_eq!(push(&connection, &of(&granted, codec, metrics)).await, error);
     }
-    // Who is asked for an hour's silence cannot be late.
+    // With a one-hour interval, the second push is certain to be too early.
     assert_eq!(alter(&cluster, "m", &[("interval.ms", Some("3600000"))]).await, ErrorCode::NONE);
     let granted = ask_in_time(&connection, granted.client_instance_id).await;
     let stale = PushTelemetryRequest { subscription_id: 1, ..of(&granted, Codec::None, &[]) };
@@ -246,7 +246,7 @@ async fn what_cannot_be_taken_is_refused_and_counted() {
     let nobody = PushTelemetryRequest { client_instance_id: Uuid::ZERO, ..strange };
     assert_eq!(push(&connection, &nobody).await, ErrorCode::INVALID_REQUEST);
 
-    // More clients than there is room for: those that came first leave.
+    // With more clients than the limit allows, the oldest are evicted.
     let mut connections = Vec::new();
     for number in 0..20 {
         let connection = connect(&broker, &format!("client-{number}")).await;
@@ -295,6 +295,6 @@ async fn what_is_kept_takes_no_more_memory_than_it_says() {
     let grown = broker.anonymous_bytes().saturating_sub(before);
     let (series, clients) = (told.value("ottla_telemetry_series"), told.value("ottla_telemetry_clients"));
     println!("{series} series of {clients} clients count as {used} bytes; the process grew by {grown}");
-    // Connections, requests and a scrape take some as well.
+    // Allow for the memory of connections, requests and the scrape.
     assert!(grown <= BUDGET * 2 + (6 << 20), "{grown}");
 }

@@ -1,4 +1,4 @@
-//! Old values of a compacted topic vanish while somebody reads, and so do old commits.
+//! Compaction removes old values and old offset commits while consumers read.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -22,7 +22,7 @@ const KEYS: i64 = 10;
 const ROUNDS: i64 = 150;
 const TOPIC: &str = "latest";
 
-/// Segments of a moment, and no patience with old records.
+/// Short-lived segments and aggressive compaction.
 const SETTINGS: [&str; 4] = [
     "log.cleaner.backoff.ms=20",
     "log.cleaner.min.cleanable.ratio=0.01",
@@ -42,7 +42,7 @@ fn text(bytes: Option<&[u8]>) -> String {
     String::from_utf8(bytes.unwrap().to_vec()).unwrap()
 }
 
-/// Each round writes every key once, a second after the round before.
+/// Writes every key once per round, with timestamps one second apart.
 async fn write(cluster: &Cluster, begin_ms: i64) {
     let mut producer = Producer::idempotent(cluster, Codec::Zstd).await.unwrap();
     for round in 0..ROUNDS {
@@ -57,7 +57,7 @@ async fn write(cluster: &Cluster, begin_ms: i64) {
     }
 }
 
-/// Reads until the last round is there; answers how many records came.
+/// Reads until every key has its last value. Returns the number of records read.
 async fn read(cluster: &Cluster) -> usize {
     let mut consumer = Consumer::new(cluster);
     consumer.assign(&[place()], StartOffset::Earliest).await.unwrap();
@@ -86,7 +86,7 @@ async fn old_values_vanish_while_a_consumer_reads() {
     assert!(reading >= KEYS as usize);
 
     let begun = Instant::now();
-    // The last round may be in the active segment, and one before it in a segment of its own.
+    // The last round may be in the active segment, and an earlier one in its own segment.
     while read(&cluster).await as i64 > 2 * KEYS {
         assert!(begun.elapsed() < DEADLINE, "old values are still there:\n{}", broker.log());
     }
@@ -103,7 +103,7 @@ async fn a_rate_of_the_cleaner_holds_until_it_is_changed() {
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     create(&cluster, TOPIC, 1, &[("cleanup.policy", "compact"), ("segment.ms", "100")]).await;
     write(&cluster, now_ms() - ROUNDS * 1000).await;
-    // A byte each second: a pass would take hours.
+    // At one byte per second, a cleaner pass would take hours.
     assert_eq!(read(&cluster).await as i64, ROUNDS * KEYS);
     assert!(!broker.log().contains("compacted"), "{}", broker.log());
 
@@ -112,7 +112,7 @@ async fn a_rate_of_the_cleaner_holds_until_it_is_changed() {
     broker.await_line(&["INFO", "compacted", TOPIC]);
 }
 
-/// A broker on a directory that is there already.
+/// Starts a broker on an existing directory.
 fn start_on(directory: &Arc<TempDir>, settings: &[&str]) -> BrokerProcess {
     let mut command = Command::new(OTTLA);
     for setting in SETTINGS.iter().chain(settings) {
@@ -121,7 +121,7 @@ fn start_on(directory: &Arc<TempDir>, settings: &[&str]) -> BrokerProcess {
     BrokerProcess::start_through(command, Arc::clone(directory))
 }
 
-/// The number of keys of each pass over the topic.
+/// The key count of each cleaner pass over the topic.
 fn passes(broker: &BrokerProcess) -> Vec<usize> {
     let line = |line: &str| {
         let (_, keys) = line.split_once("keys=").filter(|_| line.contains(" compacted ") && line.contains(TOPIC))?;
@@ -173,7 +173,7 @@ async fn put(producer: &mut Producer, topic: &str, key: &str, value: Option<&str
     producer.send(topic, 0, &[record]).await.unwrap();
 }
 
-/// Keys and values, null for none, in order.
+/// Reads the keys and values in order, with `None` for a tombstone.
 async fn pairs(cluster: &Cluster, topic: &str, end: i64) -> Vec<(String, Option<String>)> {
     let mut consumer = Consumer::new(cluster);
     consumer.assign(&[TopicPartition::new(topic.to_owned(), 0)], StartOffset::Earliest).await.unwrap();
@@ -193,7 +193,7 @@ async fn lags_say_when_at_the_latest_and_when_not_yet_and_tombstones_go_after_th
     let broker = BrokerProcess::start(&["log.cleaner.backoff.ms=20"]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     let (compact, short) = (("cleanup.policy", "compact"), ("segment.ms", "100"));
-    // By its dirty share it would never be compacted, the other one always.
+    // By dirty ratio alone, the first topic would never be compacted and the second always.
     let never =
         [("min.cleanable.dirty.ratio", "1.0"), ("max.compaction.lag.ms", "200"), ("delete.retention.ms", "100")];
     let always = [("min.cleanable.dirty.ratio", "0.0"), ("min.compaction.lag.ms", "3600000")];

@@ -1,4 +1,4 @@
-//! Where settings come from, seen from outside.
+//! Config sources, tested from outside the broker.
 
 use std::process::{Command, Output};
 

@@ -1,4 +1,4 @@
-//! The console's routes, asked as its pages ask them.
+//! The console's API, called as its pages call it.
 
 use client::Cluster;
 use protocol::ErrorCode;
@@ -12,12 +12,12 @@ use crate::transactional::{Transactional, Understanding, committed_become};
 /// Longer than any test.
 const LONG_MS: i32 = 600_000;
 
-/// Asks one of the routes.
+/// Calls an API route.
 fn api(broker: &BrokerProcess, method: &str, path: &str, body: &str) -> Answer {
     send(&broker.http_address(), method, &format!("/api/{path}"), body)
 }
 
-/// What a route that answers JSON says; its refusal, if it refuses.
+/// Calls a route and parses its JSON response or error.
 fn told(broker: &BrokerProcess, method: &str, path: &str, body: &str) -> Value {
     serde_json::from_str(&api(broker, method, path, body).body).unwrap()
 }

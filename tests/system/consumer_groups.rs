@@ -1,4 +1,4 @@
-//! Groups of the consumer protocol (KIP-848), request by request, through a crash.
+//! Consumer-protocol (KIP-848) groups, driven by raw requests across a broker crash.
 
 use std::time::Instant;
 
@@ -17,7 +17,7 @@ use crate::restart::create;
 const GROUP: &str = "workers";
 const FIRST_EPOCH_VERSION: i16 = 9;
 
-/// Requests of one member.
+/// Sends the requests of one member.
 struct Member {
     connection: Connection,
     id: &'static str,

@@ -1,4 +1,4 @@
-//! What the broker costs. The bars are the promises; how far below them it is, `cargo bench --bench node` tells.
+//! Upper bounds on the broker's resource usage. `cargo bench --bench node` measures the actual values.
 
 use std::net::TcpStream;
 
@@ -32,7 +32,7 @@ fn a_thousand_idle_connections_cost_little_each() {
     let broker = BrokerProcess::start(&[]);
     let before = broker.resident_bytes();
     let connections: Vec<TcpStream> = (0..900).map(|_| TcpStream::connect(&broker.address).unwrap()).collect();
-    // The last one is served, so those before it were accepted.
+    // A response on the last connection shows that all earlier ones were accepted.
     let mut last = connections.last().unwrap();
     std::io::Write::write_all(&mut last, b"\0\0\0\x0a\0\x12\0\0\0\0\0\x07\xff\xff").unwrap();
     std::io::Read::read_exact(&mut last, &mut [0; 8]).unwrap();

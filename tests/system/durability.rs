@@ -1,4 +1,4 @@
-//! What an acknowledgement waits for, seen on a disk whose every fdatasync is slow.
+//! Uses a slow fdatasync to check which acknowledgements wait for a flush.
 
 use std::process::Command;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::restart::{create, record};
 
 const SLOW: Duration = Duration::from_millis(700);
 
-/// A broker whose fdatasync takes [`SLOW`], or nothing where strace is missing.
+/// Starts a broker whose fdatasync takes [`SLOW`]. Returns `None` if strace is missing.
 fn start_slow() -> Option<BrokerProcess> {
     if Command::new("strace").arg("-V").output().is_err() {
         assert!(std::env::var_os("CI").is_none(), "strace is missing");
@@ -22,14 +22,14 @@ fn start_slow() -> Option<BrokerProcess> {
     let directory = Arc::new(tempfile::tempdir().unwrap());
     let mut command = Command::new("strace");
     let inject = format!("inject=fdatasync:delay_enter={}", SLOW.as_micros());
-    // -D: the broker stays our child, to be killed.
+    // With `-D`, the broker remains a direct child, so the test can kill it.
     command.args(["-D", "-f", "-qq", "-o", "/dev/null", "-e", "trace=fdatasync", "-e", &inject, OTTLA]);
     Some(BrokerProcess::start_through(command, directory))
 }
 
 async fn time_to_produce(cluster: &Cluster, topic: &str, acks: Acks) -> Duration {
     let mut producer = Producer::new(cluster, acks, Codec::None);
-    // The first batch makes the files, whose names are flushed once.
+    // The first batch creates the files, which needs a one-time directory flush.
     producer.send(topic, 0, &[record("first")]).await.unwrap();
     let begun = Instant::now();
     producer.send(topic, 0, &[record("second")]).await.unwrap();

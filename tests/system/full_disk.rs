@@ -1,4 +1,5 @@
-//! A disk that fills up: producers are refused before it is full, everything else goes on, and it heals by itself.
+//! Produce requests are rejected before the disk is completely full. Other requests keep working, and the broker
+//! recovers once space is freed.
 
 use std::process::Command;
 use std::sync::Arc;
@@ -29,7 +30,7 @@ pub(crate) fn start(settings: &str) -> BrokerProcess {
     BrokerProcess::start_through(command, Arc::clone(&directory))
 }
 
-/// One batch of about so many bytes, sent once: what the broker says of it.
+/// Sends one batch of about `bytes` bytes without retries and returns the error code.
 async fn produce(connection: &Connection, topic: &str, bytes: usize) -> ErrorCode {
     let mut batch = BatchBuilder::new(0);
     batch.append(1, None, Some(&vec![b'x'; bytes]), &[]);
@@ -40,7 +41,7 @@ async fn produce(connection: &Connection, topic: &str, bytes: usize) -> ErrorCod
     answer.responses[0].partition_responses[0].error_code
 }
 
-/// Writes batches of so many bytes until one is refused; answers how many were not.
+/// Produces batches of `bytes` bytes until one is rejected. Returns the number accepted.
 pub(crate) async fn fill(connection: &Connection, topic: &str, bytes: usize) -> usize {
     for written in 0..8 * MIB / bytes {
         match produce(connection, topic, bytes).await {
@@ -62,11 +63,11 @@ async fn producers_wait_for_space_and_get_it_back() {
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     producer.send("kept", 0, &[record("a")]).await.unwrap();
     assert!(fill(&connection, "full", MIB / 2).await > 5);
-    // Small ones take what large ones leave, down to the reserve.
+    // Small batches fill the remaining space down to the reserve.
     fill(&connection, "full", 4096).await;
     broker.await_line(&["ERROR", "nearly full", "delete topics"]);
     assert_eq!(values(&cluster, "kept", 0).await, ["a"], "reading goes on");
-    // There is room for the metadata of that, and of many more.
+    // The reserve leaves space for many metadata changes.
     for number in 0..50 {
         create(&cluster, &format!("more-{number}"), 1, &[]).await;
     }

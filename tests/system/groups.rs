@@ -1,4 +1,4 @@
-//! Consumer groups as programs see them.
+//! Consumer groups from an application's point of view.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -22,7 +22,8 @@ fn config(commit_interval: Option<Duration>) -> GroupConfig {
     }
 }
 
-/// A member in a task of its own, since a rebalance needs all of them at the same time. It ends by leaving.
+/// A member in its own task, because a rebalance needs all members to run concurrently. It leaves the group when
+/// stopped.
 struct Member {
     stop: oneshot::Sender<()>,
     generation: watch::Receiver<i32>,
@@ -62,7 +63,7 @@ impl Member {
     }
 }
 
-/// Three members share the records; one leaves, and the others take over its partitions where it committed.
+/// Three members share the records. When one leaves, the others resume its partitions from its committed offsets.
 #[tokio::test]
 async fn members_share_the_work_and_take_over() {
     let broker = BrokerProcess::start(&[]);
@@ -85,14 +86,14 @@ async fn members_share_the_work_and_take_over() {
             seen.insert(value.unwrap());
             count += 1;
         }
-        // Leaving commits, so nothing comes twice after it.
+        // Leaving commits the offsets, so no record is redelivered.
         members.pop().unwrap().leave().await;
     }
     assert!(received.is_empty());
     println!("{count} records came, {sent} were sent");
 }
 
-/// Members of one program share what they know of the cluster, and still rebalance without waiting for a time-out.
+/// Members in one process share a cluster handle and must still rebalance without waiting for a timeout.
 #[tokio::test]
 async fn members_of_one_program_do_not_hold_each_other_up() {
     let broker = BrokerProcess::start(&[]);

@@ -1,4 +1,4 @@
-//! Health over HTTP: what probes see, and what strangers may send.
+//! The HTTP health endpoints and their handling of malformed requests.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -55,7 +55,7 @@ fn hostile_requests_are_refused_and_harm_nobody() {
         let before = Instant::now();
         let answer = exchange(&address, &request);
         let head = String::from_utf8_lossy(&answer[..answer.len().min(60)]).into_owned();
-        // A reset may overtake the answer to what was sent without end.
+        // For an oversized request, a connection reset may arrive before the response.
         let expected = format!("HTTP/1.1 {status} ");
         assert!(head.starts_with(&expected) || (status == 431 && head.is_empty()), "{status}: {head}");
         assert!(before.elapsed() < Duration::from_secs(20));
@@ -100,7 +100,7 @@ fn a_port_that_was_asked_for_is_needed_and_the_usual_one_is_not() {
     assert_eq!(output.status.code(), Some(1), "{log}");
     assert!(log.contains(&taken.to_string()) && log.contains("ottla.http.listener"), "{log}");
 
-    // Whether 8080 is free on this machine or not: the broker starts, and says which.
+    // The broker starts whether or not port 8080 is free, and logs which.
     let _perhaps = TcpListener::bind("127.0.0.1:8080");
     let mut command = Command::new(OTTLA);
     command.args(["--set", &format!("listeners=PLAINTEXT://127.0.0.1:{}", free_port()), "--set", &data]);

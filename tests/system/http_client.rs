@@ -1,11 +1,11 @@
-//! As much of an HTTP client as the tests need.
+//! A minimal HTTP client for the tests.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use crate::broker_process::DEADLINE;
 
-/// An answer: status, head, body.
+/// An HTTP response.
 pub(crate) struct Answer {
     pub(crate) status: u16,
     pub(crate) head: String,
@@ -41,7 +41,7 @@ fn unchunk(mut body: &str) -> String {
 pub(crate) fn exchange(address: &str, request: &[u8]) -> Vec<u8> {
     let mut stream = TcpStream::connect(address).expect("it listens");
     stream.set_read_timeout(Some(DEADLINE)).expect("an option of an open socket");
-    // What is refused half way may be closed before all of it is written.
+    // The server may reject the request and close before all of it is written.
     let _ = stream.write_all(request);
     let mut answer = Vec::new();
     let _ = stream.read_to_end(&mut answer);
@@ -52,12 +52,12 @@ pub(crate) fn get(address: &str, path: &str) -> Answer {
     Answer::of(&exchange(address, format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").as_bytes()))
 }
 
-/// A request as it is written here.
+/// Sends a raw request.
 pub(crate) fn ask(address: &str, request: &str) -> Answer {
     Answer::of(&exchange(address, request.as_bytes()))
 }
 
-/// Any other request, with a body of JSON, as a page sends it that came from there.
+/// Sends a request with a JSON body, like a same-origin page.
 pub(crate) fn send(address: &str, method: &str, path: &str, body: &str) -> Answer {
     let length = body.len();
     let head =

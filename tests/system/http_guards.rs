@@ -1,4 +1,4 @@
-//! The HTTP listeners under crowds, browsers and foreign credentials.
+//! Protections of the HTTP listeners against connection floods, browser-based attacks and invalid credentials.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -22,7 +22,7 @@ fn request(address: &str, line: &str, headers: &[&str]) -> Answer {
 fn open(address: &str, bytes: &str) -> TcpStream {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(DEADLINE)).unwrap();
-    // It may have been evicted already.
+    // The connection may already have been evicted.
     let _ = stream.write_all(bytes.as_bytes());
     stream
 }
@@ -89,7 +89,7 @@ fn pipelined_reads_of_a_large_schema_block_no_small_request() {
     let _crowd: Vec<_> = (0..200).map(|_| open(&address, &reads)).collect();
     let started = std::time::Instant::now();
     assert_eq!(get(&address, "/subjects").status, 200);
-    // Waiting behind the crowd takes 10 s in an unoptimised build.
+    // Queueing behind the other clients would take 10 s in an unoptimized build.
     assert!(started.elapsed().as_secs() < 5, "{:?}", started.elapsed());
 }
 

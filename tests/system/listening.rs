@@ -1,4 +1,4 @@
-//! Where it listens: `localhost` and every address of the machine are two families.
+//! Listener binding: `localhost` and the wildcard address cover both IPv4 and IPv6.
 
 use std::net::{TcpListener, TcpStream};
 
@@ -7,7 +7,7 @@ use protocol::messages::MetadataRequest;
 
 use crate::broker_process::BrokerProcess;
 
-/// The loopback addresses of this machine, as a client writes them.
+/// This machine's loopback addresses, in the form that clients use.
 fn loopbacks() -> Vec<&'static str> {
     let all = ["127.0.0.1", "[::1]"];
     all.into_iter().filter(|address| TcpListener::bind(format!("{address}:0")).is_ok()).collect()
@@ -40,13 +40,13 @@ async fn an_ipv6_address_needs_no_brackets_where_a_port_follows() {
         return;
     }
     let broker = BrokerProcess::start(&["listeners=PLAINTEXT://::1:0", "ottla.http.listener=::1:0"]);
-    // The address in the log is cut at its first bracket.
+    // `BrokerProcess` cuts the address at the first bracket, so parse the log line here.
     let line = broker.await_line(&["ready", "listeners=["]);
     let port = line.split_once("[::1]:").expect("the address").1.split(']').next().expect("its port");
     Connection::connect(&format!("[::1]:{port}"), "test").await.unwrap();
 }
 
-/// Shells and systemd give a process 1,024 descriptors, and let it take more: the JVM does.
+/// Shells and systemd set a soft limit of 1,024 descriptors. The broker raises it, as the JVM does.
 #[test]
 fn a_broker_takes_all_the_descriptors_that_it_may_have() {
     let mut command = std::process::Command::new("sh");

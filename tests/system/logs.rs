@@ -1,4 +1,4 @@
-//! Log lines: levels that change while the broker runs, JSON, and clients that would fill the disk with them.
+//! Logging: dynamic log levels, JSON output and protection against log flooding by clients.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -115,14 +115,14 @@ fn what_clients_cause_is_not_written_without_end() {
     assert_eq!(samples["ottla_connections_foreign_total{protocol=\"http\"}"], STRANGERS as f64, "counted all the same");
 }
 
-/// A client id has room for 32 KiB of whatever a client wants to see in the log, line ends included.
+/// A client ID can carry 32 KiB of arbitrary text into the log, including newlines.
 #[test]
 fn what_clients_say_is_cut_and_stays_on_its_line() {
     const STRANGERS: usize = 150;
     let broker = BrokerProcess::start(&[]);
     let client_id = format!("first\n2026 ERROR forged {}", "x".repeat(30_000));
     let mut request = Vec::new();
-    // An API that there is not, in version 0, with correlation id 1.
+    // An unknown API key, version 0, correlation ID 1.
     request.extend(999_i16.to_be_bytes());
     request.extend(0_i16.to_be_bytes());
     request.extend(1_i32.to_be_bytes());

@@ -1,4 +1,4 @@
-//! The binary as a whole: what strangers may send it, what survives its end, what it costs.
+//! System tests of a single broker process: invalid input, durability across restarts and resource usage.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

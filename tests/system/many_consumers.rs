@@ -1,4 +1,4 @@
-//! How long a group of the consumer protocol takes to settle when another member comes.
+//! Measures how long a consumer-protocol group takes to stabilize after a member joins.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,15 +17,15 @@ use crate::restart::create;
 const MEMBERS: usize = 50;
 const PARTITIONS: i32 = 500;
 const INTERVAL: Duration = Duration::from_secs(2);
-/// What a machine that does other things at the same time may add.
+/// Allowance for a busy machine.
 const SLACK: Duration = Duration::from_secs(5);
 
-/// What all members together see.
+/// The combined state of all members.
 #[derive(Default)]
 struct Watch {
-    /// Partitions that somebody reads.
+    /// Number of partitions that are owned by a member.
     read: AtomicUsize,
-    /// The highest epoch, and how many have come to it with what they shall have.
+    /// Notified when a member's epoch or assignment changes.
     moved: Notify,
     epochs: std::sync::Mutex<BTreeMap<usize, (i32, usize)>>,
     latest: AtomicI32,
@@ -41,7 +41,7 @@ impl Watch {
         self.moved.notify_waiters();
     }
 
-    /// So many members, all at one epoch, with all partitions among them.
+    /// Whether `members` members are at the same epoch and share all partitions evenly.
     fn is_settled(&self, members: usize) -> bool {
         let epochs = self.epochs.lock().unwrap();
         let latest = self.latest.load(Ordering::Relaxed);
@@ -66,7 +66,7 @@ impl Watch {
     }
 }
 
-/// A consumer as clients are: it is heard of when it was told to, and at once when it has given something back.
+/// Behaves like a real client: heartbeats at the given interval, and immediately after revoking partitions.
 async fn consume(address: String, member: usize, watch: Arc<Watch>) {
     let connection = Connection::connect(&address, "test").await.unwrap();
     let (mut epoch, mut reads, mut says_everything) = (0, BTreeMap::<Uuid, Vec<i32>>::new(), true);
@@ -102,7 +102,7 @@ async fn consume(address: String, member: usize, watch: Arc<Watch>) {
     }
 }
 
-/// The promise is one heartbeat interval and 200 ms; the number is printed, and a broken promise shows in whole
+/// The target is one heartbeat interval plus 200 ms. The time is printed, and a regression shows as whole extra
 /// intervals.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_group_of_fifty_settles_within_a_heartbeat_interval() {

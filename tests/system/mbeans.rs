@@ -1,4 +1,4 @@
-//! Kafka's own metric names: what happens moves them, by as much as happened.
+//! Metrics with Kafka's names change by the expected amount for each event.
 
 use std::time::{Duration, Instant};
 
@@ -15,10 +15,10 @@ use crate::restart::create;
 
 const GROUPS: &str = "kafka_server_group_coordinator_metrics";
 const MANAGER: &str = "kafka_coordinator_group_groupmetadatamanager";
-/// Of these versions of OffsetCommit a client says for how long the offset is kept.
+/// An OffsetCommit version in which the client sets the retention time.
 const RETENTION_VERSION: i16 = 2;
 
-/// Scrapes until all of `wanted` is told.
+/// Scrapes until all metrics in `wanted` have their expected values.
 async fn until(broker: &BrokerProcess, wanted: &[(String, f64)]) -> Samples {
     let begun = Instant::now();
     loop {
@@ -31,8 +31,8 @@ async fn until(broker: &BrokerProcess, wanted: &[(String, f64)]) -> Samples {
     }
 }
 
-/// A group without members commits an offset for each of two partitions of `topic`. One is kept for a millisecond, the
-/// other one until it is deleted here.
+/// Commits offsets for two partitions of `topic` in a group without members. One expires after a millisecond, and the
+/// other is deleted explicitly.
 pub(crate) async fn offsets_come_and_go(connection: &Connection, topic: &str) {
     for (partition_index, retention_time_ms) in [(0, 1), (1, -1)] {
         let partition = OffsetCommitRequestPartition { partition_index, committed_offset: 1, ..Default::default() };
@@ -52,7 +52,7 @@ pub(crate) async fn offsets_come_and_go(connection: &Connection, topic: &str) {
     assert!(!answer.error_code.is_error() && !answer.topics[0].partitions[0].error_code.is_error(), "{answer:?}");
 }
 
-/// A member of the consumer protocol that has what it shall have.
+/// Joins a consumer-protocol member and reconciles its assignment.
 async fn settled(cluster: &Cluster, connection: &Connection, group: &str) {
     let heartbeat = |member_epoch, topic_partitions| ConsumerGroupHeartbeatRequest {
         group_id: group.into(),
@@ -132,7 +132,7 @@ async fn connections_are_told_by_listener_and_by_software() {
             (format!("kafka_server_{name}{{{labels}}}"), value)
         })
     };
-    // Versions are asked for on each connection.
+    // Each connection also sends ApiVersions.
     let wanted = [all(2.0), of("connection_creation_total", 2.0), of("request_total", 3.0)];
     let samples = until(&broker, &[wanted.concat(), software(2.0).into()].concat()).await;
     for what in ["connection_creation_rate", "request_rate", "incoming_byte_rate", "outgoing_byte_rate"] {
@@ -142,7 +142,7 @@ async fn connections_are_told_by_listener_and_by_software() {
     }
     let [(incoming, _), _] = of("incoming_byte_total", 0.0);
     let [(outgoing, _), _] = of("outgoing_byte_total", 0.0);
-    // A list of all APIs and their versions is far longer than the question.
+    // The ApiVersions response is much larger than its request.
     assert!(samples.value(&incoming) > 60.0 && samples.value(&outgoing) > 2.0 * samples.value(&incoming));
 
     drop(open);
@@ -177,7 +177,7 @@ async fn the_quorum_tells_how_far_it_is_and_how_fast() {
     }
 }
 
-/// Where the metadata log ends when its last entry is in force.
+/// The metadata log end offset, assuming that the last entry has been applied.
 fn later_end(samples: &Samples) -> f64 {
     samples.value("kafka_controller_kafkacontroller_lastappliedrecordoffset") + 1.0
 }

@@ -1,4 +1,4 @@
-//! What Prometheus finds: names, values, limits, and what a scrape costs.
+//! The Prometheus endpoint: metric names, values, limits and scrape cost.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -16,7 +16,7 @@ use crate::transactional::{Transactional, Understanding};
 
 const MIB: u64 = 1 << 20;
 
-/// Samples by name and labels, as written.
+/// Samples keyed by their name and labels, as exported.
 pub(crate) struct Samples(pub(crate) BTreeMap<String, f64>);
 
 impl Samples {
@@ -46,7 +46,7 @@ pub(crate) fn scrape(broker: &BrokerProcess) -> Samples {
     Samples::of(&answer.body)
 }
 
-/// Three records in `work`, two of them consumed by `workers`, one more member of whom is there.
+/// Produces three records to `work` and consumes two in the group `workers`, which keeps an active member.
 pub(crate) async fn used(broker: &BrokerProcess) -> (Cluster, GroupConsumer) {
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     create(&cluster, "work", 2, &[]).await;
@@ -108,7 +108,7 @@ async fn numbers_agree_with_what_happened() {
         assert_eq!(found.unwrap_or_else(|| panic!("no {sample}")).1, &value, "{sample}");
     }
     let lag_seconds = "kafka_consumergroup_lag_seconds{consumergroup=\"workers\",topic=\"work\",partition=\"0\"}";
-    // The record says that it is of the first millisecond of 1970.
+    // The record's timestamp is 1 ms after the Unix epoch.
     assert!(samples.value(lag_seconds) > 1e9);
     let bytes_in = samples.value("kafka_server_brokertopicmetrics_bytesin_total{topic=\"work\"}");
     let bytes_out = samples.value("kafka_server_brokertopicmetrics_bytesout_total{topic=\"work\"}");
@@ -220,7 +220,7 @@ async fn labels_are_bounded_however_many_partitions_there_are() {
     assert_eq!(scrape(&broker).with("kafka_server_brokertopicmetrics_messagesin_total{"), 0, "more than ten topics");
 }
 
-/// How long it takes is measured by `cargo bench --bench node -- scrape`, with the binary that ships.
+/// Scrape time is measured separately on the release binary, by `cargo bench --bench node -- scrape`.
 #[tokio::test]
 async fn a_scrape_of_a_thousand_partitions_is_bounded_and_leaves_no_step_in_memory() {
     let broker = BrokerProcess::start(&[]);
@@ -230,7 +230,7 @@ async fn a_scrape_of_a_thousand_partitions_is_bounded_and_leaves_no_step_in_memo
         create(&cluster, &format!("a-topic-with-an-ordinary-name-{topic}"), 100, &[]).await;
     }
     let many = get(&broker.http_address(), "/metrics").body;
-    // Of each partition 16 numbers, of each topic 21, and a few more of the APIs that made them.
+    // 16 samples per partition, 21 per topic, and a few for the APIs that created them.
     let grown = many.lines().count() - few.lines().count();
     assert!((16_000..16_000 + 10 * 21 + 200).contains(&grown), "{grown} lines more");
     let bytes_each = (many.len() - few.len()) / grown;
@@ -249,7 +249,7 @@ async fn a_scrape_of_a_thousand_partitions_is_bounded_and_leaves_no_step_in_memo
     assert!(step < 2 * MIB, "{step} bytes more after 20 scrapes");
 }
 
-/// HELP and TYPE of every family, no family twice, no sample twice, and what promtool thinks, where there is one.
+/// Every family has HELP and TYPE, no family or sample is duplicated, and promtool (if installed) accepts the output.
 #[tokio::test]
 async fn the_text_is_what_prometheus_accepts() {
     let broker = BrokerProcess::start(&[]);
@@ -287,6 +287,6 @@ fn check_with_promtool(text: &str) {
     };
     promtool.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();
     let output = promtool.wait_with_output().unwrap();
-    // 1 is a text that cannot be read; 3 is an opinion about names, which others chose.
+    // Exit code 1 is a parse error. 3 is a lint about metric names, which other projects chose.
     assert!(matches!(output.status.code(), Some(0 | 3)), "{}", String::from_utf8_lossy(&output.stderr));
 }

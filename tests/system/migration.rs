@@ -1,4 +1,4 @@
-//! Groups that change their protocol while members are in (KIP-848), request by request, through a crash.
+//! Online migration between group protocols (KIP-848), driven by raw requests across a broker crash.
 
 use bytes::Bytes;
 use client::{Cluster, Connection};
@@ -15,7 +15,7 @@ use crate::broker_process::BrokerProcess;
 use crate::restart::create;
 
 const GROUP: &str = "movers";
-/// Before members had to come back with the id they are given.
+/// The last JoinGroup version that does not require rejoining with the assigned member ID.
 const JOIN_VERSION: i16 = 3;
 
 struct Classic {
@@ -43,7 +43,7 @@ impl Classic {
         answer
     }
 
-    /// The partitions that it is told it has, having handed in an assignment if it leads.
+    /// Sends SyncGroup, with `assignment` if this member is the leader. Returns the assigned partitions.
     async fn sync(&mut self, assignment: Option<Bytes>) -> Vec<i32> {
         let own = |assignment| SyncGroupRequestAssignment { member_id: self.member_id.clone(), assignment };
         let request = SyncGroupRequest {

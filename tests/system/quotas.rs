@@ -1,4 +1,4 @@
-//! Quotas as clients meet them: what they are told, for how long nobody listens to them, and what stays after a crash.
+//! Quotas from the client's point of view: reported throttle times, connection muting and persistence across a crash.
 
 use std::time::{Duration, Instant};
 
@@ -21,10 +21,10 @@ use crate::broker_process::BrokerProcess;
 use crate::metrics::scrape;
 use crate::restart::create;
 
-/// The windows of the default configuration: ten that are over, and one that is not.
+/// The default quota windows: ten complete ones and the current one.
 const FULL_WINDOWS_MS: f64 = 10_000.0;
 const ALL_WINDOWS_MS: f64 = 11_000.0;
-/// Produce and Fetch by topic names.
+/// A Produce and Fetch version that uses topic names.
 const BY_NAME: i16 = 12;
 const ANY_MATCH: i8 = 2;
 
@@ -67,7 +67,7 @@ async fn fetch(connection: &Connection, topic: &str, offset: i64) -> FetchRespon
     connection.send_version(&request, BY_NAME).await.unwrap()
 }
 
-/// Sends a request that has nothing to do, to somebody who was told at some time after `since` to be silent for so long.
+/// Sends a no-op request and asserts that the connection stayed muted for `throttle_time_ms` after `since`.
 async fn is_silent(connection: &Connection, since: Instant, throttle_time_ms: i32) -> Duration {
     let told = Duration::from_millis(u64::try_from(throttle_time_ms).unwrap());
     connection.send(&MetadataRequest { topics: Some(Vec::new()), ..Default::default() }).await.unwrap();
@@ -76,7 +76,7 @@ async fn is_silent(connection: &Connection, since: Instant, throttle_time_ms: i3
     told
 }
 
-/// `/metrics` has the usage of a client, above 0.
+/// Asserts that `/metrics` reports non-zero quota usage for a client.
 fn assert_told(broker: &BrokerProcess, resource: &str, what: &[&str], user: &str, client_id: &str) {
     let samples = scrape(broker);
     for what in what {
@@ -85,7 +85,7 @@ fn assert_told(broker: &BrokerProcess, resource: &str, what: &[&str], user: &str
     }
 }
 
-/// The delays are those that bring the rate back to the limit, whatever the machine's speed.
+/// The throttle times bring the rate back to the limit, regardless of the machine's speed.
 #[tokio::test]
 async fn a_producer_is_slowed_down_to_its_quota() {
     const LIMIT: f64 = 200_000.0;
@@ -102,7 +102,7 @@ async fn a_producer_is_slowed_down_to_its_quota() {
         let answer = produce(&slow, "t", BYTES).await;
         sent += BYTES as f64;
         let told_ms = f64::from(answer.throttle_time_ms);
-        // What is not in the batch is a header of less than 1 KB in each request.
+        // Each request adds less than 1 KB of overhead to the batch.
         let owed_ms = sent / LIMIT * 1000.0;
         assert!(told_ms >= owed_ms - ALL_WINDOWS_MS - begun.elapsed().as_millis() as f64, "{told_ms} of {owed_ms}");
         assert!(told_ms <= (owed_ms * 1.01 - FULL_WINDOWS_MS).max(0.0), "{told_ms} of {owed_ms}");
@@ -120,7 +120,7 @@ async fn a_producer_is_slowed_down_to_its_quota() {
     assert!((samples.0[&format!("kafka_server_produce_throttle_time{labels}")] - mean_ms).abs() < 1.0);
 }
 
-/// Who asks for no answer cannot be told, and is not listened to all the same.
+/// An acks=0 producer gets no throttle time, but its connection is still muted.
 #[tokio::test]
 async fn a_producer_without_acks_waits_too() {
     let broker = BrokerProcess::start(&[]);
@@ -130,11 +130,11 @@ async fn a_producer_without_acks_waits_too() {
     let slow = connect(&broker, "any").await;
     let since = Instant::now();
     slow.send_silent(&produce_request("t", 110_000, 0), BY_NAME).await.unwrap();
-    // 110 KB at 10 KB/s, of which 100 KB may come at once.
+    // 110 KB at 10 KB/s, with a burst allowance of 100 KB.
     is_silent(&slow, since, 1_000).await;
 }
 
-/// A consumer above its quota gets nothing, and later all of it.
+/// A consumer over its quota gets empty responses, and all of the data later.
 #[tokio::test]
 async fn a_consumer_is_slowed_down_to_its_quota() {
     const LIMIT: f64 = 50_000.0;
@@ -155,7 +155,7 @@ async fn a_consumer_is_slowed_down_to_its_quota() {
         let Some(topic) = answer.responses.first() else {
             assert!(answer.throttle_time_ms > 0, "an empty answer says why");
             let told = is_silent(&slow, since, answer.throttle_time_ms).await;
-            // Had it been sent, there would be as much too much.
+            // The throttle time is based on the bytes that would have been sent.
             let owed_ms = (read + BYTES as f64) / LIMIT * 1000.0;
             assert!(told.as_millis() as f64 <= owed_ms * 1.01 - FULL_WINDOWS_MS, "{told:?} of {owed_ms}");
             withheld += 1;
@@ -171,7 +171,7 @@ async fn a_consumer_is_slowed_down_to_its_quota() {
     assert_eq!(fetch(&connect(&broker, "").await, "t", 0).await.throttle_time_ms, 0, "no client id, no quota by it");
 }
 
-/// A batch that is larger than all the quota gives is read all the same.
+/// A batch that exceeds the whole quota can still be fetched.
 #[tokio::test]
 async fn a_batch_above_every_quota_is_read_in_the_end() {
     let broker = BrokerProcess::start(&[]);
@@ -184,7 +184,7 @@ async fn a_batch_above_every_quota_is_read_in_the_end() {
     assert!(answer.throttle_time_ms > 15_000, "{}", answer.throttle_time_ms);
 }
 
-/// KIP-599: newer clients are refused and know that they may try again, older ones are served and silent then.
+/// KIP-599: newer clients get a retriable error, while older clients are served and then muted.
 #[tokio::test]
 async fn partitions_are_created_and_deleted_at_a_rate() {
     let broker = BrokerProcess::start(&[]);
@@ -200,7 +200,7 @@ async fn partitions_are_created_and_deleted_at_a_rate() {
         validate_only: false,
     };
     set(&cluster, &[("client-id", Some("maker"))], "controller_mutation_rate", 2.0).await;
-    // A bucket of 11 windows, of which more may be taken than there is.
+    // The token bucket holds 11 windows and may go negative.
     let answer = connect(&broker, "maker").await.send_version(&topics("first", 32), 7).await.unwrap();
     assert_eq!((answer.topics[0].error_code, answer.throttle_time_ms), (ErrorCode::NONE, 0));
     let answer = connect(&broker, "maker").await.send_version(&topics("second", 1), 7).await.unwrap();
@@ -226,7 +226,7 @@ async fn partitions_are_created_and_deleted_at_a_rate() {
     assert!(scrape(&broker).0["kafka_server_controllermutation_tokens{user=\"\",client_id=\"maker\"}"] < 0.0);
 }
 
-/// Of time a client is told at most one window at once.
+/// The request-time throttle is capped at one quota window.
 #[tokio::test]
 async fn time_is_limited_too() {
     let broker = BrokerProcess::start(&[]);
@@ -250,7 +250,7 @@ async fn an_address_opens_connections_at_a_rate() {
     cluster.any().await.unwrap();
     set(&cluster, &[("ip", None)], "connection_creation_rate", 1.0).await;
     let mut refused = 0;
-    // Ten at once are one per second.
+    // A burst of ten connections averages to one per second.
     for _ in 0..13 {
         refused += i32::from(Connection::connect(&broker.address, "many").await.is_err());
     }
@@ -259,7 +259,7 @@ async fn an_address_opens_connections_at_a_rate() {
     assert_eq!(scrape(&broker).0["ottla_connections_throttled_total"], f64::from(refused));
 }
 
-/// What was set is in force after a crash, from the log and from a snapshot of it.
+/// Quotas are restored after a crash, from the metadata log and from a snapshot.
 #[tokio::test]
 async fn quotas_survive_a_crash() {
     let mut broker = BrokerProcess::start(&[]);

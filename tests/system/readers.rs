@@ -1,5 +1,5 @@
-//! Consumers that ask for much. Those that do not read the answer hold no more memory together than there is for them, and
-//! who reads goes on; whoever waits for more than it may have is not kept waiting.
+//! Large fetches. Consumers that do not read their responses stay within a shared memory budget and do not block other
+//! consumers. A fetch whose `min_bytes` exceeds what it may receive is not kept waiting.
 
 use std::io::Write;
 use std::net::TcpStream;
@@ -19,12 +19,12 @@ use crate::restart::create;
 
 const MIB: usize = 1 << 20;
 const READERS: usize = 24;
-/// What each of them asks for, all of which is in memory.
+/// Bytes per fetch, all of which are in the tail cache.
 const WANTED_BYTES: usize = 12 * MIB;
 const BATCH_BYTES: usize = 128 << 10;
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Appends so many bytes with a reader at their heels, and answers the offset behind them.
+/// Appends `bytes` bytes while fetching at the tail. Returns the log end offset.
 async fn append(connection: &Connection, bytes: usize) -> i64 {
     let mut end = 0;
     for _ in 0..bytes / BATCH_BYTES {
@@ -37,7 +37,7 @@ async fn append(connection: &Connection, bytes: usize) -> i64 {
         let answer = &answer.responses[0].partition_responses[0];
         assert!(!answer.error_code.is_error(), "{}", answer.error_code);
         end = answer.base_offset + 1;
-        // Memory keeps nothing of a log that nobody reads.
+        // The tail cache only keeps data of logs that are being read.
         connection.send_version(&FetchRequest { max_wait_ms: 0, ..fetch(end, 1) }, 12).await.unwrap();
     }
     end
@@ -52,7 +52,7 @@ fn fetch(offset: i64, bytes: usize) -> FetchRequest {
     request
 }
 
-/// What readers' answers hold, as the broker tells.
+/// Memory held by fetch responses, according to the broker's metrics.
 fn used(broker: &BrokerProcess) -> f64 {
     scrape(broker).value("ottla_memory_used_bytes{budget=\"answers\"}")
 }
@@ -65,12 +65,12 @@ async fn readers_that_do_not_read_hold_a_bounded_part_of_memory() {
     create(&cluster, "tail", 1, &[]).await;
     let mut stalled = Vec::new();
     for _ in 0..READERS {
-        // Each asks for other bytes, which have left the cache when the next comes.
+        // Each consumer fetches different data, which has left the cache before the next one starts.
         let end = append(&connection, WANTED_BYTES).await;
         let first = end - (WANTED_BYTES / BATCH_BYTES) as i64;
         let mut stream = TcpStream::connect(&broker.address).unwrap();
         stream.write_all(&encode_request(&fetch(first, WANTED_BYTES), 12, 1, Some("stalled")).concat()).unwrap();
-        // Its answer is on its way: the socket has a part of it.
+        // Wait until the response has started to arrive.
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
         assert_eq!(stream.peek(&mut [0; 4]).unwrap(), 4);
         stalled.push(stream);

@@ -1,4 +1,4 @@
-//! What was acknowledged is there after the broker has ended, however it ended.
+//! Acknowledged data survives both a clean stop and a crash.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -36,7 +36,7 @@ pub(crate) async fn create(cluster: &Cluster, name: &str, partitions: i32, confi
     assert!(answer.topics.iter().all(|topic| !topic.error_code.is_error()), "{answer:?}");
 }
 
-/// Values in the partition, from the first to the last.
+/// Reads all values in the partition.
 pub(crate) async fn values(cluster: &Cluster, topic: &str, partition: i32) -> Vec<String> {
     let mut consumer = Consumer::new(cluster);
     let partition = TopicPartition { topic: topic.into(), partition };
@@ -117,7 +117,7 @@ async fn a_crash_keeps_everything_that_was_acknowledged() {
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     check(&cluster).await;
-    // And it goes on where it stopped.
+    // New records continue at the next offset.
     let written = Producer::new(&cluster, Acks::All, Codec::None).send("kept", 0, &[record("100")]).await.unwrap();
     assert_eq!(written.base_offset, 100);
 }

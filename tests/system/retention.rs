@@ -1,4 +1,4 @@
-//! Old records go by age and by size, and a reader that was behind goes on at what is left.
+//! Time-based and size-based retention, and the offset reset of a consumer that fell behind.
 
 use std::time::Instant;
 
@@ -14,7 +14,7 @@ use crate::total_retention::{alter, fetch_error, read_on, write};
 const SMALL: (&str, &str) = ("segment.bytes", "1048576");
 const HOUR_MS: i64 = 3_600_000;
 
-/// Waits until the topic begins at `start`.
+/// Waits until the log start offset is `start`.
 async fn await_start(broker: &BrokerProcess, cluster: &Cluster, topic: &str, start: i64) {
     let place = TopicPartition { topic: topic.into(), partition: 0 };
     let begun = Instant::now();
@@ -36,7 +36,7 @@ async fn segments_go_by_age_and_by_size_and_readers_go_on() {
     create(&cluster, "sized", 1, &[SMALL, ("retention.bytes", "2000000")]).await;
     create(&cluster, "kept", 1, &[SMALL, ("retention.ms", "-1"), ("retention.bytes", "-1")]).await;
     create(&cluster, "compact", 1, &[SMALL, ("retention.ms", "1000"), ("cleanup.policy", "compact")]).await;
-    // Two records to a segment; the fourth is the first that is young enough.
+    // Two records per segment; the fourth record is the first within the retention time.
     let old_ms = now_ms() - 4 * HOUR_MS;
     for topic in ["kept", "compact", "sized"] {
         write(&cluster, topic, 7, old_ms).await;
@@ -46,7 +46,8 @@ async fn segments_go_by_age_and_by_size_and_readers_go_on() {
     assert_eq!(alter(&cluster, 2, "aged", ("retention.ms", "7200000")).await, ErrorCode::NONE);
 
     await_start(&broker, &cluster, "aged", 2).await;
-    // Half a megabyte each: without the first segment there is still more than asked for, without the second less.
+    // Each record is 0.5 MB. Deleting the first segment leaves more than the retention size, but deleting the second
+    // would not.
     await_start(&broker, &cluster, "sized", 2).await;
     assert_eq!(fetch_error(&cluster, "aged", 1).await, ErrorCode::OFFSET_OUT_OF_RANGE);
     assert_eq!(read_on(&cluster, "aged", 0, 7).await, [2, 3, 4, 5, 6]);

@@ -1,4 +1,4 @@
-//! No request to the Schema Registry stops the broker, or the registration of other users' schemas.
+//! No Schema Registry request can stop the broker or block other users' registrations.
 
 use client::Connection;
 use protocol::ErrorCode;
@@ -46,7 +46,7 @@ async fn permissions_on_topics_do_not_allow_choosing_ids() {
     assert_eq!(status("PUT", "/mode/a-value", json!({"mode": "IMPORT"})), 200);
     assert_eq!(status("POST", "/subjects/a-value/versions", json!({"schema": "\"int\"", "id": i32::MAX})), 200);
 
-    // With one ACL on the cluster, nothing else is allowed there. Topics still have none.
+    // Once the cluster resource has an ACL, all other operations on it are denied. Topics still have no ACLs.
     let acl = AclCreation {
         resource_type: CLUSTER,
         resource_name: "kafka-cluster".into(),

@@ -1,4 +1,4 @@
-//! The Schema Registry in the broker: what it keeps, and what nobody takes from it by accident.
+//! The built-in Schema Registry: durability, and protection against accidental data loss.
 
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -13,7 +13,7 @@ fn registry(broker: &BrokerProcess) -> String {
     line.split_once("address=").unwrap().1.trim().to_owned()
 }
 
-/// What one of Kafka's tools prints.
+/// Runs a Kafka-compatible tool and returns its output.
 fn tool(broker: &BrokerProcess, words: &[&str]) -> String {
     let output = Command::new(OTTLA).args(words).args(["--bootstrap-server", &broker.address]).output().unwrap();
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
@@ -43,7 +43,7 @@ fn schemas_outlive_crashes_and_accidents() {
     assert_eq!(get(&registry(&broker), "/subjects/a-value/versions").body, "[1,2]");
 }
 
-/// One record through a console producer; whatever it says.
+/// Sends one record with the console producer and returns the tool's output.
 fn produce(broker: &BrokerProcess, topic: &str, value: &str) -> String {
     let words = ["kafka-console-producer", "--topic", topic, "--bootstrap-server", &broker.address];
     let mut tool = Command::new(OTTLA);

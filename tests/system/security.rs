@@ -1,4 +1,4 @@
-//! A broker that was made safe in one line.
+//! A broker secured with a single command line.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -7,14 +7,14 @@ use crate::broker_process::{BrokerProcess, OTTLA};
 
 const SECRET: &str = "her-secret";
 
-/// What the log says to give to some clients, with this password.
+/// Extracts the client properties that the broker logs for `clients`, and fills in the password.
 fn pasted(log: &str, clients: &str, password: &str) -> String {
     let lines = log.lines().skip_while(|line| !line.starts_with(clients)).skip(1);
     let lines = lines.take_while(|line| line.starts_with("  ")).map(|line| line.trim().to_owned() + "\n");
     lines.collect::<String>().replace("PASSWORD", password)
 }
 
-/// Whether `secret` stands in any file below a directory.
+/// Whether `secret` occurs in any file under `directory`.
 fn is_written(directory: &Path, secret: &[u8]) -> bool {
     std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).any(|path| match path.is_dir() {
         true => is_written(&path, secret),

@@ -1,6 +1,6 @@
-//! No series pretends: each moves when what it tells of happens, or is named in COMPAT.md as a constant of one broker.
+//! Every metric must change when its event occurs, or be listed in `COMPAT.md` as constant on a single broker.
 //!
-//! Brokers live through what moves numbers, are scraped in between, and what never changed must be exactly what is listed.
+//! The test triggers events and scrapes between them. The metrics that never changed must exactly match the lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -27,7 +27,7 @@ use crate::metrics::used;
 use crate::restart::{create, record};
 use crate::transactional::{Transactional, Understanding};
 
-/// What other tests move: what it takes is not to be had here.
+/// Metrics whose events cannot be triggered here, with the test that covers each.
 const ELSEWHERE: &[(&str, &str)] = &[
     ("kafka_log_logmanager_offlinelogdirectorycount", "crash: after_a_failed_flush_nothing_is_acknowledged"),
     ("ottla_log_dir_offline", "crash: after_a_failed_flush_nothing_is_acknowledged"),
@@ -71,7 +71,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("ottla_metrics_transactions_unanswered_total", "broker: what_a_coordinator_does_not_say_is_left_out_and_counted"),
 ];
 
-/// Limits, which change with a setting, and those that are 1 and tell by their labels.
+/// Limits that change only with a setting, and info metrics whose value is always 1.
 const SETTINGS: &[&str] = &[
     "kafka_broker_info",
     "ottla_build_info",
@@ -81,7 +81,7 @@ const SETTINGS: &[&str] = &[
     "process_max_fds",
 ];
 
-/// What no test can make move: reads that the page cache did not have, and what is over sooner than a scrape comes.
+/// Metrics that a test cannot change reliably: page cache misses, and states too brief for a scrape.
 const MAY_MOVE: &[&str] = &[
     // A pass of the scrubber may or may not fall between two scrapes.
     "ottla_scrub_bytes_total",
@@ -91,7 +91,7 @@ const MAY_MOVE: &[&str] = &[
     "ottla_transactions_ending",
 ];
 
-/// Families, and the samples of each with the values that they had.
+/// The observed values of each sample, by metric family.
 #[derive(Default)]
 struct Seen(BTreeMap<String, BTreeMap<String, BTreeSet<String>>>);
 
@@ -105,7 +105,7 @@ impl Seen {
                     self.0.entry(family.clone()).or_default();
                 } else if !line.starts_with('#') {
                     let (sample, value) = line.rsplit_once(' ').unwrap();
-                    // Directories are other ones each time.
+                    // The directory label differs between brokers.
                     let sample = if sample.contains("{dir=") { family.clone() } else { sample.to_owned() };
                     let samples = self.0.get_mut(&family).unwrap();
                     samples.entry(sample).or_default().insert(value.to_owned());
@@ -125,7 +125,7 @@ impl Seen {
     }
 }
 
-/// The names in COMPAT.md's table of constants, with what is in braces spelled out.
+/// The metric names in the table of constants in `COMPAT.md`, with braces expanded.
 fn constants() -> BTreeSet<String> {
     let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("COMPAT.md")).unwrap();
     let (_, table) = text.split_once("| Constant with one broker |").expect("COMPAT.md has the table");
@@ -163,7 +163,7 @@ async fn every_series_moves_or_is_listed_as_a_constant() {
     assert!(seen.0.len() > 150, "{} families", seen.0.len());
 }
 
-/// Everything that clients do, twice; a restart onto a damaged log; and time for the windows to turn.
+/// Runs all client activity twice, restarts on a corrupt log and waits for the metric windows to roll.
 async fn busy(seen: &mut Seen) {
     let broker = BrokerProcess::start(&[
         "offsets.topic.num.partitions=2",
@@ -193,7 +193,7 @@ async fn busy(seen: &mut Seen) {
     let mut broker = damaged(broker, seen).await;
     uncleanable(&broker, seen).await;
     let begun = Instant::now();
-    // Windows turn every 15 seconds.
+    // Windows roll every 15 seconds.
     while seen.value("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent") < 2 {
         assert!(begun.elapsed() < DEADLINE, "[timeout] workers are said to have done nothing at all");
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;
@@ -202,7 +202,7 @@ async fn busy(seen: &mut Seen) {
     broker.stop();
 }
 
-/// Records written, refused, read and asked for in vain.
+/// Triggers successful and failed produce and fetch requests.
 async fn refused(cluster: &Cluster, connection: &Connection, round: i64) {
     let mut producer = Producer::new(cluster, Acks::All, Codec::None);
     for value in 0..20 {
@@ -229,7 +229,7 @@ fn fetch(topic: &str, fetch_offset: i64, max_wait_ms: i32) -> FetchRequest {
     let partition = FetchPartition { fetch_offset, partition_max_bytes: 1 << 20, ..Default::default() };
     let topic = FetchTopic { topic: topic.into(), partitions: vec![partition], ..Default::default() };
     let min_bytes = i32::from(max_wait_ms > 0);
-    // Epoch 0 asks for a session.
+    // Epoch 0 creates a fetch session.
     FetchRequest {
         max_wait_ms,
         min_bytes,
@@ -240,7 +240,7 @@ fn fetch(topic: &str, fetch_offset: i64, max_wait_ms: i32) -> FetchRequest {
     }
 }
 
-/// Programs that take the port for another, and one that does not finish its request.
+/// Sends HTTP and TLS to the Kafka port, and leaves one request incomplete.
 fn strangers(broker: &BrokerProcess) -> TcpStream {
     for hello in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0x16, 3, 1, 0, 5, 1, 0, 0, 1, 3]] {
         let mut stream = TcpStream::connect(&broker.address).unwrap();
@@ -254,7 +254,7 @@ fn strangers(broker: &BrokerProcess) -> TcpStream {
     half
 }
 
-/// The group goes on, and ends; a topic grows, and one loses its first record.
+/// Advances and empties the group, adds partitions to a topic and deletes a first record.
 async fn consumed(cluster: &Cluster, mut member: GroupConsumer) {
     member.next(DEADLINE).await.unwrap().expect("there are more");
     member.commit().await.unwrap();
@@ -276,7 +276,7 @@ async fn consumed(cluster: &Cluster, mut member: GroupConsumer) {
     assert!(!answer.topics[0].partitions[0].error_code.is_error(), "{answer:?}");
 }
 
-/// One that is committed, one that nobody ends.
+/// Commits one transaction and lets another time out.
 async fn transactions(broker: &BrokerProcess, cluster: &Cluster, seen: &mut Seen) {
     for (id, timeout_ms, is_committed) in [("one", 60_000, true), ("late", 300, false)] {
         let mut producer = Transactional::init(cluster, id, Understanding::New, timeout_ms).await;
@@ -293,7 +293,7 @@ async fn transactions(broker: &BrokerProcess, cluster: &Cluster, seen: &mut Seen
     }
 }
 
-/// A group whose leader owes its assignment, one that waits for a member, and a fetch that waits for records.
+/// Leaves a group waiting for its leader's assignment, a group waiting for a member and a fetch waiting for records.
 async fn halfway(broker: &BrokerProcess, seen: &mut Seen) {
     let (mut connections, mut waiting) = (Vec::new(), Vec::new());
     for (group, is_answered) in [("halfway", true), ("again", true), ("again", false)] {
@@ -346,7 +346,7 @@ async fn halfway(broker: &BrokerProcess, seen: &mut Seen) {
     }
 }
 
-/// A crash, and a broken byte in a segment that is behind the newest.
+/// Crashes the broker and corrupts a byte in an inactive segment.
 async fn damaged(mut broker: BrokerProcess, seen: &mut Seen) -> BrokerProcess {
     seen.look(&broker);
     broker.crash();
@@ -355,14 +355,14 @@ async fn damaged(mut broker: BrokerProcess, seen: &mut Seen) -> BrokerProcess {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     fs::write(&log, bytes).unwrap();
-    // Without it every log is read anew.
+    // Without the checkpoint, every log is recovered in full.
     let _ = fs::remove_file(broker.data_dir().join("recovery-point-offset-checkpoint"));
     let broker = broker.restart();
     seen.look(&broker);
     broker
 }
 
-/// Something is where the cleaner wants to write.
+/// Makes the cleaner fail by creating directories at its output paths.
 async fn uncleanable(broker: &BrokerProcess, seen: &mut Seen) {
     let directory = broker.data_dir().join("latest-0");
     let segments = fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
@@ -380,7 +380,7 @@ async fn uncleanable(broker: &BrokerProcess, seen: &mut Seen) {
     }
 }
 
-/// A disk that has no more room.
+/// Fills the disk.
 async fn full(seen: &mut Seen) {
     let broker = full_disk::start("");
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
@@ -392,7 +392,7 @@ async fn full(seen: &mut Seen) {
     seen.look(&broker);
 }
 
-/// More partitions, groups, connections and lines of the log than are told of.
+/// Exceeds the limits on exported partitions and groups, on connections and on log lines.
 async fn crowded(seen: &mut Seen) {
     let settings = ["ottla.metrics.partitions.max=10", "ottla.metrics.groups.max=0", "max.connections=4"];
     let broker = BrokerProcess::start(&settings);

@@ -1,4 +1,5 @@
-//! One budget for all logs: what is oldest goes first, wherever it is, and readers of it are told.
+//! A total size limit across all logs: the oldest data is deleted first, whichever log it is in, and its consumers get
+//! an out-of-range error.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -21,7 +22,7 @@ use crate::restart::create;
 
 const MIB: u64 = 1 << 20;
 const KEY: &str = "ottla.log.retention.total.bytes";
-/// Two of them fill the smallest segment there is.
+/// Two values fill a segment of the minimum size.
 const VALUE_BYTES: usize = 500_000;
 /// Segments of two records each.
 const SMALL: (&str, &str) = ("segment.bytes", "1048576");
@@ -30,7 +31,7 @@ fn place(topic: &str) -> TopicPartition {
     TopicPartition { topic: topic.into(), partition: 0 }
 }
 
-/// Appends `count` records, each with a key of its own and a second younger than the one before.
+/// Appends `count` records with distinct keys and timestamps one second apart.
 pub(crate) async fn write(cluster: &Cluster, topic: &str, count: i64, first_ms: i64) {
     let mut producer = Producer::new(cluster, Acks::All, Codec::None);
     for i in 0..count {
@@ -48,7 +49,7 @@ async fn start_of(cluster: &Cluster, topic: &str) -> i64 {
     list_offsets(cluster, &[place(topic)], StartOffset::Earliest).await.unwrap()[&place(topic)]
 }
 
-/// Bytes of each topic, as an operator sees them.
+/// The size of each topic, according to DescribeLogDirs.
 async fn sizes(cluster: &Cluster) -> BTreeMap<String, u64> {
     let request = DescribeLogDirsRequest { topics: None };
     let answer = cluster.any().await.unwrap().send(&request).await.unwrap();
@@ -59,7 +60,7 @@ async fn sizes(cluster: &Cluster) -> BTreeMap<String, u64> {
     sizes.collect()
 }
 
-/// Waits until all logs together have at most `limit` bytes.
+/// Waits until the total size of all logs is at most `limit` bytes.
 async fn await_total(broker: &BrokerProcess, cluster: &Cluster, limit: u64) {
     let begun = Instant::now();
     loop {
@@ -84,7 +85,7 @@ pub(crate) async fn alter(cluster: &Cluster, resource_type: i8, name: &str, (key
     cluster.any().await.unwrap().send(&request).await.unwrap().responses[0].error_code
 }
 
-/// What a fetch of this offset is answered with.
+/// Returns the error code of a fetch at `fetch_offset`.
 pub(crate) async fn fetch_error(cluster: &Cluster, topic: &str, fetch_offset: i64) -> ErrorCode {
     let partition = FetchPartition { fetch_offset, partition_max_bytes: 1000, ..Default::default() };
     let topic = FetchTopic { topic: topic.into(), partitions: vec![partition], ..Default::default() };
@@ -93,7 +94,7 @@ pub(crate) async fn fetch_error(cluster: &Cluster, topic: &str, fetch_offset: i6
     answer.responses[0].partitions[0].error_code
 }
 
-/// Reads to the end, from where the reader was; answers the offsets that came.
+/// Consumes from `from` to `end`, resetting to the earliest offset if necessary. Returns the offsets received.
 pub(crate) async fn read_on(cluster: &Cluster, topic: &str, from: i64, end: i64) -> Vec<i64> {
     let mut consumer = Consumer::new(cluster);
     consumer.assign_at(BTreeMap::from([(place(topic), from)]), Some(StartOffset::Earliest));
@@ -114,7 +115,7 @@ async fn the_oldest_segments_of_all_topics_go_first() {
         create(&cluster, topic, 1, &[SMALL]).await;
     }
     create(&cluster, "compact", 1, &[SMALL, ("cleanup.policy", "compact")]).await;
-    // Whatever was written last: what is old is said by the records.
+    // Age is determined by record timestamps, not by write order.
     let hour_ms = 3_600_000;
     write(&cluster, "compact", 4, now_ms() - 100 * hour_ms).await;
     write(&cluster, "new", 6, now_ms() - hour_ms).await;

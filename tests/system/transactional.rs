@@ -1,4 +1,4 @@
-//! A transactional producer made of single requests, so that a test decides what is sent when, in either protocol.
+//! A transactional producer built from raw requests, so that tests control each step in either protocol version.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,12 +21,12 @@ use protocol::wire::Records;
 
 use crate::broker_process::DEADLINE;
 
-/// How the client understands transactions.
+/// The transaction protocol version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Understanding {
-    /// As before KIP-890: partitions are added first, and the epoch stays.
+    /// Before KIP-890: partitions are added explicitly, and the epoch does not change between transactions.
     Old,
-    /// Partitions are added by writing to them, and each end gives a new epoch.
+    /// KIP-890: Produce adds partitions implicitly, and each EndTxn bumps the epoch.
     New,
 }
 
@@ -71,14 +71,14 @@ impl Transactional {
                         sequences: BTreeMap::new(),
                     };
                 }
-                // The transaction of the one before is being aborted.
+                // The previous instance's transaction is being aborted.
                 ErrorCode::CONCURRENT_TRANSACTIONS if begun.elapsed() < DEADLINE => tokio::task::yield_now().await,
                 code => panic!("{code}"),
             }
         }
     }
 
-    /// The same producer, on a connection to the broker as it is now.
+    /// Moves this producer to a new connection, for use after a broker restart.
     pub(crate) fn reconnected(self, cluster: &Cluster) -> Transactional {
         Transactional { cluster: cluster.clone(), ..self }
     }
@@ -91,7 +91,7 @@ impl Transactional {
         self.understanding == Understanding::New
     }
 
-    /// Writes `values` as one batch, after adding the partition where the client has to.
+    /// Writes `values` as one batch. With the old protocol, adds the partition first.
     pub(crate) async fn send(&mut self, topic: &str, partition: i32, values: &[&str]) -> ErrorCode {
         if !self.is_new() {
             let added = self.add(topic, partition).await;
@@ -102,7 +102,7 @@ impl Transactional {
         self.produce(topic, partition, values).await
     }
 
-    /// AddPartitionsToTxn.
+    /// Sends AddPartitionsToTxn.
     pub(crate) async fn add(&self, topic: &str, partition: i32) -> ErrorCode {
         let request = AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: self.id.clone(),
@@ -119,7 +119,7 @@ impl Transactional {
         .await
     }
 
-    /// Produce alone.
+    /// Sends Produce without adding the partition first.
     pub(crate) async fn produce(&mut self, topic: &str, partition: i32, values: &[&str]) -> ErrorCode {
         let sequence = self.sequences.entry((topic.to_string(), partition)).or_insert(0);
         let mut builder = BatchBuilder::new(0).producer(self.producer_id, self.epoch, *sequence).transactional();
@@ -150,7 +150,7 @@ impl Transactional {
         code
     }
 
-    /// EndTxn.
+    /// Sends EndTxn.
     pub(crate) async fn end(&mut self, committed: bool) -> ErrorCode {
         let request = self.end_request(committed);
         let version = self.end_version();
@@ -167,7 +167,7 @@ impl Transactional {
         answer.error_code
     }
 
-    /// What EndTxn is sent with.
+    /// Builds the EndTxn request.
     pub(crate) fn end_request(&self, committed: bool) -> EndTxnRequest {
         EndTxnRequest {
             transactional_id: self.id.clone(),
@@ -181,7 +181,7 @@ impl Transactional {
         if self.is_new() { 5 } else { 4 }
     }
 
-    /// Like `KafkaProducer.sendOffsetsToTransaction`, of a group without members.
+    /// Like `KafkaProducer.sendOffsetsToTransaction`, for a group without members.
     pub(crate) async fn send_offset(&self, group: &str, topic: &str, partition: i32, offset: i64) -> ErrorCode {
         let connection = self.connection().await;
         if !self.is_new() {
@@ -219,19 +219,19 @@ impl Transactional {
     }
 }
 
-/// Repeats what waits for the end of the transaction before.
+/// Retries a request while the previous transaction is completing.
 async fn while_concurrent(mut ask: impl AsyncFnMut() -> ErrorCode) -> ErrorCode {
     let begun = Instant::now();
     loop {
         match ask().await {
-            // What a client before Produce v12 is told in its place.
+            // Before Produce v12, NOT_ENOUGH_REPLICAS is returned instead of CONCURRENT_TRANSACTIONS.
             ErrorCode::CONCURRENT_TRANSACTIONS | ErrorCode::NOT_ENOUGH_REPLICAS if begun.elapsed() < DEADLINE => {}
             code => return code,
         }
     }
 }
 
-/// What a reader finds in a partition, up to where it may go.
+/// Reads all values of a partition that are visible at the isolation level.
 pub(crate) async fn read(cluster: &Cluster, topic: &str, partition: i32, isolation: Isolation) -> Vec<String> {
     let mut consumer = Consumer::new(cluster).isolation(isolation);
     let place = TopicPartition { topic: topic.into(), partition };
@@ -245,7 +245,7 @@ pub(crate) async fn read(cluster: &Cluster, topic: &str, partition: i32, isolati
     values
 }
 
-/// Waits until a reader of committed records finds exactly `expected`.
+/// Waits until a `read_committed` consumer sees exactly `expected`.
 pub(crate) async fn committed_become(cluster: &Cluster, topic: &str, partition: i32, expected: &[&str]) {
     let begun = Instant::now();
     loop {
@@ -257,7 +257,7 @@ pub(crate) async fn committed_become(cluster: &Cluster, topic: &str, partition: 
     }
 }
 
-/// The offset that a group has committed, or why it is not told to a reader that requires a stable one.
+/// Fetches a group's committed offset with `require_stable`.
 pub(crate) async fn stable_offset(cluster: &Cluster, group: &str, topic: &str) -> Result<i64, ErrorCode> {
     let topics =
         vec![OffsetFetchRequestTopics { name: topic.into(), partition_indexes: vec![0], ..Default::default() }];

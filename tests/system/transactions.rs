@@ -1,4 +1,4 @@
-//! Transactions as programs see them: all of it or nothing, whoever dies when.
+//! Transactions are atomic for applications, even if the producer or the broker dies.
 
 use std::time::{Duration, Instant};
 
@@ -25,7 +25,7 @@ async fn connect(broker: &BrokerProcess) -> Cluster {
     Cluster::connect(&broker.address, "test").await.unwrap()
 }
 
-/// Readers of committed records see a transaction when it has committed, everywhere, and never one that was aborted.
+/// `read_committed` consumers see a committed transaction in all partitions, and never an aborted one.
 #[tokio::test]
 async fn all_of_it_or_nothing() {
     let (_broker, cluster) = start(&[]).await;
@@ -52,7 +52,7 @@ async fn all_of_it_or_nothing() {
     }
 }
 
-/// A second instance aborts what the first has begun, and the first can do nothing any more.
+/// A second producer instance aborts the first one's transaction and fences it.
 #[tokio::test]
 async fn a_second_instance_takes_over() {
     let (_broker, cluster) = start(&[]).await;
@@ -71,7 +71,7 @@ async fn a_second_instance_takes_over() {
     }
 }
 
-/// What a transaction's coordinator was never told of is not written: nobody would ever end it.
+/// A write to a partition that was not added to the transaction is rejected, because no marker would ever end it.
 #[tokio::test]
 async fn what_was_not_added_is_refused() {
     let (_broker, cluster) = start(&[]).await;
@@ -80,14 +80,14 @@ async fn what_was_not_added_is_refused() {
     assert_eq!(hasty.send("a", 1, &["kept"]).await, ErrorCode::NONE);
     assert_eq!(hasty.produce("a", 0, &["beside"]).await, ErrorCode::TRANSACTION_ABORTABLE);
     assert_eq!(hasty.end(true).await, ErrorCode::NONE);
-    // Until the marker is there, the partition knows of a transaction that goes on.
+    // Wait for the marker; until then the partition still has the transaction open.
     committed_become(&cluster, "a", 1, &["kept"]).await;
     assert_eq!(hasty.produce("a", 1, &["after"]).await, ErrorCode::TRANSACTION_ABORTABLE);
     committed_become(&cluster, "a", 1, &["kept"]).await;
     assert!(read(&cluster, "a", 0, Isolation::ReadUncommitted).await.is_empty());
 }
 
-/// A producer that does not come back holds readers up for as long as it said, and no longer.
+/// A dead producer blocks consumers only until its transaction timeout.
 #[tokio::test]
 async fn what_runs_too_long_is_aborted() {
     let interval = "transaction.abort.timed.out.transaction.cleanup.interval.ms=50";
@@ -99,7 +99,8 @@ async fn what_runs_too_long_is_aborted() {
         assert_eq!(other.send(topic, 0, &["kept"]).await, ErrorCode::NONE);
         assert_eq!(other.end(true).await, ErrorCode::NONE);
         committed_become(&cluster, topic, 0, &["kept"]).await;
-        // Of its new epoch it was not told; for newer clients the old one is that of a repeated end, which was another.
+        // The producer has not learned its new epoch. With the new protocol, the old epoch looks like a retried EndTxn
+        // with the opposite result.
         let told = match understanding {
             Understanding::Old => ErrorCode::PRODUCER_FENCED,
             Understanding::New => ErrorCode::INVALID_TXN_STATE,
@@ -108,7 +109,7 @@ async fn what_runs_too_long_is_aborted() {
     }
 }
 
-/// An open transaction goes on after a crash of the broker, and one that was decided becomes visible everywhere.
+/// An open transaction survives a broker crash, and a committed one becomes visible in all partitions.
 #[tokio::test]
 async fn a_crash_takes_nothing_back() {
     for understanding in BOTH {
@@ -129,7 +130,7 @@ async fn a_crash_takes_nothing_back() {
             assert_eq!(producer.send("a", 0, &[&after]).await, ErrorCode::NONE);
             assert_eq!(producer.send("b", 0, &[&after]).await, ErrorCode::NONE);
             assert_eq!(producer.end(true).await, ErrorCode::NONE);
-            // It was told: the markers may be written or not.
+            // The commit is acknowledged, but the markers may not be written yet.
             broker.crash();
             broker = broker.restart();
             cluster = connect(&broker).await;
@@ -156,7 +157,7 @@ async fn offset_becomes(cluster: &Cluster, expected: Result<i64, ErrorCode>) {
     }
 }
 
-/// A crash while a commit is on its way leaves it undone or done, everywhere alike, and the producer can ask again.
+/// A crash during a commit leaves it applied in all partitions or in none, and the producer can retry.
 #[tokio::test]
 async fn a_commit_under_way_ends_one_way_or_the_other() {
     let (mut broker, mut cluster) = start(&[]).await;
@@ -170,7 +171,7 @@ async fn a_commit_under_way_ends_one_way_or_the_other() {
         let (request, version) = (producer.end_request(true), producer.end_version());
         let connection = cluster.any().await.unwrap();
         let sent = tokio::spawn(async move { connection.send_version(&request, version).await });
-        // Between nothing and long enough for all of it.
+        // Vary the delay from zero to long enough for the whole commit.
         tokio::time::sleep(Duration::from_millis(round * 2)).await;
         broker.crash();
         let _ = sent.await.unwrap();
@@ -186,8 +187,8 @@ async fn a_commit_under_way_ends_one_way_or_the_other() {
     }
 }
 
-/// A topic that goes while a transaction is open in it takes its records along. The transaction ends for the others, now
-/// and after a crash, and a new topic of the name has none of it.
+/// Deleting a topic during a transaction drops its records. The transaction still completes in the other topics, also
+/// after a crash, and a re-created topic has none of its records.
 #[tokio::test]
 async fn a_deleted_topic_holds_no_transaction_up() {
     let (mut broker, mut cluster) = start(&[]).await;
@@ -228,7 +229,7 @@ pub(crate) async fn delete(cluster: &Cluster, names: &[&str]) {
     assert!(answer.responses.iter().all(|topic| topic.error_code == ErrorCode::NONE), "{answer:?}");
 }
 
-/// Offsets in a transaction count when it commits, and what was committed before counts when it is aborted.
+/// Transactional offsets take effect on commit. After an abort, the previous offsets remain.
 #[tokio::test]
 async fn offsets_count_with_their_transaction() {
     let (_broker, cluster) = start(&[]).await;
@@ -250,7 +251,7 @@ async fn offsets_count_with_their_transaction() {
     assert_eq!(first.end(true).await, ErrorCode::PRODUCER_FENCED);
 }
 
-/// What a transaction is about to commit has been dealt with: who takes over the partition does not read it again.
+/// A new member waits for pending transactional offsets, so that it does not reprocess their records.
 #[tokio::test]
 async fn a_member_waits_for_offsets_that_are_being_committed() {
     let (_broker, cluster) = start(&[]).await;

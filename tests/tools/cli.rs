@@ -1,4 +1,4 @@
-//! The one binary as its users run it: a broker in a process of its own, and every tool against it.
+//! Runs every tool against a broker in a child process.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, Command, Output, Stdio};
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::process::{Broker, DEADLINE, interrupt, ottla};
 
-/// Nothing more to read; the broker answers a fetch within half of it.
+/// Idle timeout that signals the end of input. The broker responds to a fetch within half of it.
 const QUIET_MS: &str = "1500";
 
 impl Broker {
@@ -18,7 +18,7 @@ impl Broker {
         command
     }
 
-    /// What a tool printed; it must succeed.
+    /// Runs a tool, asserts success and returns its stdout.
     pub(crate) fn run(&self, words: &[&str]) -> String {
         self.run_with(words, "")
     }
@@ -29,7 +29,7 @@ impl Broker {
         text(&output.stdout)
     }
 
-    /// What a tool complained about; it must fail with code 1.
+    /// Runs a tool, asserts exit code 1 and returns its stderr.
     pub(crate) fn refused(&self, words: &[&str], input: &str) -> String {
         let output = finish(self.tool(words), input);
         assert_eq!(output.status.code(), Some(1), "{words:?}: {}", text(&output.stdout));
@@ -52,7 +52,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-/// Waits until a group is as described.
+/// Waits until the group's description satisfies `is_there`.
 fn await_group(broker: &Broker, group: &str, is_there: impl Fn(&Value) -> bool) -> Value {
     let begun = Instant::now();
     loop {
@@ -195,7 +195,7 @@ fn the_newest_records_are_those_of_all_partitions() {
 
 #[test]
 fn what_is_produced_is_consumed() {
-    // Without the word `broker`.
+    // Start the broker without the `broker` subcommand.
     let broker = Broker::start(&[]);
     broker.run(&["topic", "create", "t", "--partitions", "2"]);
     for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {
@@ -315,7 +315,7 @@ fn a_broker_stops_when_asked_and_keeps_what_it_had() {
     let mut topic = broker.json(&describe);
     let group = broker.run(&["group", "describe", "g"]);
     broker.restart();
-    // Whoever leads after a restart leads anew.
+    // A restart bumps the leader epoch.
     topic[0]["partitions"][0]["leader_epoch"] = json!(1);
     assert_eq!(broker.json(&describe), topic);
     assert_eq!(broker.run(&["group", "describe", "g"]), group);
@@ -346,7 +346,7 @@ fn quotas_are_set_listed_and_taken_back() {
     assert!(refused.contains("speed"), "{refused}");
 }
 
-/// tests/clients/secured runs them.
+/// Only the text is checked here; `tests/clients/secured` runs the snippets.
 #[test]
 fn a_snippet_connects_as_the_tool_does() {
     let mut file = tempfile::NamedTempFile::new().unwrap();

@@ -1,4 +1,4 @@
-//! Our own client against the broker: what the tools do not show.
+//! Tests of Ottla's client library for behavior that the tools do not cover.
 
 use std::time::{Duration, Instant};
 
@@ -150,7 +150,7 @@ async fn a_static_member_comes_back_without_a_rebalance() {
     assert_ne!(member.member_id(), first_id);
 }
 
-/// KIP-848: nobody in the group deals partitions.
+/// KIP-848: the coordinator assigns partitions, not a member.
 #[tokio::test]
 async fn members_take_what_the_coordinator_deals() {
     let broker = Broker::start(&["--set", "group.consumer.heartbeat.interval.ms=50"]);

@@ -1,4 +1,4 @@
-//! `ottla connector` with somebody who answers as Kafka Connect does. `tests/clients/connect` has the real one.
+//! `ottla connector` against a mock Kafka Connect. `tests/clients/connect` uses the real one.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -10,7 +10,7 @@ use crate::process::{DEADLINE, ottla};
 const STATUS: &str = r#"{"name":"a/b","connector":{"state":"RUNNING","worker_id":"w:8083"},"type":"sink",
     "tasks":[{"id":0,"state":"FAILED","worker_id":"w:8083","trace":"ConnectException: no such bucket"}]}"#;
 
-/// Runs a tool against somebody who gives this answer; answers what was asked, and what the tool said.
+/// Runs a tool against a mock with a fixed response. Returns the request and the tool's exit code and output.
 fn asked(words: &[&str], status: u16, answer: &str) -> (String, Option<i32>, String) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/connect/", listener.local_addr().unwrap());

@@ -1,4 +1,4 @@
-//! `ottla group`: how late a group is, and moved, forgotten and deleted.
+//! `ottla group`: showing lag, resetting and deleting offsets, and deleting groups.
 
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::process::{Broker, interrupt};
 
-/// A topic with two partitions of four and two records, of which a group has read the first two of the first.
+/// Creates a topic with partitions of four and two records, and a group at offset 2 of the first partition.
 fn late_group() -> Broker {
     let broker = Broker::start(&["broker"]);
     broker.run(&["topic", "create", "t", "--partitions", "2"]);

@@ -1,4 +1,4 @@
-//! The one binary as its users run it: a broker in a process of its own, and every tool against it.
+//! End-to-end tests of the command-line tools against a broker in a child process.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod cli;

@@ -1,4 +1,4 @@
-//! `ottla perf` against a broker of ours: what it counts is what the broker has.
+//! The counts that `ottla perf` reports must match the broker's contents.
 
 use std::process::{Output, Stdio};
 use std::time::Instant;
@@ -13,7 +13,7 @@ fn perf(broker: &Broker, words: &str) -> Output {
     command.output().unwrap()
 }
 
-/// The summary of a load without any error.
+/// Runs a load, asserts success and returns its summary.
 fn measured(broker: &Broker, words: &str) -> Value {
     let output = perf(broker, words);
     let complaint = String::from_utf8_lossy(&output.stderr);
@@ -33,7 +33,7 @@ fn topics(broker: &Broker) -> Vec<String> {
     list.as_array().unwrap().iter().map(|topic| topic["name"].as_str().unwrap().to_string()).collect()
 }
 
-/// How many records a topic has.
+/// The number of records in a topic.
 fn records_in(broker: &Broker, topic: &str) -> u64 {
     let described = tool(broker, &format!("topic describe {topic}"));
     let partitions = described[0]["partitions"].as_array().unwrap();
@@ -62,7 +62,7 @@ fn every_record_that_is_counted_is_there_however_it_is_written() {
         let produced = &summary["produced"];
         assert_eq!((&produced["records"], &produced["errors"]), (&3001.into(), &serde_json::json!({})), "{flags}");
         assert_eq!(produced["latency"]["count"], 3001, "{flags}");
-        // Nobody waits for the broker without acks.
+        // With acks=0, the tool may finish before the broker has appended everything.
         let begun = Instant::now();
         while records_in(&broker, &topic) != 3001 {
             assert!(
@@ -88,7 +88,7 @@ fn topics_that_were_made_go_again_and_others_stay() {
     assert_eq!((&read["consumed"]["records"], topics(&broker)), (&1024.into(), vec!["mine".to_string()]));
     assert_eq!(records_in(&broker, "mine"), 10);
 
-    // Interrupted in its middle, it cleans up too.
+    // The tool also cleans up when it is interrupted.
     let mut command = ottla();
     command.args(["perf", "produce", "--duration", "1h", "-o", "json", "-b", &broker.address]);
     let process = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
@@ -132,7 +132,7 @@ fn a_rate_is_held_and_one_that_cannot_be_is_said_not_to_be() {
     assert_eq!((&held["produced"]["records"], &held["unsent"]), (&4000.into(), &0.into()), "{held}");
     let rate = held["produced"]["records_per_second"].as_f64().unwrap();
     assert!((1000.0..=2100.0).contains(&rate), "{held}");
-    // A hundred million requests a second.
+    // An unreachable rate of 100 million requests per second.
     let words = "produce --partitions 1 --rate 100000000 --batch-size 1 --duration 200ms --warmup 0s -s 10";
     let not_held = measured(&broker, words);
     let (sent, unsent) = (not_held["produced"]["records"].as_u64().unwrap(), not_held["unsent"].as_u64().unwrap());
@@ -215,7 +215,7 @@ fn what_is_counted_as_committed_can_be_read() {
             );
             measured(&broker, &words)
         };
-        // A slow disk may not have ended one in the shortest time.
+        // On a slow disk, the shortest run may not complete a transaction.
         let mut runs = [500, 2000, 8000, 30_000].into_iter().map(run);
         let ended = |summary: &Value| summary["transactions"].as_u64() > Some(0);
         let summary = runs.find(ended).expect("no transaction was counted");
@@ -231,19 +231,19 @@ fn what_is_counted_as_committed_can_be_read() {
                 "{summary}"
             );
         }
-        // Beside them there are the last transactions, which ended too late to be counted, and the markers.
+        // The topic also has markers, and the last transactions, which ended too late to be counted.
         let read = measured(&broker, &format!("consume -t {topic}"));
         assert!(read["consumed"]["records"].as_u64() >= Some(records), "{flags}: {read}");
         let listed = tool(&broker, &format!("topic describe {topic}"));
         assert_eq!(listed[0]["partitions"].as_array().map(Vec::len), Some(3));
     }
-    // A thousand records a second for two seconds, of which the last transaction of each producer may be cut short.
+    // 1,000 records per second for two seconds. Each producer's last transaction may be cut short.
     let words = "transactions --rate 1000 --transaction-records 20 --batch-records 10 --producers 2 --duration 2s";
     let paced = measured(&broker, &format!("{words} --warmup 0s -s 100 --partitions 3"));
     assert!(matches!(paced["records"].as_u64(), Some(1960..=2000)) && paced["unsent"] == 0, "{paced}");
     let output = perf(&broker, "transactions --transaction-records 5 --transaction-duration 1s");
     assert_eq!(output.status.code(), Some(2), "{output:?}");
-    // Nothing would be whole before the end.
+    // No transaction could complete within the duration.
     let output = perf(&broker, "transactions --rate 10 --transaction-records 100 --producers 2 --duration 2s");
     assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("needs 20.0 s"), "{output:?}");
 }

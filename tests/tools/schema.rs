@@ -1,4 +1,4 @@
-//! The tools for schemas against a broker and its registry, and records that name their schema.
+//! The schema tools against a broker's registry, and records that carry a schema ID.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ const ID: &str =
 const ID_AND_NOTE: &str = r#"{"type": "record", "name": "Order", "namespace": "com.acme", "fields": [{"name": "id", "type": "long"},
     {"name": "note", "type": "string"}]}"#;
 
-/// Files of schemas.
+/// A temporary directory for schema files.
 struct Files(TempDir);
 
 impl Files {
@@ -118,7 +118,7 @@ fn records_are_written_and_printed_by_their_schemas() {
     let misfit = broker.refused(&["produce", "avro", "--schema", "avro-value"], "{\"id\":1}\n{\"id\":\"x\"}\n");
     assert!(misfit.contains("line 2") && misfit.contains("id"), "{misfit}");
 
-    // What only looks like it stays as it is.
+    // Values that only resemble the wire format are printed unchanged.
     let looks = "\0\0\0\0\u{63}x\n\0\0\n\0\0\0\0\u{1}\n";
     broker.run_with(&["produce", "looks"], looks);
     let output = broker.tool(&["consume", "looks", "--from-beginning", "-n", "3"]).output().unwrap();
@@ -203,7 +203,7 @@ fn what_is_exported_can_be_imported_again_and_again() {
     assert_eq!(to.run_with(&["schema", "import", "-"], &exported), "imported 0 versions; 4 already existed\n");
     let listed = to.run(&["schema", "list", "--deleted"]);
     assert_eq!(listed, from.run(&["schema", "list", "--deleted"]));
-    // The next one is registered as ever.
+    // Registration continues normally after the import.
     assert_eq!(to.run(&["schema", "register", "s", &id]), "s version 3 has id 3\n");
 
     to.run(&["schema", "delete", "a/value", "--permanent"]);
@@ -231,7 +231,7 @@ fn confluents_console_tools_are_here() {
     assert_eq!(broker.run(&consumer), "\"k\"\t{\"f\":{\"string\":\"x\"}}\n\"k\"\t{\"f\":null}\n");
     let ids = ["--property", "print.schema.ids=true", "--property", "schema.id.separator=:"];
     let with_ids = broker.run(&[&consumer[..], &ids].concat());
-    // Values are registered first.
+    // The value schema is registered before the key schema.
     assert_eq!(with_ids, "\"k\":2\t{\"f\":{\"string\":\"x\"}}:1\n\"k\":2\t{\"f\":null}:1\n");
 
     for (kind, schema) in [
@@ -244,7 +244,7 @@ fn confluents_console_tools_are_here() {
         let words = [&[consumer.as_str()], &common[..], &[kind, "--from-beginning", "--max-messages", "1"]].concat();
         assert_eq!(broker.run(&words), "{\"f\":\"x\"}\n", "{kind}");
     }
-    // As the scripts of Confluent's image name them.
+    // Use the formatter class names from the scripts in Confluent's image.
     for (topic, class) in [("json-schema", "json.JsonSchema"), ("protobuf", "protobuf.Protobuf"), ("t", "Avro")] {
         let formatter = format!("io.confluent.kafka.formatter.{class}MessageFormatter");
         let words = [&["kafka-console-consumer"], &common[..], &[topic, "--formatter", &formatter]].concat();

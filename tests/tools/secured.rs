@@ -1,4 +1,4 @@
-//! The tools against a broker that has certificates of `ottla cert`, wants logins and asks who may do what.
+//! The tools against a broker with certificates from `ottla cert`, authentication and authorization.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -47,7 +47,7 @@ impl Scene {
         scene
     }
 
-    /// Writes what a client of this user is told, as librdkafka has it.
+    /// Writes a user's client properties in librdkafka's format.
     fn properties(&self, user: &str, mechanism: &str, password: &str) {
         let ca = self.files.path().join("certs/ca.crt");
         let text = format!(
@@ -63,14 +63,14 @@ impl Scene {
         self.files.path().join(format!("{user}.properties"))
     }
 
-    /// What a user is told by a tool: its exit code, and both outputs.
+    /// Runs a tool as `user` and returns its exit code, stdout and stderr.
     fn run(&self, user: &str, words: &str) -> (Option<i32>, String, String) {
         let mut command = ottla();
         command.args(words.split_whitespace()).env("OTTLA_CLIENT_CONFIG", self.path(user));
         told(command.stdout(Stdio::piped()).stderr(Stdio::piped()).output().unwrap())
     }
 
-    /// The same where it has to go well.
+    /// Like `run`, but asserts success and returns stdout.
     fn done(&self, user: &str, words: &str) -> String {
         let (code, out, err) = self.run(user, words);
         assert_eq!(code, Some(0), "{words}: {out}{err}");
@@ -141,7 +141,7 @@ fn what_is_declared_is_made_and_unmade() {
     assert_eq!(second, "User:bob: remove ACL: allow bob describe topic:t\nUser:bob: remove quota producer_byte_rate\n");
 }
 
-/// As people have them for Strimzi: both in one file.
+/// The user and its Secret are in one file, as is common with Strimzi.
 #[test]
 fn a_declared_user_logs_in_with_the_password_of_the_secret_beside_it() {
     let scene = Scene::new();
@@ -261,7 +261,7 @@ fn kafkas_tools_log_in_as_their_files_say() {
     tool("kafka-producer-perf-test", "--topic t --num-records 2000 --record-size 2000 --throughput -1");
     let read = tool("kafka-consumer-perf-test", "--topic t --messages 2000 --hide-header");
     assert_eq!(read.lines().count(), 1);
-    // Connections that cut their own frames, with more under way than one record of TLS holds.
+    // `perf` does its own framing. Send more data at once than one TLS record holds.
     let words = "perf end-to-end --duration 1s --warmup 0s --record-size 5000 --quiet -o json";
     let summary: Value = serde_json::from_str(&scene.done("admin", words)).unwrap();
     assert!(summary["consumed"]["records"].as_u64().unwrap() > 0, "{summary}");

@@ -1,4 +1,4 @@
-//! What a start is asked for: topics of a mounted file, and the lines that others wait for.
+//! Broker startup: topics from a mounted file, and the log lines that other tools wait for.
 
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
@@ -16,7 +16,7 @@ struct Started<'d> {
 }
 
 impl<'d> Started<'d> {
-    /// Runs `command`, a broker with its data and its output below `directory`, until it serves.
+    /// Runs `command`, a broker with its data and output under `directory`, and waits until it is ready.
     fn wait(mut command: Command, directory: &'d Path) -> Started<'d> {
         command.stdout(File::create(directory.join("out")).unwrap());
         command.stderr(File::create(directory.join("err")).unwrap());
@@ -33,7 +33,7 @@ impl<'d> Started<'d> {
         }
     }
 
-    /// Stops it. Answers standard output and the log.
+    /// Stops the broker and returns its stdout and log.
     fn stop(&mut self) -> (String, String) {
         interrupt(&self.process);
         assert_eq!(self.process.wait().unwrap().code(), Some(0));
@@ -65,7 +65,7 @@ fn broker(directory: &Path) -> Command {
     command
 }
 
-/// Replaces the files of a mounted ConfigMap as the kubelet does: a new directory, and one link that moves.
+/// Updates a mounted ConfigMap as the kubelet does, by writing a new directory and switching a symlink.
 fn mount(volume: &Path, version: &str, files: &[(&str, &str)]) {
     fs::create_dir_all(volume.join(version)).unwrap();
     for (name, text) in files {
@@ -122,7 +122,7 @@ fn topics_of_a_mounted_directory_are_made_before_it_serves_and_followed_at_the_n
     let created = first.tool(&["topic", "describe", "created"]);
     assert!(created.contains("604800000"), "{created}");
     let (_, log) = first.stop();
-    // Each is told where it stands; a configuration map among them is no mistake.
+    // Each error is logged with its location. A ConfigMap among the documents is not an error.
     for (place, words) in
         [("b.yaml:3", "soon"), ("b.yaml:5", "replication factor"), ("b.yaml:7", "partition: unknown key")]
     {
@@ -133,7 +133,7 @@ fn topics_of_a_mounted_directory_are_made_before_it_serves_and_followed_at_the_n
     assert_eq!(log.matches("ERROR").count(), 3, "{log}");
     assert!(log.contains("applied ottla.topics.file with errors"), "{log}");
 
-    // The same again changes nothing, and says so.
+    // Applying the same file again changes nothing, and the log says so.
     let mut second = start("KAFKA_OTTLA_TOPICS_FILE");
     let (_, log) = second.stop();
     assert!(log.contains("unchanged=3") && !log.contains("topic created") && !log.contains("changed: "), "{log}");

@@ -1,4 +1,4 @@
-//! `ottla topic apply` as its users run it: files in, topics out, the same again.
+//! `ottla topic apply` creates topics from files and is idempotent.
 
 use std::fs;
 use std::io::Write;
@@ -37,7 +37,7 @@ kind: ConfigMap
 metadata: {name: kafka-metrics}
 ";
 
-/// Runs a tool: its exit code, what it printed and what it complained about.
+/// Runs a tool and returns its exit code, stdout and stderr.
 fn tool(broker: &Broker, words: &[&str], input: &str) -> (Option<i32>, String, String) {
     let mut command = ottla();
     command.args(words).env("OTTLA_BOOTSTRAP_SERVER", &broker.address);
@@ -48,7 +48,7 @@ fn tool(broker: &Broker, words: &[&str], input: &str) -> (Option<i32>, String, S
     (status.code(), String::from_utf8(stdout).unwrap(), String::from_utf8(stderr).unwrap())
 }
 
-/// Applies `input`; everything must succeed.
+/// Applies `input` and asserts success.
 fn apply(broker: &Broker, input: &str) -> String {
     let (code, printed, complaints) = tool(broker, &["topic", "apply", "-f", "-"], input);
     assert_eq!(code, Some(0), "{complaints}");
@@ -208,7 +208,7 @@ topics:
       unclean.leader.election.enable: False
 ";
 
-/// The same in other words.
+/// The same topic in the plain format.
 const PLAIN: &str = "\
 - name: odd
   partitions: 3
@@ -234,7 +234,7 @@ fn values_settle_however_they_are_written() {
     for again in [ODD, PLAIN, ODD] {
         assert_eq!(apply(&broker, again), "odd: unchanged\n");
     }
-    // As somebody else wrote them.
+    // Equivalent values that another client wrote in a different form.
     let words =
         ["topic", "create", "theirs", "--config", "cleanup.policy=compact, delete", "--config", "preallocate=TRUE"];
     assert_eq!(tool(&broker, &words, "").0, Some(0));
@@ -255,7 +255,7 @@ fn files_are_read_in_the_encodings_of_windows_and_of_json() {
         [b"\xef\xbb\xbf", text.as_bytes()].concat(),
         [b"\xff\xfe".to_vec(), units.clone().flat_map(u16::to_le_bytes).collect()].concat(),
         [b"\xfe\xff".to_vec(), units.flat_map(u16::to_be_bytes).collect()].concat(),
-        // A byte-order mark that another program put into a JSON text, and a character in two escapes.
+        // JSON with a byte-order mark and an escaped surrogate pair.
         b"\xef\xbb\xbf{\"kind\": \"KafkaTopic\", \"apiVersion\": \"kafka.strimzi.io/v1\", \"metadata\": {\"name\": \"windows\", \
           \"annotations\": {\"note\": \"\\ud83d\\ude00\"}}, \"spec\": {\"partitions\": 2}}"
             .to_vec(),

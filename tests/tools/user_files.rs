@@ -1,4 +1,4 @@
-//! Files as people and their programs write them, and names that are hostile to shells and terminals.
+//! Input files as users and their programs write them, and names that are unsafe for shells and terminals.
 
 use std::fs;
 use std::io::Write;

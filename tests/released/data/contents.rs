@@ -1,4 +1,4 @@
-//! Everything that a broker has in its data directory, as a client reads it: a line a thing.
+//! Lists all of a broker's stored state as clients see it, one line per item.
 
 use std::fmt::Write;
 use std::sync::Arc;
@@ -13,22 +13,22 @@ use protocol::records::{Batch, Record, TimestampType, batches};
 
 use super::coordinated;
 
-/// The last Fetch that names topics.
+/// The last Fetch version that uses topic names.
 const FETCH_VERSION: i16 = 12;
 const FETCH_BYTES: i32 = 8 << 20;
-/// In the place of a time: where a log begins.
+/// The ListOffsets timestamp for the log start offset.
 const EARLIEST: i64 = -2;
 const BATCH_BYTES_MAX: usize = 8 << 20;
-/// Longer texts are told by their length and checksum.
+/// Longer values are listed by length and checksum.
 const TEXT_BYTES_MAX: usize = 80;
 
-/// Sorted, so that what comes from maps has one order.
+/// Returns all lines, sorted so that the order is deterministic.
 pub(super) async fn everything(cluster: &Cluster) -> Vec<String> {
     let mut lines = coordinated::lines(cluster).await;
     for topic in cluster.topics(None).await.unwrap() {
         let topic = topic.unwrap();
         lines.push(format!("topic {} id={} partitions={}", topic.name, topic.id, topic.partition_count()));
-        // What coordinators write is told by them.
+        // Internal topics are listed through their coordinators.
         for partition in topic.partitions.iter().filter(|_| !topic.is_internal) {
             partition_lines(cluster, &topic, partition.index, &mut lines).await;
         }
@@ -104,7 +104,7 @@ fn batch_line(place: &TopicPartition, batch: &Batch<'_>) -> String {
     )
 }
 
-/// What a record is to a reader.
+/// Formats a record as a consumer sees it.
 pub(super) fn record_line(place: &TopicPartition, clock: TimestampType, record: &Record<'_>) -> String {
     let clock = if clock == TimestampType::LogAppendTime { " of the broker" } else { "" };
     let (offset, time) = (record.offset, record.timestamp);
@@ -140,7 +140,7 @@ async fn offset_at(connection: &Connection, place: &TopicPartition, timestamp: i
     connection.send(&request).await.unwrap().topics[0].partitions[0].offset
 }
 
-/// The offsets that a reader of committed records sees.
+/// The offsets that a `read_committed` consumer sees.
 async fn committed(cluster: &Cluster, place: &TopicPartition) -> String {
     let mut consumer = Consumer::new(cluster).isolation(Isolation::ReadCommitted);
     consumer.assign(std::slice::from_ref(place), StartOffset::Earliest).await.unwrap();

@@ -1,4 +1,4 @@
-//! What the coordinators and the controller keep: groups, transactions, producers, settings, quotas.
+//! Lists the state of the coordinators and the controller: groups, transactions, producers, configs and quotas.
 
 use std::time::Instant;
 
@@ -18,7 +18,7 @@ use crate::broker_process::DEADLINE;
 
 const BROKER: i8 = 4;
 const BROKER_LOGGERS: i8 = 8;
-/// What the file, the command line or the table say, and nobody has stored.
+/// The static and default config sources, whose values are not stored.
 const NOT_STORED: [i8; 2] = [4, 5];
 
 pub(super) async fn lines(cluster: &Cluster) -> Vec<String> {
@@ -46,7 +46,7 @@ pub(super) async fn lines(cluster: &Cluster) -> Vec<String> {
     lines
 }
 
-/// The producers that a partition remembers.
+/// The active producers of a partition.
 pub(super) async fn producers(cluster: &Cluster, place: &TopicPartition) -> Vec<ProducerState> {
     let topic = TopicRequest { name: place.topic.to_string(), partition_indexes: vec![place.partition] };
     let connection = leader(cluster, place).await;
@@ -119,7 +119,7 @@ async fn transactions(cluster: &Cluster, connection: &Connection) -> Vec<String>
     lines
 }
 
-/// Waits until every partition knows how each transaction has ended.
+/// Waits until the markers of all ended transactions are written.
 pub(super) async fn transactions_settle(cluster: &Cluster) {
     let begun = Instant::now();
     loop {
@@ -134,7 +134,7 @@ pub(super) async fn transactions_settle(cluster: &Cluster) {
     }
 }
 
-/// Where the transaction of an id stands.
+/// Describes the transaction of a transactional ID.
 pub(super) async fn transaction_of(cluster: &Cluster, transactional_id: &str) -> TransactionState {
     let connection = cluster.transaction_coordinator(transactional_id).await.unwrap();
     let request = DescribeTransactionsRequest { transactional_ids: vec![transactional_id.to_owned()] };
@@ -154,7 +154,7 @@ async fn settings(connection: &Connection) -> Vec<String> {
             configuration_keys: None,
         })
         .collect();
-    // What is set for all brokers has no name.
+    // The empty name selects the cluster-wide defaults.
     resources.push(DescribeConfigsResource { resource_type: BROKER, ..Default::default() });
     let mut lines = Vec::new();
     for result in connection.send(&DescribeConfigsRequest { resources, ..Default::default() }).await.unwrap().results {

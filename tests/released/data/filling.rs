@@ -1,4 +1,4 @@
-//! What a sample holds: something of everything that a broker stores.
+//! Fills a sample with every kind of state that a broker stores.
 
 use std::time::Duration;
 
@@ -21,14 +21,14 @@ use crate::broker_process::BrokerProcess;
 use crate::supervisor::Supervisor;
 use crate::transactional::{Transactional, Understanding};
 
-/// What records say when they were made: 2100-01-01, by the clock of the broker that takes them.
+/// Base timestamp of the records: 2100-01-01, to match the broker's shifted clock.
 const BEGIN_MS: i64 = 4_102_444_800_000;
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
-/// More than a client may have in flight, which is what is remembered.
+/// More batches than the broker remembers per producer, which is the in-flight limit.
 const NUMBERED_BATCHES: i64 = 7;
 const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 
-/// What was acknowledged, as a reader will find it.
+/// The acknowledged records, formatted as a consumer must find them.
 #[derive(Default)]
 pub(super) struct Ledger(pub(super) Vec<String>);
 
@@ -69,7 +69,7 @@ fn record(key: Option<&str>, value: Option<String>, after_ms: i64) -> OutgoingRe
     }
 }
 
-/// Puts everything into a broker that has nothing. Answers what readers must find.
+/// Fills an empty broker and returns the records that consumers must find.
 pub(super) async fn fill(broker: &BrokerProcess, cluster: &Cluster) -> Ledger {
     let mut ledger = Ledger::default();
     formats(cluster, &mut ledger).await;
@@ -83,7 +83,7 @@ pub(super) async fn fill(broker: &BrokerProcess, cluster: &Cluster) -> Ledger {
     ledger
 }
 
-/// The same for a cluster, without what only concerns the files of a single replica.
+/// Like `fill` for a cluster, omitting cases that concern only a single replica's files.
 pub(super) async fn fill_cluster(nodes: &mut Supervisor) -> Ledger {
     let mut ledger = Ledger::default();
     segments(&nodes.client().await, &mut ledger).await;
@@ -123,7 +123,7 @@ async fn create(cluster: &Cluster, name: &str, partitions: i32, configs: &[(&str
     assert!(!answer.topics[0].error_code.is_error(), "{answer:?}");
 }
 
-/// Every codec in batches and in the message sets of old clients, and records with and without everything.
+/// Writes every codec, in record batches and legacy message sets, and records with and without optional fields.
 async fn formats(cluster: &Cluster, ledger: &mut Ledger) {
     create(cluster, "formats", 1, &[]).await;
     create(cluster, "stamped", 1, &[("message.timestamp.type", "LogAppendTime")]).await;
@@ -169,13 +169,13 @@ async fn old_format(cluster: &Cluster, ledger: &mut Ledger, format: MessageForma
     ledger.note("formats", 0, Written { base_offset: answer.base_offset, log_append_time_ms: -1 }, &records);
 }
 
-/// Many segments with many entries in their indexes, of which the first are deleted.
+/// Writes many densely indexed segments and deletes the first records.
 async fn segments(cluster: &Cluster, ledger: &mut Ledger) {
     let (day, first) = (DAY_MS.to_string(), 7);
     create(cluster, "segments", 1, &[("segment.ms", &day), ("index.interval.bytes", "0")]).await;
     let mut producer = Producer::new(cluster, Acks::All, Codec::None);
     for i in 0..15 {
-        // Three batches a segment.
+        // Three batches per segment.
         let records = [record(None, Some(format!("{i}")), i * DAY_MS / 2), record(None, None, i * DAY_MS / 2)];
         let written = producer.send("segments", 0, &records).await.unwrap();
         if written.base_offset >= first - 1 {
@@ -189,7 +189,7 @@ async fn segments(cluster: &Cluster, ledger: &mut Ledger) {
     assert!(!answer.topics[0].partitions[0].error_code.is_error(), "{answer:?}");
 }
 
-/// Keys that are written again and again, and some that are deleted; all but the end is compacted.
+/// Overwrites keys repeatedly and deletes some. All but the tail of the log gets compacted.
 async fn compacted(broker: &BrokerProcess, cluster: &Cluster, ledger: &mut Ledger) {
     let day = DAY_MS.to_string();
     let ratio = "min.cleanable.dirty.ratio";
@@ -200,7 +200,7 @@ async fn compacted(broker: &BrokerProcess, cluster: &Cluster, ledger: &mut Ledge
         let key = ["a", "b", "gone"][i as usize % 3];
         let records = [record(Some("always"), value("always"), i * DAY_MS), record(Some(key), value(key), i * DAY_MS)];
         let written = producer.send("compacted", 0, &records).await.unwrap();
-        // The last of each key.
+        // Expect only the latest value of each key.
         match i {
             11 => ledger.note("compacted", 0, written, &records),
             9 | 10 => {
@@ -241,7 +241,7 @@ async fn topics_that_change(cluster: &Cluster) {
     assert!(!answer.responses[0].error_code.is_error(), "{answer:?}");
 }
 
-/// Transactions that were committed and aborted.
+/// Writes committed and aborted transactions.
 async fn ended_transactions(cluster: &Cluster, ledger: &mut Ledger) {
     create(cluster, TRANSACTIONS, 2, &[]).await;
     for id in ["first", "second"] {
@@ -258,7 +258,7 @@ async fn ended_transactions(cluster: &Cluster, ledger: &mut Ledger) {
     }
 }
 
-/// Transactions of either protocol that have ended, and one that is open.
+/// Writes completed transactions in both protocol versions, and leaves one open.
 async fn transactions(cluster: &Cluster, ledger: &mut Ledger) {
     ended_transactions(cluster, ledger).await;
     for (id, understanding) in [("old", Understanding::Old), (OPEN, Understanding::New)] {

@@ -1,4 +1,4 @@
-//! Groups of a sample: with members and without, of either protocol.
+//! The groups of a sample: empty and non-empty, in both protocols.
 
 use std::time::Duration;
 
@@ -12,9 +12,9 @@ use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignmen
 use super::{CLASSIC, NUMBERED};
 use crate::broker_process::DEADLINE;
 
-/// The longest that a broker allows: members of a sample are awaited when it is read.
+/// The maximum session timeout, so that the members have not expired when the sample is read.
 const SESSION: Duration = Duration::from_secs(30 * 60);
-/// The newest OffsetCommit that names topics.
+/// The last OffsetCommit version that uses topic names.
 const COMMIT_VERSION: i16 = 9;
 
 pub(super) async fn fill(cluster: &Cluster) {
@@ -26,7 +26,7 @@ pub(super) async fn fill(cluster: &Cluster) {
     }
     member.commit().await.unwrap();
     member.leave().await.unwrap();
-    // Of nobody: an administrator's, or of a consumer that assigns itself.
+    // A commit without a member, as from an admin client or a consumer with manual assignment.
     commit(cluster, "without members", "", -1).await;
     classic_with_a_member(cluster).await;
     consumer(cluster, "consumer, left", true).await;
@@ -53,7 +53,7 @@ async fn commit(cluster: &Cluster, group: &str, member_id: &str, epoch: i32) {
     assert_eq!(answer.topics[0].partitions[0].error_code, ErrorCode::NONE);
 }
 
-/// A static member, which has a name that lasts.
+/// Uses a static member, whose instance ID is stable.
 async fn classic_with_a_member(cluster: &Cluster) {
     let group_id = "classic, alive";
     let session_timeout_ms = i32::try_from(SESSION.as_millis()).unwrap();
@@ -85,7 +85,7 @@ async fn classic_with_a_member(cluster: &Cluster) {
     commit(cluster, group_id, &joined.member_id, joined.generation_id).await;
 }
 
-/// A group of the consumer protocol (KIP-848), whose member may leave.
+/// Creates a consumer-protocol (KIP-848) group, whose member leaves if `leaves` is set.
 async fn consumer(cluster: &Cluster, group_id: &str, leaves: bool) {
     let connection = cluster.coordinator(group_id).await.unwrap();
     let beat = ConsumerGroupHeartbeatRequest {

@@ -1,4 +1,4 @@
-//! The data directories of a release as archives: made with the release's own program, and unpacked.
+//! Creates sample archives with a release's own binary, and unpacks them.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -13,14 +13,15 @@ use super::contents::{self, everything};
 use super::{KILLED, NUMBERED, STOPPED, compare, filling, patient, settings, three_nodes};
 use crate::broker_process::BrokerProcess;
 
-/// The best that zstd does in a reasonable time.
+/// The highest zstd level that is reasonably fast.
 const LEVEL: i32 = 19;
 const SAMPLE_BYTES_MAX: usize = 1 << 30;
-/// So small that internal topics take little room.
+/// Keeps the internal topics small.
 const SETTINGS: [&str; 3] =
     ["offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2", "log.cleaner.backoff.ms=20"];
 
-/// Puts the clock of a program 75 years ahead: offsets, transactions and producers of a sample would expire otherwise.
+/// A preload library that moves the clock 75 years ahead. Otherwise a sample's offsets, transactions and producers
+/// would expire.
 const CLOCK: &str = r"
 #include <sys/syscall.h>
 #include <time.h>
@@ -73,7 +74,7 @@ async fn make(program: &Path, release: &Path, ending: &str) {
     pack(&broker.data_dir(), &sample);
     fs::write(sample.with_extension("txt"), stored.join("\n") + "\n").unwrap();
 
-    // The release reads it itself.
+    // The release must be able to read its own sample.
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
     compare(&stored, &everything(&cluster).await, &sample);
@@ -87,7 +88,7 @@ pub(super) fn later_clock(directory: &Path) -> PathBuf {
     library
 }
 
-/// Leaves the half of a batch at the end of a log, as a machine without power does.
+/// Appends half a batch to a log, as a power failure could.
 pub(super) fn tear(partition: &Path, batch: &[u8]) {
     let names = fs::read_dir(partition).unwrap().map(|entry| entry.unwrap().path());
     let newest = names.filter(|path| path.extension().is_some_and(|found| found == "log")).max().unwrap();
@@ -103,7 +104,7 @@ pub(super) fn pack(data: &Path, sample: &Path) {
     fs::write(sample.with_extension("tar.zst"), compress(Codec::Zstd, Some(LEVEL), &output.stdout)).unwrap();
 }
 
-/// Puts a sample's data directory into `directory`.
+/// Unpacks a sample's data directory into `directory`.
 pub(super) fn unpack(sample: &Path, directory: &Path) {
     let packed = fs::read(sample.with_extension("tar.zst")).unwrap();
     let archive = decompress(Codec::Zstd, &packed, SAMPLE_BYTES_MAX).unwrap();

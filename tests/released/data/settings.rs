@@ -1,4 +1,4 @@
-//! Settings and quotas of a sample.
+//! The configs and quotas of a sample.
 
 use client::Cluster;
 use protocol::messages::alter_client_quotas::*;

@@ -1,4 +1,4 @@
-//! What a running broker says of itself over HTTP, and the settings of subscriptions to clients' metrics.
+//! Lists a running broker's HTTP interface and the configs of client metrics subscriptions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::http_client::get;
 
 const TOPIC: &str = "used";
 const CLIENT_METRICS: i8 = 16;
-/// The types of settings by their numbers (KIP-569).
+/// Config type names by ID (KIP-569).
 const TYPES: [&str; 8] = ["unknown", "boolean", "string", "int", "short", "long", "double", "list"];
 
 pub(super) async fn lines() -> Vec<String> {
@@ -45,7 +45,7 @@ fn keys(json: &str) -> String {
     value.as_object().unwrap().keys().map(|key| format!(" key={key}")).collect()
 }
 
-/// Each family with its type and the names of the labels that its samples have.
+/// Lists each metric family with its type and label names.
 fn metrics(page: &str) -> Vec<String> {
     let mut families: Vec<(&str, BTreeSet<String>)> = Vec::new();
     for line in page.lines() {
@@ -62,15 +62,15 @@ fn metrics(page: &str) -> Vec<String> {
     families.into_iter().map(line).collect()
 }
 
-/// `labels=a,b` of `name{a="1",b="2"} 3`.
+/// Converts `name{a="1",b="2"} 3` to `labels=a,b`.
 fn labels_of(sample: &str) -> String {
-    // What stands between two quotes is a value; none of ours has one in it.
+    // Drop the quoted label values, none of which contains a quote.
     let outside: String = sample.split('"').step_by(2).collect();
     let inside = outside.split_once('{').and_then(|(_, rest)| rest.split_once('}'));
     inside.map_or_else(|| "no-labels".to_owned(), |(labels, _)| format!("labels={}", labels.replace('=', "")))
 }
 
-/// Some series are there only once somebody did what they tell of.
+/// Exercises the broker, because some series appear only after the event that they measure.
 async fn use_everything(cluster: &Cluster) {
     let connection = cluster.any().await.unwrap();
     let topic = CreatableTopic { name: TOPIC.into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
@@ -94,7 +94,7 @@ async fn use_everything(cluster: &Cluster) {
     let mut member = GroupConsumer::new(cluster, group);
     member.next(DEADLINE).await.unwrap().expect("there is a record");
     member.commit().await.unwrap();
-    // A partition is created once more, now that it counts.
+    // Create another partition now that the mutation quota applies.
     let topic = CreatableTopic { name: "more".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
     assert!(!connection.send(&request).await.unwrap().topics[0].error_code.is_error());

@@ -4,17 +4,17 @@ use saphyr_parser::{Event, Parser};
 
 const VALUES: &str = include_str!("../../../k8s/chart/ottla/values.yaml");
 
-/// A map or a list that has not ended.
+/// A YAML map or list that is still being parsed.
 struct Open {
     path: String,
-    /// Of the entry whose value comes next; of a list, its number.
+    /// The key of the next value in a map. List items use their index.
     next: Option<String>,
     count: usize,
     is_map: bool,
 }
 
 impl Open {
-    /// Where the next value stands.
+    /// Returns the path of the next value.
     fn place(&mut self) -> String {
         self.count += 1;
         match self.next.take() {

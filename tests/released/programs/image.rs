@@ -1,4 +1,4 @@
-//! The container image: paths, links, and how it is started.
+//! The container image's paths, links and startup configuration.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ mod places;
 pub(super) fn lines() -> Vec<String> {
     let docker = Path::new(env!("CARGO_MANIFEST_DIR")).join("docker");
     let rootfs = docker.join("rootfs");
-    // A file beats a link of its name.
+    // A file takes precedence over a link with the same name.
     let links = places::links().into_iter().filter(|(from, _)| !rootfs.join(from).is_file());
     let mut lines: Vec<String> = links.map(|(from, to)| format!("image /{from}: link={to}")).collect();
     for directory in places::directories() {
@@ -31,14 +31,14 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     entries.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
 }
 
-/// The variables of ours that a script reads.
+/// The `OTTLA_` and `KAFKA_` variables that a script reads.
 fn variables(script: &str) -> impl Iterator<Item = &str> {
     let name = |text: &'_ str| text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(text.len());
     let read = script.split('$').skip(1).map(|rest| rest.strip_prefix('{').unwrap_or(rest));
     read.map(move |rest| &rest[..name(rest)]).filter(|name| name.starts_with("OTTLA_") || name.starts_with("KAFKA_"))
 }
 
-/// What the last stage says of how the image runs, a line an instruction.
+/// The runtime instructions of the Dockerfile's final stage, one per line.
 fn instructions(dockerfile: &str) -> Vec<String> {
     let (_, stage) = dockerfile.split_once("FROM scratch\n").expect("the image begins with nothing");
     let told = |line: &&str| !line.starts_with([' ', '#']) && !line.starts_with("LABEL") && !line.starts_with("COPY");

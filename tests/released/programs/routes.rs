@@ -1,11 +1,11 @@
-//! The routes of the console, which the manual names, and those of the Schema Registry. Each is asked whether it is there.
+//! Lists the console's documented routes and the Schema Registry's routes, and checks that each exists.
 
 use crate::broker_process::BrokerProcess;
 use crate::http_client::{Answer, send};
 
 const MANUAL: &str = include_str!("../../../docs/console.md");
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
-/// Where nobody has to exist, `*` is a name.
+/// `*` stands for any name, which need not exist.
 const REGISTRY: [&str; 33] = [
     "GET /",
     "GET /associations/resources/-/*",
@@ -49,7 +49,7 @@ pub(super) fn lines(broker: &BrokerProcess) -> Vec<String> {
     let of_registry = REGISTRY.iter().map(|route| ("registry", registry.to_owned(), (*route).to_owned()));
     let is_there = |(service, address, route): (&str, String, String)| {
         let answer = ask(&address, &route);
-        // Who or what is missing has another code, and another text, than a route.
+        // A missing resource has a different error code and message than a missing route.
         let is_missing = answer.status == 405
             || answer.status == 404
                 && (answer.body.contains("no such route") || answer.body.contains("\"error_code\":404,"));
@@ -59,7 +59,7 @@ pub(super) fn lines(broker: &BrokerProcess) -> Vec<String> {
     of_console.chain(of_registry).map(is_there).collect()
 }
 
-/// `GET /api/topics/*` of `GET /api/topics/NAME` in the manual.
+/// Extracts routes from the manual, turning `GET /api/topics/NAME` into `GET /api/topics/*`.
 fn console() -> Vec<String> {
     let is_name = |part: &str| !part.is_empty() && part.chars().all(|c| c.is_ascii_uppercase());
     let route = |code: &str| {
@@ -73,7 +73,7 @@ fn console() -> Vec<String> {
     routes
 }
 
-/// With nothing in it that could be done.
+/// Calls a route with a request that has no effect.
 fn ask(address: &str, route: &str) -> Answer {
     let (method, path) = route.split_once(' ').unwrap();
     send(address, method, &path.replace('*', "nobody"), if ["GET", "DELETE"].contains(&method) { "" } else { "{}" })

@@ -1,9 +1,9 @@
-//! Settings, the variables that set them, and APIs: out of the tables that the reference pages are made of.
+//! Lists configs, their environment variables and APIs, from the tables that generate the reference pages.
 
 use broker::config::ConfigInput;
 use broker::reference;
 
-/// What variables are set to: as good a port as a name.
+/// A test value that is valid as both a port and a name.
 const VALUE: &str = "9095";
 const HOST_NAME: &str = "KAFKA_ADVERTISED_HOST_NAME";
 
@@ -23,7 +23,7 @@ pub(super) fn lines() -> Vec<String> {
         lines.push(format!("setting broker {name}:{one_of}"));
     }
     for variable in reference::special_variables() {
-        // Some say more of what another one says.
+        // Some variables take effect only together with the advertised host name.
         let others = [HOST_NAME].into_iter().filter(|other| *other != variable);
         let before = set_by(others.clone());
         let changed = set_by(others.chain([variable])).into_iter().filter(|setting| !before.contains(setting));
@@ -45,7 +45,7 @@ fn api(row: &[String]) -> String {
     format!("api {}: key={} from={from} to={to}", row[0], row[1])
 }
 
-/// Of the cells name, type, default, valid values, update mode and description.
+/// The row's cells are name, type, default, valid values, update mode and description.
 fn setting(of: &str, row: &[String]) -> String {
     let mut words = vec![
         row[1].clone(),
@@ -57,7 +57,7 @@ fn setting(of: &str, row: &[String]) -> String {
     format!("setting {of} {}: {}", row[0], words.join(" "))
 }
 
-/// `[1,...,9] or -1`, `[lz4, zstd]`, or a sentence, which nobody can compare.
+/// Parses `[1,...,9] or -1` or `[lz4, zstd]`. Free text cannot be compared and is ignored.
 fn limits(values: &str) -> Vec<String> {
     let Some((range, more)) = values.strip_prefix('[').and_then(|rest| rest.split_once(']')) else { return Vec::new() };
     let values: Vec<&str> = range.split(',').map(str::trim).collect();
@@ -70,7 +70,7 @@ fn limits(values: &str) -> Vec<String> {
     words
 }
 
-/// The variable that sets a key, in both spellings that images have.
+/// The environment variable for a config key, in both spellings that images use.
 fn variable_of(key: &str) -> Option<String> {
     let in_variable = |c: char| match c {
         '.' => "_".to_owned(),
@@ -87,7 +87,7 @@ fn variable_of(key: &str) -> Option<String> {
     Some(format!("KAFKA_{name}")).filter(|name| sets_it(name) && sets_it(&also))
 }
 
-/// The keys that variables set, and to what.
+/// The config keys and values that the variables set.
 fn set_by<'a>(variables: impl IntoIterator<Item = &'a str>) -> Vec<(String, String)> {
     let environment = variables.into_iter().map(|variable| (variable.to_owned(), VALUE.to_owned())).collect();
     let settings = ConfigInput { environment, ..ConfigInput::default() }.settings().expect("it is no file");

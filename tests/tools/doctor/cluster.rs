@@ -1,4 +1,4 @@
-//! Clusters of several brokers, each of which may be ill in its own way.
+//! `ottla doctor` against mock clusters whose brokers have different faults.
 
 use std::net::TcpListener;
 
@@ -7,7 +7,7 @@ use protocol::ErrorCode;
 use super::fake::{Kafka, log_dir, nobody, tls, topic};
 use super::{LIMIT_MS, doctor};
 
-/// Brokers 1 and so on, each with what it says of its own disk; those of them that are told of elsewhere follow.
+/// Serves one mock broker per entry of `disks`, with IDs from 1. Their metadata also lists the brokers in `elsewhere`.
 fn serve(cluster: &Kafka, disks: Vec<Kafka>, elsewhere: &[(i32, String)]) -> String {
     let listeners: Vec<TcpListener> = disks.iter().map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
     let own = (1..).zip(&listeners).map(|(id, listener)| (id, listener.local_addr().unwrap().to_string()));
@@ -24,7 +24,7 @@ fn disk(free_gib: i64, error_code: ErrorCode) -> Kafka {
     Kafka { log_dirs: vec![log_dir("/data", free_gib, error_code)], ..Kafka::default() }
 }
 
-/// The lines of the report that begin so.
+/// The report lines that begin with `start`.
 fn lines<'a>(printed: &'a str, start: &str) -> Vec<&'a str> {
     printed.lines().filter(|line| line.starts_with(start)).collect()
 }
@@ -61,7 +61,7 @@ fn every_broker_of_the_metadata_is_visited() {
     }
     let tls = lines(&printed, "FAIL  advertised  broker 4");
     assert!(tls[0].contains("authType: none") && tls[0].contains("KAFKA_ADVERTISED_LISTENERS"), "{}", tls[0]);
-    // A client needs all of them.
+    // The round-trip and group checks need all brokers and are skipped.
     assert!(!printed.contains("roundtrip") && !printed.contains("groups"), "{printed}");
 }
 

@@ -1,4 +1,4 @@
-//! Servers that are not Ottla: some speak Kafka as far as the doctor asks, and say what a test wants.
+//! Mock servers. Some implement as much of the Kafka protocol as the doctor uses, with configurable responses.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -41,7 +41,7 @@ pub(crate) fn nobody() -> String {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
-/// Answers with the alert of a TLS server that was spoken to in plaintext.
+/// A server that responds with the alert of a TLS server that received plaintext.
 pub(crate) fn tls() -> String {
     fake(|mut stream| {
         let _ = stream.read(&mut [0; 512]);
@@ -49,7 +49,7 @@ pub(crate) fn tls() -> String {
     })
 }
 
-/// A broker that names broker 7 at `host:port`, and no other.
+/// A broker whose metadata lists only broker 7 at `host:port`.
 pub(crate) fn advertising(host: &str, port: u16) -> String {
     Kafka { brokers: vec![(7, format!("{host}:{port}"))], ..Kafka::default() }.serve()
 }
@@ -61,28 +61,28 @@ pub(crate) fn with_registry_listener(value: &str) -> String {
     Kafka { brokers, registry_listener: Some(value.to_owned()), ..Kafka::default() }.serve_on(listener)
 }
 
-/// What a broker says.
+/// The responses of a mock broker.
 #[derive(Clone, Default)]
 pub(crate) struct Kafka {
-    /// Ids and the addresses that they give to clients.
+    /// Broker IDs and advertised addresses.
     pub(crate) brokers: Vec<(i32, String)>,
     pub(crate) topics: Vec<MetadataResponseTopic>,
     pub(crate) log_dirs: Vec<DescribeLogDirsResult>,
-    /// The answer to DescribeLogDirs as a whole.
+    /// The top-level error code of DescribeLogDirs.
     pub(crate) log_dirs_error: ErrorCode,
-    /// Closes when it is asked for more than its versions, as a listener with SASL does.
+    /// Closes the connection on any request other than ApiVersions, as a SASL listener does.
     pub(crate) is_silent: bool,
-    /// With it, the broker also serves DescribeCluster and DescribeConfigs.
+    /// If set, the broker also serves DescribeCluster and DescribeConfigs.
     pub(crate) registry_listener: Option<String>,
 }
 
 impl Kafka {
-    /// Serves on a port of its own.
+    /// Serves on a free port.
     pub(crate) fn serve(self) -> String {
         self.serve_on(TcpListener::bind("127.0.0.1:0").unwrap())
     }
 
-    /// Serves on a port that was taken before, so that others could name it.
+    /// Serves on an already bound listener, so that other mocks can advertise its address.
     pub(crate) fn serve_on(self, listener: TcpListener) -> String {
         on(listener, move |mut stream| {
             while let Some((key, version, id)) = read_request(&mut stream) {
@@ -102,7 +102,7 @@ impl Kafka {
             Some(frame::encode_response(R::KEY, version, id, answer))
         }
         match key {
-            // A newer one than ours is answered in version 0 (KIP-511), which is what we always answer.
+            // Always respond in version 0, as a broker does for a version that it does not support (KIP-511).
             ApiVersionsRequest::KEY => {
                 let mut response = versions();
                 let more = [(DescribeClusterRequest::KEY, 0), (DescribeConfigsRequest::KEY, 1)];
@@ -168,7 +168,7 @@ fn read_request(stream: &mut TcpStream) -> Option<(i16, i16, i32)> {
     Some((short(0), short(2), i32::from_be_bytes([body[4], body[5], body[6], body[7]])))
 }
 
-/// A topic with a partition for each leader and number of replicas in sync, of three.
+/// A topic with three replicas and one partition per (leader, ISR size) pair.
 pub(crate) fn topic(name: &str, partitions: &[(i32, usize)]) -> MetadataResponseTopic {
     let partition = |(index, (leader_id, in_sync)): (usize, &(i32, usize))| MetadataResponsePartition {
         partition_index: index as i32,
@@ -181,7 +181,7 @@ pub(crate) fn topic(name: &str, partitions: &[(i32, usize)]) -> MetadataResponse
     MetadataResponseTopic { name: Some(name.into()), partitions, ..Default::default() }
 }
 
-/// A log directory with so many gibibytes free of a hundred.
+/// A 100 GiB log directory with `free_gib` free.
 pub(crate) fn log_dir(path: &str, free_gib: i64, error_code: ErrorCode) -> DescribeLogDirsResult {
     DescribeLogDirsResult {
         log_dir: path.into(),

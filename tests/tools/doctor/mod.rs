@@ -1,4 +1,4 @@
-//! `ottla doctor` against a broker that is well, and against what people had instead of one.
+//! `ottla doctor` against a healthy broker and against common misconfigurations.
 
 mod cluster;
 pub(crate) mod fake;
@@ -18,7 +18,7 @@ use crate::process::{Broker, DEADLINE, ottla};
 /// Long enough for a busy machine, short enough to wait for.
 const LIMIT_MS: &str = "2000";
 
-/// Runs the doctor: its exit code, what it printed and what it complained about.
+/// Runs the doctor and returns its exit code, stdout and stderr.
 fn doctor(address: &str, words: &[&str]) -> (Option<i32>, String, String) {
     let Output { status, stdout, stderr } = ottla()
         .args(["doctor", "--bootstrap-server", address])
@@ -30,7 +30,8 @@ fn doctor(address: &str, words: &[&str]) -> (Option<i32>, String, String) {
     (status.code(), String::from_utf8(stdout).unwrap(), String::from_utf8(stderr).unwrap())
 }
 
-/// The line of a failed check, which must be the reason for exit code 1, come in time and name a cure.
+/// Returns the line of a failed check. Asserts that the doctor exits with code 1 in time and that the line suggests a
+/// remedy.
 fn failure(address: &str, check: &str) -> String {
     let begun = Instant::now();
     let (code, printed, complaint) = doctor(address, &["--timeout-ms", LIMIT_MS]);
@@ -99,7 +100,7 @@ fn what_is_no_kafka_is_named_with_the_cure() {
     assert!(failure(&closing, "protocol").contains("closed it without a response"));
     let silent = fake(|mut stream| drop(stream.read_to_end(&mut Vec::new())));
     assert!(failure(&silent, "protocol").contains("did not respond"));
-    // An alert at once, as OpenSSL's servers send it; and a server that closes on plaintext, as Java's do.
+    // One server sends an alert immediately, like OpenSSL. The other closes on plaintext, like Java.
     let alerting = tls();
     let java = fake(|mut stream| {
         let mut first = [0; 2];
@@ -116,7 +117,7 @@ fn what_is_no_kafka_is_named_with_the_cure() {
         let _ = stream.read(&mut [0; 512]);
         let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
     });
-    // One that says so at once, and one that waits for the end of a line first.
+    // One HTTP server rejects the request immediately, and the other first waits for the end of the headers.
     let patient = fake(|mut stream| {
         let mut heard = Vec::new();
         let mut byte = [0];
@@ -175,7 +176,7 @@ fn advertised_addresses_that_cannot_be_used_are_named_with_the_cure() {
     assert!(line.contains("SASL"), "{line}");
 }
 
-/// A port where connections are neither taken nor refused: as many wait there as may, and nobody lets them in.
+/// A port where connection attempts hang, because its accept backlog is full.
 fn unanswered() -> (u16, (OwnedFd, TcpStream)) {
     let socket = socket(AddressFamily::INET, SocketType::STREAM, None).unwrap();
     bind(&socket, &SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0)).unwrap();
