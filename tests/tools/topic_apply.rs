@@ -274,3 +274,12 @@ fn files_are_read_in_the_encodings_of_windows_and_of_json() {
     let (code, _, complaint) = tool(&broker, &["topic", "apply", "-f", latin.to_str().unwrap()], "");
     assert!(code == Some(1) && complaint.contains("line 2 is neither UTF-8 nor UTF-16"), "{complaint}");
 }
+
+#[test]
+fn a_rejected_config_adds_no_partitions() {
+    let broker = Broker::start(&[]);
+    apply(&broker, "topics:\n  - {name: t, partitions: 1}\n");
+    let invalid = "topics:\n  - {name: t, partitions: 2, config: {cleanup.policy: never}}\n";
+    let (code, _, errors) = tool(&broker, &["topic", "apply", "-f", "-"], invalid);
+    assert_eq!((code, described(&broker, "t").0), (Some(1), 1), "{errors}");
+}

@@ -46,13 +46,14 @@ pub(super) async fn change(
         changes.iter().partition(|change| change.what == PARTITIONS);
     let settings: Vec<configs::Change> =
         settings.into_iter().map(|change| (change.what.clone(), change.to.clone())).collect();
+    // Partitions cannot be removed again, so they are added only after the configs were accepted.
+    if !settings.is_empty() {
+        configs::alter(cluster, Kind::Topic, name, settings, validate_only).await?;
+    }
     for change in partitions {
         if let Some(count) = change.to.as_deref().and_then(|count| count.parse().ok()) {
             topics::grow(cluster, name, count, None, validate_only).await?;
         }
-    }
-    if !settings.is_empty() {
-        configs::alter(cluster, Kind::Topic, name, settings, validate_only).await?;
     }
     Ok(())
 }
