@@ -46,7 +46,7 @@ pub(crate) struct QuotaUnsetArgs {
     limits: Vec<String>,
 }
 
-/// Whose quota; `*` is whoever has none of his own.
+/// The quota entity; `*` is the default for those without a quota of their own.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
 struct WhoseArgs {

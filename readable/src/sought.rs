@@ -211,6 +211,7 @@ fn stored_time(text: &str) -> Option<i64> {
     seconds.checked_mul(10_i64.pow(digits))?.checked_add(fraction.parse::<u32>().ok()?.into())
 }
 
+/// Integers are compared exactly, because ids can exceed the precision of a float.
 fn order_of_numbers(a: &Number, b: &Number) -> Option<Ordering> {
     match (a.as_i128(), b.as_i128()) {
         (Some(a), Some(b)) => Some(a.cmp(&b)),

@@ -24,7 +24,7 @@ pub(crate) const FLAGS: &[Flag] = &[
     switch("payload-monotonic", "Use increasing integers as payloads instead of random bytes"),
     value("throughput", "n", "Maximum records per second; -1 for unlimited"),
     value("bootstrap-server", "host:port", "Brokers to connect to"),
-    value("command-property", "key=value", "Producer properties file").or(&["producer-props"]).several(),
+    value("command-property", "key=value", "A producer property").or(&["producer-props"]).several(),
     value("command-config", "file", "Producer properties file").or(&["producer.config"]),
     value("reporting-interval", "ms", "Interval between progress reports"),
     value("warmup-records", "n", "Number of warm-up records to exclude from the steady-state results"),

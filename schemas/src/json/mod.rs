@@ -93,7 +93,7 @@ impl Schema {
         match (self.model(), writer.model()) {
             (Ok(reader), Ok(writer)) => compare::differences(reader, writer, policy),
             (Err(why), _) => vec![unreadable("%s", &why)],
-            (_, Err(why)) => vec![unreadable("%2$s", &why)],
+            (_, Err(why)) => vec![unreadable("writer", &why)],
         }
     }
 

@@ -436,8 +436,8 @@ pub(super) const PLANTS: &[Plant] = &[
     Plant {
         name: "sequence-taken-after-the-lock",
         file: "storage/src/append.rs",
-        find: "        self.write(&mut writer, batch, leader_epoch, now_ms)\n    }\n\n    /// Who appends next.\n",
-        replace: "        drop(writer);\n        std::thread::sleep(std::time::Duration::from_millis(1));\n        let mut writer = lock(&self.writer);\n        self.write(&mut writer, batch, leader_epoch, now_ms)\n    }\n\n    /// Who appends next.\n",
+        find: "        self.write(&mut writer, batch, leader_epoch, now_ms)\n    }\n\n    /// Takes the writer lock, failing if the log is not open.\n",
+        replace: "        drop(writer);\n        std::thread::sleep(std::time::Duration::from_millis(1));\n        let mut writer = lock(&self.writer);\n        self.write(&mut writer, batch, leader_epoch, now_ms)\n    }\n\n    /// Takes the writer lock, failing if the log is not open.\n",
         package: "storage",
         target: "logs",
         test: "concurrent::a_batch_that_comes_twice_at_once_is_written_once",
