@@ -359,7 +359,7 @@ async fn one_node_grows_to_three_with_what_it_has() {
     propose(&cluster.nodes[&3], "without-the-first").await;
     cluster.stop_all().await;
     let alone = Quorum::start(QuorumConfig::new(cluster.path(1), 1)).await.err().unwrap();
-    assert!(alone.to_string().contains("nodes 2, 3"), "{alone}");
+    assert!(alone.to_string().contains("voters 2, 3"), "{alone}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -82,6 +82,6 @@ mod tests {
         assert_eq!((workload.warmup.as_secs(), workload.length), (60, Length::Time(Duration::from_secs(120))));
         fs::write(&path, "name: own\npartitions: 2\n").unwrap();
         let refused = from_file(&path, None).err().unwrap();
-        assert!(refused.contains("w.yaml: line 2: partitions is no key"), "{refused}");
+        assert!(refused.contains("w.yaml: line 2: unknown workload key partitions"), "{refused}");
     }
 }
