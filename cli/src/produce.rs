@@ -137,7 +137,7 @@ pub(crate) async fn write(cluster: &Cluster, writing: &Writing<'_>, read: ReadLi
         match producer.send_all(writing.topic, &slices).await {
             Err(error) if writing.goes_on && error.code() == Some(ErrorCode::MESSAGE_TOO_LARGE) => {
                 for error in std::iter::once(error).chain(producer.further_refusals()) {
-                    eprintln!("Error when sending message to topic {}: {}", writing.topic, error.sentence());
+                    eprintln!("Error when sending message to topic {}: {}", writing.topic, error.default_message());
                 }
             }
             sent => drop(sent?),

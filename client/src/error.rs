@@ -73,7 +73,7 @@ pub enum ClientError {
         api: &'static str,
     },
     /// The broker returned an error code.
-    #[error("{what}: {code} ({})", message.as_deref().unwrap_or(code.sentence()))]
+    #[error("{what}: {code} ({})", message.as_deref().unwrap_or(code.default_message()))]
     Kafka {
         /// The operation or resource that the error applies to.
         what: String,
@@ -118,7 +118,7 @@ impl ClientError {
     pub fn sentence(&self) -> String {
         match self {
             ClientError::Kafka { message: Some(message), .. } => message.clone(),
-            ClientError::Kafka { code, .. } => code.sentence().into(),
+            ClientError::Kafka { code, .. } => code.default_message().into(),
             ClientError::Login { reason, .. } => reason.clone(),
             other => other.to_string(),
         }
@@ -169,7 +169,7 @@ mod tests {
         let refused = ClientError::check("t-0", ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None).unwrap_err();
         let sentence = "This server does not host this topic-partition.";
         assert_eq!(refused.to_string(), format!("t-0: UNKNOWN_TOPIC_OR_PARTITION ({sentence})"));
-        assert_eq!(refused.sentence(), sentence);
+        assert_eq!(refused.default_message(), sentence);
         assert!(refused.is_retriable());
         assert!(ClientError::check("t-0", ErrorCode::NONE, None).is_ok());
     }

@@ -64,7 +64,7 @@ pub(crate) async fn log_in(
             );
             return Err(refused(asks, reason));
         }
-        code => return Err(refused(asks, code.sentence().into())),
+        code => return Err(refused(asks, code.default_message().into())),
     }
     let own = Arc::clone(security);
     let begin = move || own.login.as_ref().ok_or("no SASL credentials are configured")?.begin(now_unix_ms());
@@ -72,7 +72,10 @@ pub(crate) async fn log_in(
     for _ in 0..STEPS_MAX {
         let answer = asks.ask(&SaslAuthenticateRequest { auth_bytes: Bytes::from(message) }, version).await?;
         if answer.error_code.is_error() {
-            return Err(refused(asks, answer.error_message.unwrap_or_else(|| answer.error_code.sentence().into())));
+            return Err(refused(
+                asks,
+                answer.error_message.unwrap_or_else(|| answer.error_code.default_message().into()),
+            ));
         }
         let lifetime_ms = u64::try_from(answer.session_lifetime_ms).unwrap_or(0);
         let next = move || exchange.next(&answer.auth_bytes).map(|next| (exchange, next));

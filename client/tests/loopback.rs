@@ -335,7 +335,7 @@ async fn a_refused_login_is_said_as_the_broker_says_it_and_not_tried_again() {
     .await;
     let refused = Cluster::connect_as(&address, "test", alice()).await.err().unwrap();
     assert!(matches!(refused, ClientError::Login { .. }) && !refused.is_retriable(), "{refused:?}");
-    assert_eq!(refused.sentence(), "Authentication failed: Invalid username or password");
+    assert_eq!(refused.default_message(), "Authentication failed: Invalid username or password");
 
     let address = broker(|call| match call.header.api_key {
         SaslHandshakeRequest::KEY => call.answer(&SaslHandshakeResponse {

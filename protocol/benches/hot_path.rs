@@ -102,11 +102,11 @@ fn compressed_records(criterion: &mut Criterion) {
             let parse = || Batch::parse(black_box(&bytes)).expect("it was built above");
             group.bench_function(codec.name(), |bencher| {
                 bencher.iter_custom(|count| {
-                    let begun = processor_time();
+                    let start = thread_cpu_time();
                     for _ in 0..count {
                         let _ = black_box(walk_records(&parse(), 1 << 20, |_| {}));
                     }
-                    processor_time() - begun
+                    thread_cpu_time() - start
                 });
             });
         }
@@ -114,7 +114,7 @@ fn compressed_records(criterion: &mut Criterion) {
 }
 
 /// Returns this thread's CPU time, which is independent of other load.
-fn processor_time() -> Duration {
+fn thread_cpu_time() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }

@@ -126,7 +126,7 @@ macro_rules! api {
     ) => {
         message! { $(#[$api_meta])* $request $(, flexible $flexible ..)?; $request_body }
         message! {
-            #[doc = concat!("The answer to [`", stringify!($request), "`].")]
+            #[doc = concat!("The response to [`", stringify!($request), "`].")]
             $response $(, flexible $flexible ..)?; $response_body
         }
         $( wire_struct! { #[doc = concat!("A part of ", stringify!($api), ".")] $name $body } )*

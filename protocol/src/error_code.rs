@@ -13,7 +13,7 @@ use std::fmt;
 pub struct ErrorCode(pub i16);
 
 macro_rules! error_codes {
-    ($($code:literal $name:ident $retriable:ident $exception:ident $sentence:literal;)*) => {
+    ($($code:literal $name:ident $retriable:ident $exception:ident $message:literal;)*) => {
         #[allow(missing_docs)]
         impl ErrorCode {
             $(pub const $name: ErrorCode = ErrorCode($code);)*
@@ -47,11 +47,16 @@ macro_rules! error_codes {
             }
 
             /// Returns Kafka's default message, for responses without their own. Empty for success.
-            pub fn sentence(self) -> &'static str {
+            pub fn default_message(self) -> &'static str {
                 match self.0 {
-                    $($code => $sentence,)*
-                    _ => Self::UNKNOWN_SERVER_ERROR.sentence(),
+                    $($code => $message,)*
+                    _ => Self::UNKNOWN_SERVER_ERROR.default_message(),
                 }
+            }
+
+            #[deprecated(note = "renamed to `default_message`")]
+            pub fn sentence(self) -> &'static str {
+                self.default_message()
             }
         }
     };

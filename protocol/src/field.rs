@@ -296,7 +296,7 @@ impl Field for String {
     }
 
     fn write_nullable(value: Option<&Self>, encoder: &mut Encoder, layout: Layout) {
-        let text = value.map(|text| if layout.flexible { text } else { shortened(text) });
+        let text = value.map(|text| if layout.flexible { text } else { truncate_to_i16_length(text) });
         encoder.length(text.map(str::len), layout.flexible, false);
         encoder.slice(text.unwrap_or_default().as_bytes());
     }
@@ -316,7 +316,7 @@ impl Field for Arc<str> {
     }
 
     fn write(&self, encoder: &mut Encoder, layout: Layout) {
-        let text = if layout.flexible { self } else { shortened(self) };
+        let text = if layout.flexible { self } else { truncate_to_i16_length(self) };
         encoder.length(Some(text.len()), layout.flexible, false);
         encoder.slice(text.as_bytes());
     }
@@ -328,7 +328,7 @@ impl Field for Arc<str> {
 
 /// Truncates a string to the 16-bit length of non-flexible versions. A longer string can only have arrived through a
 /// flexible version.
-fn shortened(text: &str) -> &str {
+fn truncate_to_i16_length(text: &str) -> &str {
     &text[..text.floor_char_boundary(i16::MAX as usize)]
 }
 

@@ -36,14 +36,20 @@ impl RequestHeader {
         RequestHeader::decode_known(frame, None)
     }
 
-    /// Like [`RequestHeader::decode`], but reuses `known`, the connection's previous client ID, if it is unchanged.
-    pub fn decode_known(frame: Bytes, known: Option<&Arc<str>>) -> Result<(RequestHeader, Bytes), DecodeError> {
+    /// Like [`RequestHeader::decode`], but reuses the connection's previous client ID if it is unchanged.
+    pub fn decode_known(
+        frame: Bytes,
+        previous_client_id: Option<&Arc<str>>,
+    ) -> Result<(RequestHeader, Bytes), DecodeError> {
         let mut decoder = Decoder::new(frame);
         let (api_key, api_version, correlation_id) = (decoder.i16()?, decoder.i16()?, decoder.i32()?);
         let mut client_id = None;
         // ControlledShutdown v0 is the only request whose header has no client ID.
         if (api_key, api_version) != (CONTROLLED_SHUTDOWN_KEY, 0) {
-            client_id = decoder.length(false, false)?.map(|length| decoder.known_text(length, known)).transpose()?;
+            client_id = decoder
+                .length(false, false)?
+                .map(|length| decoder.text_or_cached(length, previous_client_id))
+                .transpose()?;
             if is_flexible(api_key, api_version) {
                 decoder.skip_tags()?;
             }
@@ -53,7 +59,7 @@ impl RequestHeader {
 }
 
 fn is_flexible(api_key: i16, api_version: i16) -> bool {
-    let api = HEADERS.binary_search_by_key(&api_key, |api| api.key).ok().map(|place| &HEADERS[place]);
+    let api = HEADERS.binary_search_by_key(&api_key, |api| api.key).ok().map(|index| &HEADERS[index]);
     api.is_some_and(|api| api.versions.contains(&api_version) && api.flexible_from.is_some_and(|v| api_version >= v))
 }
 
@@ -176,15 +182,15 @@ mod tests {
     use crate::messages::{ApiVersionsRequest, ApiVersionsResponse, HeartbeatRequest, HeartbeatResponse};
     use crate::wire::Records;
 
-    fn whole(chunks: Vec<Bytes>) -> Bytes {
+    fn concat_chunks(chunks: Vec<Bytes>) -> Bytes {
         chunks.concat().into()
     }
 
     #[test]
     fn requests_have_the_header_of_their_version() {
-        let old = whole(encode_request(&HeartbeatRequest::default(), 0, 7, Some("me")));
+        let old = concat_chunks(encode_request(&HeartbeatRequest::default(), 0, 7, Some("me")));
         assert_eq!(old[..16], *b"\0\0\0\x14\0\x0c\0\0\0\0\0\x07\0\x02me");
-        let new = whole(encode_request(&HeartbeatRequest::default(), 4, 7, None));
+        let new = concat_chunks(encode_request(&HeartbeatRequest::default(), 4, 7, None));
         assert_eq!(new[..15], *b"\0\0\0\x13\0\x0c\0\x04\0\0\0\x07\xff\xff\0");
 
         let (header, body) = RequestHeader::decode(new.slice(4..)).unwrap();
@@ -202,24 +208,24 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_header_has_no_client_id() {
+    fn controlled_shutdown_v0_header_has_no_client_id() {
         let (header, body) = RequestHeader::decode(Bytes::from_static(b"\0\x07\0\0\0\0\0\x01\0\0\0\x02")).unwrap();
         assert_eq!((header.client_id, &body[..]), (None, &b"\0\0\0\x02"[..]));
     }
 
     #[test]
-    fn a_header_that_ends_early_is_an_error() {
-        let frame = whole(encode_request(&HeartbeatRequest::default(), 4, 7, Some("me"))).slice(4..);
+    fn truncated_header_is_an_error() {
+        let frame = concat_chunks(encode_request(&HeartbeatRequest::default(), 4, 7, Some("me"))).slice(4..);
         for end in 0..13 {
             assert!(RequestHeader::decode(frame.slice(..end)).is_err(), "{end} bytes");
         }
     }
 
     #[test]
-    fn the_answer_to_api_versions_keeps_the_old_header() {
-        let heartbeat = whole(encode_response(HeartbeatRequest::KEY, 4, 7, &HeartbeatResponse::default()));
+    fn api_versions_response_uses_non_flexible_header() {
+        let heartbeat = concat_chunks(encode_response(HeartbeatRequest::KEY, 4, 7, &HeartbeatResponse::default()));
         assert_eq!(heartbeat[4..], *b"\0\0\0\x07\0\0\0\0\0\0\0\0");
-        let versions = whole(encode_response(ApiVersionsRequest::KEY, 3, 7, &ApiVersionsResponse::default()));
+        let versions = concat_chunks(encode_response(ApiVersionsRequest::KEY, 3, 7, &ApiVersionsResponse::default()));
         assert_eq!(versions[4..10], *b"\0\0\0\x07\0\0");
         for (key, version, frame) in [(HeartbeatRequest::KEY, 4, heartbeat), (ApiVersionsRequest::KEY, 3, versions)] {
             let mut decoder = Decoder::new(frame.slice(4..));
@@ -239,7 +245,7 @@ mod tests {
             let frame = encode_response(FetchRequest::KEY, version, 1, &response);
             assert_eq!(frame.len(), 4);
             assert_eq!((frame[1].as_ptr(), frame[2].as_ptr()), (chunks[0].as_ptr(), chunks[1].as_ptr()));
-            let frame = whole(frame);
+            let frame = concat_chunks(frame);
             assert_eq!(frame[..4], (frame.len() as u32 - 4).to_be_bytes());
             let mut decoder = Decoder::new(frame.slice(4..));
             skip_response_header(FetchRequest::KEY, version, &mut decoder).unwrap();
@@ -250,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_are_cut_wherever_their_bytes_are() {
+    fn frames_are_decoded_across_any_read_boundary() {
         let stream = b"\0\0\0\x03abc\0\0\0\0\0\0\0\x01d";
         for step in 1..=stream.len() {
             let mut decoder = FrameDecoder::new(3);
@@ -266,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_size_that_no_frame_has_is_refused_at_once() {
+    fn invalid_frame_size_is_rejected_before_the_body_arrives() {
         let mut decoder = FrameDecoder::new(3);
         decoder.buffer().extend_from_slice(b"\0\0\0\x04");
         assert_eq!(decoder.next_frame(), Err(FrameError::TooLarge { announced: 4, limit: 3 }));

@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_form_is_kafkas() {
+    fn text_form_matches_kafka() {
         // KafkaRaft's well-known metadata topic id is 0…01.
         let mut one = [0; 16];
         one[15] = 1;

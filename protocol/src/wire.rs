@@ -65,14 +65,14 @@ impl std::error::Error for DecodeError {}
 pub struct Decoder {
     bytes: Bytes,
     /// The remaining allocation budget in bytes.
-    memory: usize,
+    memory_budget: usize,
 }
 
 impl Decoder {
     /// Reads `bytes` from their start.
     pub fn new(bytes: Bytes) -> Decoder {
-        let memory = bytes.len().saturating_mul(MEMORY_PER_BYTE).saturating_add(FREE_MEMORY_BYTES);
-        Decoder { bytes, memory }
+        let memory_budget = bytes.len().saturating_mul(MEMORY_PER_BYTE).saturating_add(FREE_MEMORY_BYTES);
+        Decoder { bytes, memory_budget }
     }
 
     /// Bytes not read yet.
@@ -85,19 +85,19 @@ impl Decoder {
         self.bytes
     }
 
-    fn need(&self, count: usize) -> Result<(), DecodeError> {
+    fn require(&self, count: usize) -> Result<(), DecodeError> {
         if self.bytes.len() < count { Err(DecodeError::Truncated) } else { Ok(()) }
     }
 
     /// The next `count` bytes, as a slice of the frame.
     pub fn take(&mut self, count: usize) -> Result<Bytes, DecodeError> {
-        self.need(count)?;
+        self.require(count)?;
         Ok(self.bytes.split_to(count))
     }
 
     /// Accounts for memory that is about to be allocated.
     pub(crate) fn charge(&mut self, bytes: usize) -> Result<(), DecodeError> {
-        self.memory = self.memory.checked_sub(bytes).ok_or(DecodeError::TooManyItems)?;
+        self.memory_budget = self.memory_budget.checked_sub(bytes).ok_or(DecodeError::TooManyItems)?;
         Ok(())
     }
 
@@ -129,12 +129,12 @@ impl Decoder {
         }
     }
 
-    /// Like `shared_text`, but reuses `known` if the bytes are equal to it.
-    pub(crate) fn known_text(&mut self, length: usize, known: Option<&Arc<str>>) -> Result<Arc<str>, DecodeError> {
-        match known {
-            Some(known) if self.bytes.get(..length) == Some(known.as_bytes()) => {
+    /// Like `shared_text`, but reuses `cached` if the bytes are equal to it.
+    pub(crate) fn text_or_cached(&mut self, length: usize, cached: Option<&Arc<str>>) -> Result<Arc<str>, DecodeError> {
+        match cached {
+            Some(cached) if self.bytes.get(..length) == Some(cached.as_bytes()) => {
                 self.bytes.advance(length);
-                Ok(Arc::clone(known))
+                Ok(Arc::clone(cached))
             }
             _ => self.shared_text(length),
         }
@@ -146,33 +146,33 @@ impl Decoder {
         size: usize,
         read: impl FnOnce(&mut Decoder) -> Result<(), DecodeError>,
     ) -> Result<(), DecodeError> {
-        let mut field = Decoder { bytes: self.take(size)?, memory: self.memory };
+        let mut field = Decoder { bytes: self.take(size)?, memory_budget: self.memory_budget };
         read(&mut field)?;
-        self.memory = field.memory;
+        self.memory_budget = field.memory_budget;
         if field.remaining() == 0 { Ok(()) } else { Err(DecodeError::TagLeftOver(field.remaining())) }
     }
 
     /// An `int8`.
     pub fn i8(&mut self) -> Result<i8, DecodeError> {
-        self.need(1)?;
+        self.require(1)?;
         Ok(self.bytes.get_i8())
     }
 
     /// An `int16`.
     pub fn i16(&mut self) -> Result<i16, DecodeError> {
-        self.need(2)?;
+        self.require(2)?;
         Ok(self.bytes.get_i16())
     }
 
     /// An `int32`.
     pub fn i32(&mut self) -> Result<i32, DecodeError> {
-        self.need(4)?;
+        self.require(4)?;
         Ok(self.bytes.get_i32())
     }
 
     /// An `int64`.
     pub fn i64(&mut self) -> Result<i64, DecodeError> {
-        self.need(8)?;
+        self.require(8)?;
         Ok(self.bytes.get_i64())
     }
 
@@ -180,7 +180,7 @@ impl Decoder {
     pub fn uvarint(&mut self) -> Result<u32, DecodeError> {
         let mut value = 0u32;
         for shift in [0, 7, 14, 21, 28] {
-            self.need(1)?;
+            self.require(1)?;
             let byte = self.bytes.get_u8();
             if shift == 28 && byte > 0x0f {
                 return Err(DecodeError::InvalidVarint);
@@ -222,7 +222,7 @@ impl Decoder {
 /// block is reused once they are all dropped.
 const BLOCK_BYTES: usize = 8 * 1024;
 /// A new frame is not started in a block with less than this left.
-const BLOCK_REST_BYTES: usize = 512;
+const MIN_BLOCK_REMAINDER_BYTES: usize = 512;
 
 thread_local! {
     /// The unused rest of this thread's block.
@@ -240,7 +240,7 @@ pub struct Encoder {
 }
 
 /// The number of chunks in a response with one batch: before the batch, the batch, and after it.
-const PARTS: usize = 3;
+const TYPICAL_CHUNK_COUNT: usize = 3;
 
 /// The length of a frame's size prefix.
 pub(crate) const SIZE_BYTES: usize = 4;
@@ -254,7 +254,7 @@ impl Encoder {
     /// Creates an encoder for a frame. [`Encoder::finish_frame`] fills in the size prefix.
     pub(crate) fn frame() -> Encoder {
         let mut block = BLOCK.take();
-        if block.capacity() < BLOCK_REST_BYTES {
+        if block.capacity() < MIN_BLOCK_REMAINDER_BYTES {
             // If all earlier frames from this block were dropped, reuse it from the start.
             if !block.try_reclaim(BLOCK_BYTES) {
                 block = BytesMut::with_capacity(BLOCK_BYTES);
@@ -278,10 +278,10 @@ impl Encoder {
     /// Returns the encoded bytes in as few chunks as possible without copying.
     pub fn finish(mut self) -> Vec<Bytes> {
         let tail = std::mem::take(&mut self.tail);
-        self.gather(tail)
+        self.into_chunks(tail)
     }
 
-    fn gather(self, tail: BytesMut) -> Vec<Bytes> {
+    fn into_chunks(self, tail: BytesMut) -> Vec<Bytes> {
         let mut chunks = self.parts;
         chunks.reserve(2);
         if !self.head.is_empty() {
@@ -295,7 +295,7 @@ impl Encoder {
 
     /// Fills in the size prefix and returns the frame's chunks.
     pub(crate) fn finish_frame(mut self) -> Vec<Bytes> {
-        let size = u32::try_from(self.len() - SIZE_BYTES).expect("answers are below 2 GiB").to_be_bytes();
+        let size = u32::try_from(self.len() - SIZE_BYTES).expect("frames are below 2 GiB").to_be_bytes();
         let first = if self.head.is_empty() { &mut self.tail } else { &mut self.head };
         first[..SIZE_BYTES].copy_from_slice(&size);
         let tail = self.tail.split();
@@ -303,7 +303,7 @@ impl Encoder {
         if self.head.len() + tail.len() <= BLOCK_BYTES && self.tail.capacity() <= BLOCK_BYTES {
             BLOCK.set(std::mem::take(&mut self.tail));
         }
-        self.gather(tail)
+        self.into_chunks(tail)
     }
 
     /// Returns the encoded bytes as one contiguous buffer.
@@ -367,7 +367,7 @@ impl Encoder {
     fn seal(&mut self) {
         let sealed = self.tail.split();
         if self.parts.is_empty() && self.head.is_empty() {
-            self.parts.reserve(PARTS);
+            self.parts.reserve(TYPICAL_CHUNK_COUNT);
             self.head = sealed;
         } else if !sealed.is_empty() {
             self.parts_bytes += sealed.len();
@@ -408,9 +408,9 @@ pub(crate) struct Tags {
 impl Tags {
     /// Adds a tagged field and returns the encoder for its value.
     pub(crate) fn field(&mut self, tag: u32) -> &mut Encoder {
-        let place = self.fields.partition_point(|(other, _)| *other < tag);
-        self.fields.insert(place, (tag, Encoder::new()));
-        &mut self.fields[place].1
+        let index = self.fields.partition_point(|(other, _)| *other < tag);
+        self.fields.insert(index, (tag, Encoder::new()));
+        &mut self.fields[index].1
     }
 
     /// Writes the field count, followed by each field's tag, size and value.

@@ -16,26 +16,26 @@ use protocol::frame::RequestHeader;
 use protocol::messages;
 use protocol::wire::{Decoder, Encoder, FREE_MEMORY_BYTES, MEMORY_PER_BYTE};
 
-struct Counting;
+struct CountingAllocator;
 
 thread_local! {
-    static HELD: Cell<usize> = const { Cell::new(0) };
+    static ALLOCATED: Cell<usize> = const { Cell::new(0) };
     static PEAK: Cell<usize> = const { Cell::new(0) };
 }
 
 fn add(bytes: usize) {
-    let held = HELD.get() + bytes;
-    HELD.set(held);
-    PEAK.set(PEAK.get().max(held));
+    let allocated = ALLOCATED.get() + bytes;
+    ALLOCATED.set(allocated);
+    PEAK.set(PEAK.get().max(allocated));
 }
 
 // Saturate, because a thread may free memory that another thread allocated.
 fn remove(bytes: usize) {
-    HELD.set(HELD.get().saturating_sub(bytes));
+    ALLOCATED.set(ALLOCATED.get().saturating_sub(bytes));
 }
 
 // SAFETY: every call is forwarded unchanged to the system allocator.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         add(layout.size());
         unsafe { System.alloc(layout) }
@@ -59,24 +59,24 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// The fixed overhead of sharing a frame's buffer.
 const SHARING_BYTES: usize = 256;
 
 /// Returns the memory limit for decoding a frame.
-fn allowed(frame: &[u8]) -> usize {
+fn memory_limit(frame: &[u8]) -> usize {
     MEMORY_PER_BYTE * frame.len() + FREE_MEMORY_BYTES + SHARING_BYTES
 }
 
 /// Decodes the bytes and asserts the memory bound. Returns whether decoding succeeded.
-fn is_read<M: Message>(bytes: Bytes, version: i16, what: &dyn Fn() -> String) -> bool {
-    let allowed = allowed(&bytes);
-    let before = HELD.get();
+fn decodes_within_limit<M: Message>(bytes: Bytes, version: i16, describe: &dyn Fn() -> String) -> bool {
+    let memory_limit = memory_limit(&bytes);
+    let before = ALLOCATED.get();
     PEAK.set(before);
     let read = M::decode(&mut Decoder::new(bytes), version);
     let peak = PEAK.get() - before;
-    assert!(peak <= allowed, "{} v{version}: {} held {peak} of {allowed} bytes", M::INFO.name, what());
+    assert!(peak <= memory_limit, "{} v{version}: {} held {peak} of {memory_limit} bytes", M::INFO.name, describe());
     read.is_ok()
 }
 
@@ -86,9 +86,9 @@ fn sample<M: FillMessage>(version: i16, seed: u64) -> Bytes {
     encoder.into_bytes()
 }
 
-/// Returns at most `most` positions, spread evenly over a frame.
-fn places(length: usize, most: usize) -> impl Iterator<Item = usize> {
-    (0..length).step_by(length.div_ceil(most).max(1))
+/// Returns at most `max_count` positions, spread evenly over a frame.
+fn positions(length: usize, max_count: usize) -> impl Iterator<Item = usize> {
+    (0..length).step_by(length.div_ceil(max_count).max(1))
 }
 
 /// Runs a check on every version of every message.
@@ -105,64 +105,64 @@ impl<C: Check> Visitor for EachVersion<C> {
 }
 
 #[test]
-fn a_message_that_is_cut_is_an_error() {
-    struct Cuts;
-    impl Check for Cuts {
+fn truncated_message_is_an_error() {
+    struct Truncations;
+    impl Check for Truncations {
         fn check<M: FillMessage>(&mut self, version: i16) {
             for seed in 1..=2 {
                 let whole = sample::<M>(version, seed);
-                let what = |end| format!("{end} of {} bytes, seed {seed}", whole.len());
+                let describe = |end| format!("{end} of {} bytes, seed {seed}", whole.len());
                 for end in 0..whole.len() {
-                    let read = is_read::<M>(whole.slice(..end), version, &|| what(end));
-                    assert!(!read, "{} v{version}: {} are a message", M::INFO.name, what(end));
+                    let read = decodes_within_limit::<M>(whole.slice(..end), version, &|| describe(end));
+                    assert!(!read, "{} v{version}: {} are a message", M::INFO.name, describe(end));
                 }
-                assert!(is_read::<M>(whole.clone(), version, &|| what(whole.len())));
+                assert!(decodes_within_limit::<M>(whole.clone(), version, &|| describe(whole.len())));
             }
         }
     }
-    visit_all(&mut EachVersion(Cuts));
+    visit_all(&mut EachVersion(Truncations));
 }
 
 #[test]
-fn a_message_that_is_changed_does_no_harm() {
+fn mutated_message_stays_within_the_memory_bound() {
     #[derive(Default)]
-    struct Changes {
-        still_read: usize,
-        refused: usize,
+    struct Mutations {
+        accepted: usize,
+        rejected: usize,
     }
-    impl Check for &mut Changes {
+    impl Check for &mut Mutations {
         fn check<M: FillMessage>(&mut self, version: i16) {
             for seed in 3..=4 {
                 let whole = sample::<M>(version, seed);
-                for place in places(whole.len(), 160) {
-                    for value in [0, 1, 2, 0x7f, 0x80, 0xfe, 0xff, whole[place] ^ 0x10] {
-                        let mut changed = whole.to_vec();
-                        changed[place] = value;
-                        let what = || format!("{value:#x} at {place} of seed {seed}");
-                        match is_read::<M>(changed.into(), version, &what) {
-                            true => self.still_read += 1,
-                            false => self.refused += 1,
+                for position in positions(whole.len(), 160) {
+                    for value in [0, 1, 2, 0x7f, 0x80, 0xfe, 0xff, whole[position] ^ 0x10] {
+                        let mut mutated = whole.to_vec();
+                        mutated[position] = value;
+                        let describe = || format!("{value:#x} at {position} of seed {seed}");
+                        match decodes_within_limit::<M>(mutated.into(), version, &describe) {
+                            true => self.accepted += 1,
+                            false => self.rejected += 1,
                         }
                     }
                 }
             }
         }
     }
-    let mut changes = Changes::default();
-    visit_all(&mut EachVersion(&mut changes));
+    let mut mutations = Mutations::default();
+    visit_all(&mut EachVersion(&mut mutations));
     // Both outcomes must be frequent, or the samples do not exercise the decoder.
-    assert!(changes.still_read > 10_000 && changes.refused > 10_000, "{changes:?}");
+    assert!(mutations.accepted > 10_000 && mutations.rejected > 10_000, "{mutations:?}");
 
-    impl std::fmt::Debug for Changes {
+    impl std::fmt::Debug for Mutations {
         fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-            write!(f, "{} were read and {} refused", self.still_read, self.refused)
+            write!(f, "{} were read and {} refused", self.accepted, self.rejected)
         }
     }
 }
 
 /// Overwrites and inserts huge counts of every width at many positions, some of which are length fields.
 #[test]
-fn huge_counts_take_no_memory() {
+fn huge_counts_stay_within_the_memory_bound() {
     const HUGE: [&[u8]; 7] = [
         b"\x7f\xff\xff\xff",
         b"\x00\x7f\xff\xff",
@@ -176,12 +176,12 @@ fn huge_counts_take_no_memory() {
     impl Check for Counts {
         fn check<M: FillMessage>(&mut self, version: i16) {
             let whole = sample::<M>(version, 5);
-            for place in places(whole.len() + 1, 80) {
+            for position in positions(whole.len() + 1, 80) {
                 for huge in HUGE {
-                    let after = (place + huge.len()).min(whole.len());
-                    for rest in [place, after] {
-                        let forged = [&whole[..place], huge, &whole[rest..]].concat();
-                        is_read::<M>(forged.into(), version, &|| format!("{huge:02x?} at {place}"));
+                    let after = (position + huge.len()).min(whole.len());
+                    for rest in [position, after] {
+                        let forged = [&whole[..position], huge, &whole[rest..]].concat();
+                        decodes_within_limit::<M>(forged.into(), version, &|| format!("{huge:02x?} at {position}"));
                     }
                 }
             }
@@ -192,10 +192,10 @@ fn huge_counts_take_no_memory() {
 
 /// Large frames filled with minimal items: empty strings and structs, nulls and tags.
 #[test]
-fn frames_of_empty_items_hold_no_more_than_others() {
+fn frames_of_empty_items_stay_within_the_memory_bound() {
     const FRAME_BYTES: usize = 16 * 1024;
-    struct Empties;
-    impl Check for Empties {
+    struct EmptyItems;
+    impl Check for EmptyItems {
         fn check<M: FillMessage>(&mut self, version: i16) {
             let whole = sample::<M>(version, 6);
             for filler in [0, 1, 2, 0xff] {
@@ -203,18 +203,20 @@ fn frames_of_empty_items_hold_no_more_than_others() {
                     for count in [&b"\x00\x00\x20\x00"[..], b"\x80\x40", b"\x80\xf0\x01", b"\x20\x00"] {
                         let mut frame = [&whole[..head], count].concat();
                         frame.resize(FRAME_BYTES, filler);
-                        is_read::<M>(frame.into(), version, &|| format!("{filler} behind {count:02x?} behind {head}"));
+                        decodes_within_limit::<M>(frame.into(), version, &|| {
+                            format!("{filler} behind {count:02x?} behind {head}")
+                        });
                     }
                 }
             }
         }
     }
-    visit_all(&mut EachVersion(Empties));
+    visit_all(&mut EachVersion(EmptyItems));
 }
 
 /// Some frame must hit the memory bound, or the tests above do not exercise it.
 #[test]
-fn the_bound_is_reached() {
+fn frame_over_the_memory_bound_is_rejected() {
     use protocol::messages::MetadataRequest;
     use protocol::wire::DecodeError;
 
@@ -227,35 +229,35 @@ fn the_bound_is_reached() {
 
 /// Invalid UTF-8 grows when it is replaced.
 #[test]
-fn text_that_is_not_utf8_is_within_the_bound() {
+fn invalid_utf8_stays_within_the_memory_bound() {
     use protocol::messages::{MetadataRequest, OffsetCommitRequest};
 
     for length in [1, 100, 10_000, 32_767] {
         let mut frame = (length as u16).to_be_bytes().to_vec();
         frame.resize(2 + length, 0xff);
         let topics = [&b"\x00\x00\x00\x01"[..], &frame].concat();
-        is_read::<MetadataRequest>(topics.into(), 0, &|| format!("a topic of {length} bad bytes"));
-        is_read::<OffsetCommitRequest>(frame.into(), 2, &|| format!("a group of {length} bad bytes"));
+        decodes_within_limit::<MetadataRequest>(topics.into(), 0, &|| format!("a topic of {length} bad bytes"));
+        decodes_within_limit::<OffsetCommitRequest>(frame.into(), 2, &|| format!("a group of {length} bad bytes"));
     }
 }
 
 #[test]
-fn headers_do_no_harm() {
+fn mutated_headers_do_not_panic_or_overallocate() {
     for api in messages::ALL {
         for version in api.versions.clone() {
             let mut header = [api.key.to_be_bytes(), version.to_be_bytes()].concat();
             header.extend_from_slice(b"\0\0\0\x07\0\x02me\x02\x00\x03abc\x05\x00rest");
-            for place in 0..header.len() {
-                RequestHeader::decode(Bytes::copy_from_slice(&header[..place])).ok();
+            for position in 0..header.len() {
+                RequestHeader::decode(Bytes::copy_from_slice(&header[..position])).ok();
                 for value in 0..=u8::MAX {
-                    let mut changed = header.clone();
-                    changed[place] = value;
-                    let before = HELD.get();
+                    let mut mutated = header.clone();
+                    mutated[position] = value;
+                    let before = ALLOCATED.get();
                     PEAK.set(before);
-                    if let Ok((read, _)) = RequestHeader::decode(changed.into()) {
+                    if let Ok((read, _)) = RequestHeader::decode(mutated.into()) {
                         assert!(read.client_id.is_none_or(|id| id.len() <= 3 * header.len()));
                     }
-                    assert!(PEAK.get() - before <= 1024, "{} v{version}: {value:#x} at {place}", api.name);
+                    assert!(PEAK.get() - before <= 1024, "{} v{version}: {value:#x} at {position}", api.name);
                 }
             }
         }

@@ -3,7 +3,7 @@
 //! This test's allocator counts the bytes that each thread holds. The Zstandard C library's internal allocations are
 //! not counted, but its output buffer is.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot make its input has nothing to say")]
+#![allow(clippy::unwrap_used, reason = "a failed setup should fail the test")]
 #![allow(unsafe_code, reason = "counting allocations takes an allocator")]
 
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -15,26 +15,26 @@ use protocol::records::{
     walk_records,
 };
 
-struct Counting;
+struct CountingAllocator;
 
 thread_local! {
-    static HELD: Cell<usize> = const { Cell::new(0) };
+    static ALLOCATED: Cell<usize> = const { Cell::new(0) };
     static PEAK: Cell<usize> = const { Cell::new(0) };
 }
 
 fn add(bytes: usize) {
-    let held = HELD.get() + bytes;
-    HELD.set(held);
-    PEAK.set(PEAK.get().max(held));
+    let allocated = ALLOCATED.get() + bytes;
+    ALLOCATED.set(allocated);
+    PEAK.set(PEAK.get().max(allocated));
 }
 
 // Saturate, because a thread may free memory that another thread allocated.
 fn remove(bytes: usize) {
-    HELD.set(HELD.get().saturating_sub(bytes));
+    ALLOCATED.set(ALLOCATED.get().saturating_sub(bytes));
 }
 
 // SAFETY: every call is forwarded unchanged to the system allocator.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         add(layout.size());
         unsafe { System.alloc(layout) }
@@ -58,33 +58,33 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// The memory that a decoder may use besides its output, mostly gzip's window and tables.
 const SCRATCH_BYTES: usize = 96 * 1024;
 
 /// Runs `work` and returns its peak memory use with its result.
-fn peak_of<T>(work: impl FnOnce() -> T) -> (usize, T) {
-    let before = HELD.get();
+fn peak_memory<T>(work: impl FnOnce() -> T) -> (usize, T) {
+    let before = ALLOCATED.get();
     PEAK.set(before);
     let result = work();
     (PEAK.get() - before, result)
 }
 
-const CAP: usize = 256 * 1024;
+const LIMIT_BYTES: usize = 256 * 1024;
 
 /// Runs every batch operation of the crate on arbitrary bytes.
-fn use_all(bytes: &[u8]) {
+fn run_all_operations(bytes: &[u8]) {
     for batch in batches(bytes) {
         let Ok(batch) = batch else { return };
         let text_bytes = format!("{batch:?}").len();
         assert!(text_bytes < 500);
         batch.is_crc_valid();
-        let (peak, _) = peak_of(|| walk_records(&batch, CAP, |_| {}));
-        assert!(peak <= CAP + SCRATCH_BYTES, "validation held {peak} bytes");
+        let (peak, _) = peak_memory(|| walk_records(&batch, LIMIT_BYTES, |_| {}));
+        assert!(peak <= LIMIT_BYTES + SCRATCH_BYTES, "validation held {peak} bytes");
         let (_, _) = (batch.control_type(), batch.end_txn_marker());
-        let Ok(records) = batch.records(CAP) else { continue };
-        assert!(records.uncompressed_bytes() <= CAP);
+        let Ok(records) = batch.records(LIMIT_BYTES) else { continue };
+        assert!(records.uncompressed_bytes() <= LIMIT_BYTES);
         let mut copy = BatchBuilder::like(&batch);
         for record in records.iter().flatten() {
             assert_eq!(record.headers.iter().count(), record.headers.len());
@@ -130,19 +130,19 @@ fn mutate(bytes: &mut Vec<u8>, random: &mut fastrand::Rng) {
 }
 
 #[test]
-fn mutated_batches_do_no_harm() {
+fn mutated_batches_do_not_panic_or_overallocate() {
     for seed in 0..40_000 {
         let mut random = fastrand::Rng::with_seed(seed);
         let codec = Codec::ALL[(seed % 5) as usize];
         let mut bytes = sample(codec, &mut random);
         mutate(&mut bytes, &mut random);
-        let outcome = std::panic::catch_unwind(|| use_all(&bytes));
+        let outcome = std::panic::catch_unwind(|| run_all_operations(&bytes));
         assert!(outcome.is_ok(), "seed {seed}: {bytes:02x?}");
     }
 }
 
 #[test]
-fn mutated_streams_do_no_harm() {
+fn mutated_compressed_streams_do_not_panic_or_overallocate() {
     for seed in 0..20_000 {
         let mut random = fastrand::Rng::with_seed(seed);
         let codec = Codec::ALL[1 + (seed % 4) as usize];
@@ -157,16 +157,16 @@ fn mutated_streams_do_no_harm() {
             let at = random.usize(..end);
             packed[at] = random.u8(..);
         }
-        let (peak, result) = peak_of(|| decompress(codec, &packed, CAP));
-        assert!(peak <= CAP + SCRATCH_BYTES, "seed {seed}: {codec:?} held {peak} bytes");
+        let (peak, result) = peak_memory(|| decompress(codec, &packed, LIMIT_BYTES));
+        assert!(peak <= LIMIT_BYTES + SCRATCH_BYTES, "seed {seed}: {codec:?} held {peak} bytes");
         if let Ok(out) = result {
-            assert!(out.len() <= CAP, "seed {seed}");
+            assert!(out.len() <= LIMIT_BYTES, "seed {seed}");
         }
     }
 }
 
 #[test]
-fn bombs_stop_at_the_limit() {
+fn decompression_bombs_stop_at_the_limit() {
     const BOMB_BYTES: usize = 64 << 20;
     let zeros = vec![0; BOMB_BYTES];
     let mut streamed = zstd::stream::write::Encoder::new(Vec::new(), 1).unwrap();
@@ -176,22 +176,22 @@ fn bombs_stop_at_the_limit() {
     bombs.push((Codec::Snappy, snap::raw::Encoder::new().compress_vec(&zeros).unwrap()));
     bombs.push((Codec::Zstd, streamed.finish().unwrap()));
     for (codec, bomb) in bombs {
-        let (peak, result) = peak_of(|| decompress(codec, &bomb, CAP));
-        assert_eq!(result, Err(CodecError::TooLarge { max_bytes: CAP }), "{codec:?}");
-        assert!(peak <= CAP + SCRATCH_BYTES, "{codec:?} held {peak} bytes");
+        let (peak, result) = peak_memory(|| decompress(codec, &bomb, LIMIT_BYTES));
+        assert_eq!(result, Err(CodecError::TooLarge { max_bytes: LIMIT_BYTES }), "{codec:?}");
+        assert!(peak <= LIMIT_BYTES + SCRATCH_BYTES, "{codec:?} held {peak} bytes");
         // The same payload inside a batch.
         let mut batch = BatchBuilder::new(0).codec(codec, None);
         batch.append(0, None, Some(&zeros[..BOMB_BYTES / 8]), &[]);
         let batch = batch.build();
-        let (peak, result) = peak_of(|| walk_records(&Batch::parse(&batch).unwrap(), CAP, |_| {}));
-        assert_eq!(result, Err(BatchError::Compression(CodecError::TooLarge { max_bytes: CAP })), "{codec:?}");
-        assert!(peak <= CAP + SCRATCH_BYTES, "{codec:?} held {peak} bytes");
+        let (peak, result) = peak_memory(|| walk_records(&Batch::parse(&batch).unwrap(), LIMIT_BYTES, |_| {}));
+        assert_eq!(result, Err(BatchError::Compression(CodecError::TooLarge { max_bytes: LIMIT_BYTES })), "{codec:?}");
+        assert!(peak <= LIMIT_BYTES + SCRATCH_BYTES, "{codec:?} held {peak} bytes");
     }
 }
 
 /// A large declared size must not cause an allocation, even if the caller's limit would allow it.
 #[test]
-fn promises_are_not_prepaid() {
+fn declared_sizes_are_not_preallocated() {
     let zstd_window_of_128_mib = [0x28, 0xb5, 0x2f, 0xfd, 0x00, 0x88, 0x01, 0x00, 0x00];
     let zstd_content_of_1_gib = [0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0, 0, 0, 0x40, 0x01, 0x00, 0x00];
     let lz4_blocks_of_4_mib = {
@@ -202,7 +202,7 @@ fn promises_are_not_prepaid() {
     };
     let snappy_of_1_gib = [0x80, 0x80, 0x80, 0x80, 0x04, 0x00, b'x'];
     let check = |codec: Codec, bytes: &[u8]| {
-        let (peak, result) = peak_of(|| decompress(codec, bytes, 1 << 30));
+        let (peak, result) = peak_memory(|| decompress(codec, bytes, 1 << 30));
         assert!(peak <= SCRATCH_BYTES, "{codec:?} held {peak} bytes for {bytes:02x?}, then gave {result:?}");
         result
     };
@@ -217,7 +217,7 @@ fn promises_are_not_prepaid() {
     builder.append(0, None, None, &[]);
     let mut bytes = builder.build();
     bytes[57..61].copy_from_slice(&i32::MAX.to_be_bytes());
-    let (peak, result) = peak_of(|| walk_records(&Batch::parse(&bytes).unwrap(), 1 << 30, |_| {}));
+    let (peak, result) = peak_memory(|| walk_records(&Batch::parse(&bytes).unwrap(), 1 << 30, |_| {}));
     assert!(matches!(result, Err(BatchError::InvalidRecord { index: 1, .. })), "{result:?}");
     assert_eq!(peak, 0);
 }
@@ -227,14 +227,14 @@ fn walking_an_uncompressed_batch_allocates_nothing() {
     let mut random = fastrand::Rng::with_seed(1);
     let bytes = sample(Codec::None, &mut random);
     let mut count = 0;
-    let (peak, walked) = peak_of(|| walk_records(&Batch::parse(&bytes).unwrap(), CAP, |_| count += 1));
+    let (peak, summary) = peak_memory(|| walk_records(&Batch::parse(&bytes).unwrap(), LIMIT_BYTES, |_| count += 1));
     assert_eq!(peak, 0);
-    assert!(walked.is_ok() && count > 0);
+    assert!(summary.is_ok() && count > 0);
 }
 
 /// A walk holds only one piece of the records, regardless of their total size.
 #[test]
-fn a_walk_holds_little_of_what_it_sees() {
+fn walk_records_memory_is_independent_of_batch_size() {
     const RECORDS_BYTES: usize = 24 << 20;
     const PIECES_BYTES: usize = 400 * 1024;
     let mut random = fastrand::Rng::with_seed(5);
@@ -250,9 +250,9 @@ fn a_walk_holds_little_of_what_it_sees() {
         let bytes = builder.build();
         let batch = Batch::parse(&bytes).unwrap();
         let mut seen = 0;
-        let (peak, walked) = peak_of(|| walk_records(&batch, 1 << 30, |_| seen += 1));
+        let (peak, summary) = peak_memory(|| walk_records(&batch, 1 << 30, |_| seen += 1));
         assert_eq!(seen, count);
-        assert!(walked.is_ok_and(|walked| walked.is_in_order && walked.uncompressed_bytes > RECORDS_BYTES));
+        assert!(summary.is_ok_and(|summary| summary.is_in_order && summary.uncompressed_bytes > RECORDS_BYTES));
         assert!(peak <= PIECES_BYTES, "{:?} held {peak} bytes", batch.codec());
     }
 }

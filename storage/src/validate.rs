@@ -5,7 +5,8 @@ use std::fmt;
 
 use bytes::{Bytes, BytesMut};
 use protocol::records::{
-    Batch, BatchError, Codec, CodecError, Outline, RewriteError, TimestampType, Walked, patch, rewrite, walk_records,
+    Batch, BatchError, Codec, CodecError, RecordOutline, RewriteError, TimestampType, WalkSummary, patch, rewrite,
+    walk_records,
 };
 
 use crate::config::LogConfig;
@@ -126,7 +127,12 @@ fn check_header(batch: &Batch<'_>) -> Result<(), AppendError> {
 }
 
 /// Validates every record. All invalid records are reported, because some producers resend the valid records.
-fn check_records(batch: &Batch<'_>, config: &LogConfig, now_ms: i64, max_bytes: usize) -> Result<Walked, AppendError> {
+fn check_records(
+    batch: &Batch<'_>,
+    config: &LogConfig,
+    now_ms: i64,
+    max_bytes: usize,
+) -> Result<WalkSummary, AppendError> {
     let rules = Rules::of(batch, config, now_ms);
     let mut faults = Faults::default();
     let walked = walk_records(batch, max_bytes, |record| {
@@ -172,7 +178,7 @@ impl Rules {
         }
     }
 
-    fn fault(&self, record: &Outline) -> Option<Fault> {
+    fn fault(&self, record: &RecordOutline) -> Option<Fault> {
         if self.needs_key && !record.has_key {
             return Some(Fault::NoKey);
         }
@@ -219,7 +225,7 @@ struct Faults {
 }
 
 impl Faults {
-    fn note(&mut self, record: &Outline, fault: Fault) {
+    fn note(&mut self, record: &RecordOutline, fault: Fault) {
         self.count += 1;
         self.has_timestamps |= fault != Fault::NoKey;
         if self.named.len() < RECORD_ERRORS_MAX {
@@ -242,7 +248,7 @@ impl Faults {
 
 /// Returns the codec and level for a rewrite, if the batch needs one: the topic requires another codec, or some
 /// consumers could not read the batch as it is.
-fn new_codec(batch: &Batch<'_>, walked: &Walked, config: &LogConfig) -> Option<(Codec, Option<i32>)> {
+fn new_codec(batch: &Batch<'_>, walked: &WalkSummary, config: &LogConfig) -> Option<(Codec, Option<i32>)> {
     let wanted = config.compression.unwrap_or((batch.codec(), None));
     let is_right = wanted.0 == batch.codec() && walked.is_in_order && walked.is_common;
     (!is_right).then_some(wanted)
@@ -250,7 +256,7 @@ fn new_codec(batch: &Batch<'_>, walked: &Walked, config: &LogConfig) -> Option<(
 
 fn write_anew(
     batch: &Batch<'_>,
-    walked: &Walked,
+    walked: &WalkSummary,
     codec: (Codec, Option<i32>),
     config: &LogConfig,
 ) -> Result<Bytes, AppendError> {

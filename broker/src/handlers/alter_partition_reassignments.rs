@@ -85,7 +85,7 @@ fn check(
     match &asked.replicas {
         None if !partition.is_reassigning() => {
             let code = ErrorCode::NO_REASSIGNMENT_IN_PROGRESS;
-            return Err(Refusal::new(code, code.sentence()));
+            return Err(Refusal::new(code, code.default_message()));
         }
         None => {}
         Some(replicas) => {

@@ -75,7 +75,7 @@ impl Context {
 
 /// A refusal with Kafka's default message for `code`.
 pub(super) fn refusal(code: ErrorCode) -> Refusal {
-    Refusal::new(code, code.sentence())
+    Refusal::new(code, code.default_message())
 }
 
 fn code_of(kind: ResourceType) -> ErrorCode {

@@ -94,7 +94,7 @@ fn forbidden(context: &Context, image: &Image, answer: DeletableTopicResult) -> 
     let is_seen = |name: &String| context.may_see(Operation::Describe, Resource::topic(name));
     let known = image.topic_by_id(answer.topic_id).map(|topic| topic.name.to_string()).filter(is_seen);
     let error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
-    let error_message = Some(error_code.sentence().to_string());
+    let error_message = Some(error_code.default_message().to_string());
     DeletableTopicResult { name: answer.name.or(known), error_code, error_message, ..answer }
 }
 
@@ -107,7 +107,7 @@ fn find(context: &Context, image: &Image, topic: &DeleteTopicState) -> Result<(S
         };
         return Err((code, "Topic deletion is disabled (delete.topic.enable=false).".into()));
     }
-    let unknown = |code: ErrorCode| (code, code.sentence().to_string());
+    let unknown = |code: ErrorCode| (code, code.default_message().to_string());
     match &topic.name {
         Some(_) if !topic.topic_id.is_zero() => {
             Err((ErrorCode::INVALID_REQUEST, "You may not specify both topic name and topic id.".into()))

@@ -85,7 +85,7 @@ fn needs_one(image: &Image, name: &str, index: i32, kind: ElectionKind) -> Resul
     let partition = topic.partition(index).ok_or_else(|| unknown(format!("No such partition as {name}-{index}")))?;
     if is_right(partition, kind) {
         let code = ErrorCode::ELECTION_NOT_NEEDED;
-        return Err((code, code.sentence().to_string()));
+        return Err((code, code.default_message().to_string()));
     }
     Ok(PartitionId { topic_id: topic.id, partition: index })
 }
@@ -113,7 +113,7 @@ async fn elect(
                 elected.extend(partitions.iter().copied().zip(outcomes));
             }
             Err(code) => {
-                elected.extend(partitions.iter().map(|id| (*id, Err((code, code.sentence().to_string())))));
+                elected.extend(partitions.iter().map(|id| (*id, Err((code, code.default_message().to_string())))));
             }
         }
     }

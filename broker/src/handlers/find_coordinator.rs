@@ -62,7 +62,7 @@ async fn find(context: &Context, key_type: i8, key: &str) -> Found {
         _ => Ok(()),
     };
     if let Err(code) = permitted {
-        return Found::error(code, code.sentence());
+        return Found::error(code, code.default_message());
     }
     let broker = &context.broker;
     let found = match key_type {

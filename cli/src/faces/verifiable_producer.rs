@@ -245,7 +245,7 @@ impl Writer {
 
 fn say_failed(topic: &str, record: &Numbered, failure: &ClientError) -> Outcome {
     let exception = format!("class {}", errors::send_exception(failure));
-    let message = failure.sentence();
+    let message = failure.default_message();
     let (key, value) = (record.key.as_deref(), record.value.as_str());
     say_event("producer_send_error", Failed { topic, key, value, exception, message })
 }

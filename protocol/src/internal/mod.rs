@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_version_stands_in_front() {
+    fn encoding_starts_with_version_prefix() {
         let key = OffsetCommitKey { group: "g".into(), topic: "t".into(), partition: 3 };
         let bytes = encode(&key, 1);
         assert_eq!(bytes[..], *b"\0\x01\0\x01g\0\x01t\0\0\0\x03");
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_versions_are_told_apart_from_broken_bytes() {
+    fn unknown_version_and_truncated_input_are_distinct_errors() {
         let unknown = |version| Err::<GroupMetadataKey, _>(DecodeError::UnknownVersion(version));
         assert_eq!(decode::<GroupMetadataKey>(Bytes::from_static(b"\0\x03\0\x01g")), unknown(3));
         assert_eq!(decode::<GroupMetadataKey>(Bytes::from_static(b"\xff\xff")), unknown(-1));

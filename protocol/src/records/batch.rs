@@ -24,7 +24,7 @@ pub(super) const RECORD_COUNT: usize = 57;
 pub(super) const MAGIC_V2: i8 = 2;
 
 /// The smallest length field of any format ever released: a magic-0 message without key and value.
-const SMALLEST_LENGTH: i32 = 14;
+const MIN_LENGTH: i32 = 14;
 
 /// A borrowed view of exactly one whole batch of magic 2.
 ///
@@ -42,7 +42,7 @@ impl<'a> Batch<'a> {
     /// [`BatchError::Truncated`] if the batch is incomplete, or an error for an invalid size, magic or codec. An
     /// invalid size or magic is reported even if the batch is incomplete.
     pub fn parse(bytes: &'a [u8]) -> Result<Batch<'a>, BatchError> {
-        let size_bytes = whole_size(bytes)?;
+        let size_bytes = batch_size(bytes)?;
         let bytes = bytes.get(..size_bytes).ok_or(BatchError::Truncated { needed: size_bytes })?;
         let batch = Batch { bytes };
         let codec_id = (batch.attributes() & CODEC_MASK) as u8;
@@ -58,7 +58,7 @@ impl<'a> Batch<'a> {
     /// # Errors
     /// As for [`Batch::parse`], but [`BatchError::Truncated`] only if the header is incomplete.
     pub fn parse_header(bytes: &'a [u8]) -> Result<(Batch<'a>, usize), BatchError> {
-        let size_bytes = whole_size(bytes)?;
+        let size_bytes = batch_size(bytes)?;
         let header = bytes.get(..HEADER_LEN).ok_or(BatchError::Truncated { needed: HEADER_LEN })?;
         Ok((Batch { bytes: header }, size_bytes))
     }
@@ -120,12 +120,12 @@ impl<'a> Batch<'a> {
 
     /// How the records are compressed.
     pub fn codec(&self) -> Codec {
-        Codec::from_id((self.attributes() & CODEC_MASK) as u8).expect("parsing refuses unknown codecs")
+        Codec::from_id((self.attributes() & CODEC_MASK) as u8).expect("parsing rejects unknown codecs")
     }
 
     /// Whether the producer or the broker set the timestamps.
     pub fn timestamp_type(&self) -> TimestampType {
-        match self.has(LOG_APPEND_TIME) {
+        match self.has_attribute(LOG_APPEND_TIME) {
             true => TimestampType::LogAppendTime,
             false => TimestampType::CreateTime,
         }
@@ -133,17 +133,17 @@ impl<'a> Batch<'a> {
 
     /// Whether the batch belongs to a transaction, as data or as its end marker.
     pub fn is_transactional(&self) -> bool {
-        self.has(TRANSACTIONAL)
+        self.has_attribute(TRANSACTIONAL)
     }
 
     /// Whether this is a control batch, which consumers skip.
     pub fn is_control(&self) -> bool {
-        self.has(CONTROL)
+        self.has_attribute(CONTROL)
     }
 
     /// Whether compaction has stored a delete horizon in the base timestamp (KIP-534).
     pub fn has_delete_horizon(&self) -> bool {
-        self.has(DELETE_HORIZON)
+        self.has_attribute(DELETE_HORIZON)
     }
 
     /// The time in ms from which compaction may drop this batch's tombstones or markers, if set.
@@ -199,7 +199,7 @@ impl<'a> Batch<'a> {
         i32::from_be_bytes(self.field(RECORD_COUNT))
     }
 
-    fn has(&self, attribute: i16) -> bool {
+    fn has_attribute(&self, attribute: i16) -> bool {
         self.attributes() & attribute != 0
     }
 
@@ -228,12 +228,12 @@ fn add_sequence(sequence: i32, delta: i32) -> i32 {
 }
 
 /// Validates the length field and magic of the first batch in `bytes`, and returns the batch's size.
-fn whole_size(bytes: &[u8]) -> Result<usize, BatchError> {
+fn batch_size(bytes: &[u8]) -> Result<usize, BatchError> {
     let Some(length) = bytes.get(BATCH_LENGTH..LOG_OVERHEAD).and_then(|bytes| bytes.first_chunk()) else {
         return Err(BatchError::Truncated { needed: HEADER_LEN });
     };
     let length = i32::from_be_bytes(*length);
-    if length < SMALLEST_LENGTH {
+    if length < MIN_LENGTH {
         return Err(BatchError::InvalidSize(length));
     }
     // Legacy messages can be shorter than a v2 header, so check the magic before the size.
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn every_cut_asks_for_what_is_missing() {
+    fn truncated_batch_reports_the_needed_size() {
         let bytes = sample();
         for length in 0..bytes.len() {
             let needed = if length < LOG_OVERHEAD { HEADER_LEN } else { bytes.len() };
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_sizes_magics_and_codecs_are_told_apart() {
+    fn invalid_size_magic_and_codec_are_distinct_errors() {
         let check = |at: usize, value: &[u8], expected: BatchError| {
             let mut bytes = sample();
             bytes[at..at + value.len()].copy_from_slice(value);
@@ -388,30 +388,30 @@ mod tests {
     }
 
     #[test]
-    fn short_messages_of_old_formats_are_named_as_such() {
+    fn short_legacy_message_is_reported_as_unsupported_magic() {
         let mut bytes = [0; 26];
         bytes[BATCH_LENGTH..LOG_OVERHEAD].copy_from_slice(&14i32.to_be_bytes());
         assert_eq!(Batch::parse(&bytes).err(), Some(BatchError::UnsupportedMagic(0)));
     }
 
     #[test]
-    fn a_run_ends_at_its_first_error() {
-        let one = sample();
-        let mut run = [one.as_slice(), &one, &one[..30]].concat();
-        let found: Vec<_> = batches(&run).map(|batch| batch.map(|batch| batch.size_bytes())).collect();
-        assert_eq!(found, [Ok(one.len()), Ok(one.len()), Err(BatchError::Truncated { needed: one.len() })]);
+    fn batch_iterator_ends_after_first_error() {
+        let single = sample();
+        let mut concatenated = [single.as_slice(), &single, &single[..30]].concat();
+        let found: Vec<_> = batches(&concatenated).map(|batch| batch.map(|batch| batch.size_bytes())).collect();
+        assert_eq!(found, [Ok(single.len()), Ok(single.len()), Err(BatchError::Truncated { needed: single.len() })]);
 
-        run[one.len() + MAGIC] = 1;
-        let mut walk = batches(&run);
+        concatenated[single.len() + MAGIC] = 1;
+        let mut walk = batches(&concatenated);
         walk.next().unwrap().unwrap();
-        assert_eq!(walk.rest().len(), run.len() - one.len());
+        assert_eq!(walk.rest().len(), concatenated.len() - single.len());
         assert_eq!(walk.next().unwrap().err(), Some(BatchError::UnsupportedMagic(1)));
         assert!(walk.next().is_none() && walk.rest().is_empty());
         assert!(batches(&[]).next().is_none());
     }
 
     #[test]
-    fn the_checksum_covers_all_but_the_brokers_fields() {
+    fn crc_excludes_base_offset_and_leader_epoch() {
         let bytes = sample();
         for at in 0..bytes.len() {
             let mut changed = bytes.clone();
@@ -432,17 +432,17 @@ mod tests {
     }
 
     #[test]
-    fn patched_timestamps_renew_the_checksum_of_this_batch_only() {
-        let one = sample();
-        let mut run = [one.as_slice(), &one].concat();
-        patch::set_create_time(&mut run, 77);
-        let batch = Batch::parse(&run).unwrap();
+    fn patching_timestamps_updates_only_the_first_batch_crc() {
+        let single = sample();
+        let mut concatenated = [single.as_slice(), &single].concat();
+        patch::set_create_time(&mut concatenated, 77);
+        let batch = Batch::parse(&concatenated).unwrap();
         assert!(batch.is_crc_valid());
         assert_eq!((batch.max_timestamp(), batch.timestamp_type()), (77, TimestampType::CreateTime));
-        assert_eq!(run[one.len()..], one);
+        assert_eq!(concatenated[single.len()..], single);
 
-        patch::set_log_append_time(&mut run, 88);
-        let batch = Batch::parse(&run).unwrap();
+        patch::set_log_append_time(&mut concatenated, 88);
+        let batch = Batch::parse(&concatenated).unwrap();
         assert!(batch.is_crc_valid());
         assert_eq!((batch.max_timestamp(), batch.timestamp_type()), (88, TimestampType::LogAppendTime));
         let records = batch.records(1000).unwrap();
@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn sequences_go_round() {
+    fn last_sequence_wraps_around() {
         let check = |base: i32, last: i32| {
             let mut builder = BatchBuilder::new(0).producer(1, 0, base);
             (0..3).for_each(|_| builder.append(0, None, None, &[]));

@@ -31,7 +31,7 @@ pub struct BatchBuilder {
     producer_epoch: i16,
     base_sequence: i32,
     /// The minimum value for the header's last offset delta.
-    reach: i64,
+    min_last_offset_delta: i64,
     /// The maximum timestamp of the records so far, or the header's value while there are none.
     max_timestamp: i64,
     first_timestamp: Option<i64>,
@@ -56,7 +56,7 @@ impl BatchBuilder {
             producer_id: -1,
             producer_epoch: -1,
             base_sequence: -1,
-            reach: -1,
+            min_last_offset_delta: -1,
             max_timestamp: NO_TIMESTAMP,
             first_timestamp: None,
             next_offset_delta: 0,
@@ -80,7 +80,7 @@ impl BatchBuilder {
             producer_id: original.producer_id(),
             producer_epoch: original.producer_epoch(),
             base_sequence: original.base_sequence(),
-            reach: i64::from(original.last_offset_delta()),
+            min_last_offset_delta: i64::from(original.last_offset_delta()),
             max_timestamp: original.max_timestamp(),
             ..BatchBuilder::new(original.base_offset())
         }
@@ -131,18 +131,28 @@ impl BatchBuilder {
     /// Extends the batch to `last_offset` if its last record is earlier. The offset must be less than 2^31 after the
     /// base offset.
     pub fn last_offset(mut self, last_offset: i64) -> BatchBuilder {
-        self.reach = last_offset.saturating_sub(self.base_offset);
+        self.min_last_offset_delta = last_offset.saturating_sub(self.base_offset);
         self
     }
 
     /// Adds a record at the next offset. Its timestamp is in ms, or -1 for none.
     pub fn append(&mut self, timestamp: i64, key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header<'_>]) {
-        let header_bytes = headers.iter().map(|header| sized(Some(header.key)) + sized(header.value)).sum();
+        let header_bytes = headers
+            .iter()
+            .map(|header| nullable_bytes_size(Some(header.key)) + nullable_bytes_size(header.value))
+            .sum();
         let offset_delta = self.next_offset_delta;
-        self.begin(Shape { timestamp, offset_delta, key, value, header_count: headers.len(), header_bytes });
+        self.write_prefix(RecordPrefix {
+            timestamp,
+            offset_delta,
+            key,
+            value,
+            header_count: headers.len(),
+            header_bytes,
+        });
         for header in headers {
-            put_sized(&mut self.buffer, Some(header.key));
-            put_sized(&mut self.buffer, header.value);
+            put_nullable_bytes(&mut self.buffer, Some(header.key));
+            put_nullable_bytes(&mut self.buffer, header.value);
         }
     }
 
@@ -152,7 +162,7 @@ impl BatchBuilder {
     /// If the offset is not after the previous record's, or is too far from the base offset. The builder is then
     /// unchanged.
     pub fn append_record(&mut self, record: &Record<'_>) -> Result<(), OffsetOutOfOrder> {
-        self.begin(self.shape_of(record)?);
+        self.write_prefix(self.record_prefix(record)?);
         self.buffer.extend_from_slice(record.headers.bytes);
         Ok(())
     }
@@ -198,7 +208,7 @@ impl BatchBuilder {
         };
         self.buffer.clear();
         for record in records {
-            self.put_front(&self.shape_of(&record)?);
+            self.write_fields_before_key(&self.record_prefix(&record)?);
             for field in [record.key, record.value] {
                 put(&mut self.buffer, field.map_or(-1, |bytes| bytes.len() as i64));
                 put_bytes(&mut self.buffer, field.unwrap_or_default());
@@ -210,14 +220,14 @@ impl BatchBuilder {
         Ok(())
     }
 
-    fn shape_of<'r>(&self, record: &Record<'r>) -> Result<Shape<'r>, OffsetOutOfOrder> {
+    fn record_prefix<'r>(&self, record: &Record<'r>) -> Result<RecordPrefix<'r>, OffsetOutOfOrder> {
         let in_order = self.next_offset_delta..=i64::from(i32::MAX);
         let offset_delta = record.offset.checked_sub(self.base_offset).filter(|delta| in_order.contains(delta));
         let Some(offset_delta) = offset_delta else {
             let expected = self.base_offset.saturating_add(self.next_offset_delta);
             return Err(OffsetOutOfOrder { offset: record.offset, expected });
         };
-        Ok(Shape {
+        Ok(RecordPrefix {
             timestamp: record.timestamp,
             offset_delta,
             key: record.key,
@@ -228,23 +238,23 @@ impl BatchBuilder {
     }
 
     /// Writes a record up to and including its header count.
-    fn begin(&mut self, record: Shape<'_>) {
-        let rest_bytes = self.put_front(&record);
+    fn write_prefix(&mut self, record: RecordPrefix<'_>) {
+        let rest_bytes = self.write_fields_before_key(&record);
         self.buffer.reserve(rest_bytes);
-        put_sized(&mut self.buffer, record.key);
-        put_sized(&mut self.buffer, record.value);
+        put_nullable_bytes(&mut self.buffer, record.key);
+        put_nullable_bytes(&mut self.buffer, record.value);
         put(&mut self.buffer, record.header_count as i64);
     }
 
     /// Writes the fields before the key and counts the record. Returns its length.
-    fn put_front(&mut self, record: &Shape<'_>) -> usize {
+    fn write_fields_before_key(&mut self, record: &RecordPrefix<'_>) -> usize {
         let base_timestamp = self.base_timestamp(record.timestamp);
         let timestamp_delta = record.timestamp.wrapping_sub(base_timestamp);
         let length = 1
             + size_of(timestamp_delta)
             + size_of(record.offset_delta)
-            + sized(record.key)
-            + sized(record.value)
+            + nullable_bytes_size(record.key)
+            + nullable_bytes_size(record.value)
             + size_of(record.header_count as i64)
             + record.header_bytes;
         put(&mut self.buffer, length as i64);
@@ -263,8 +273,8 @@ impl BatchBuilder {
     }
 
     /// Returns the base timestamp: the delete horizon if set, otherwise the first record's timestamp.
-    fn base_timestamp(&self, otherwise: i64) -> i64 {
-        self.delete_horizon_ms.or(self.first_timestamp).unwrap_or(otherwise)
+    fn base_timestamp(&self, fallback: i64) -> i64 {
+        self.delete_horizon_ms.or(self.first_timestamp).unwrap_or(fallback)
     }
 
     /// How many records have been added.
@@ -301,7 +311,7 @@ impl BatchBuilder {
     /// Fills in the header in front of the compressed records.
     fn finish(self) -> BytesMut {
         let base_timestamp = self.base_timestamp(NO_TIMESTAMP);
-        let last_offset_delta = i32::try_from(self.reach.max(self.next_offset_delta - 1));
+        let last_offset_delta = i32::try_from(self.min_last_offset_delta.max(self.next_offset_delta - 1));
         let attributes = self.attributes
             | i16::from(self.codec.id())
             | self.append_timestamp.map_or(0, |_| LOG_APPEND_TIME)
@@ -316,7 +326,7 @@ impl BatchBuilder {
         header.put_i8(MAGIC_V2);
         header.put_u32(0);
         header.put_i16(attributes);
-        header.put_i32(last_offset_delta.expect("a batch reaches less than 2^31 offsets"));
+        header.put_i32(last_offset_delta.expect("a batch spans fewer than 2^31 offsets"));
         header.put_i64(base_timestamp);
         header.put_i64(self.append_timestamp.unwrap_or(self.max_timestamp));
         header.put_i64(self.producer_id);
@@ -329,7 +339,7 @@ impl BatchBuilder {
 }
 
 /// The fields of a record that precede its headers.
-struct Shape<'a> {
+struct RecordPrefix<'a> {
     timestamp: i64,
     offset_delta: i64,
     key: Option<&'a [u8]>,
@@ -338,13 +348,13 @@ struct Shape<'a> {
     header_bytes: usize,
 }
 
-/// How many bytes [`put_sized`] writes.
-fn sized(bytes: Option<&[u8]>) -> usize {
+/// How many bytes [`put_nullable_bytes`] writes.
+fn nullable_bytes_size(bytes: Option<&[u8]>) -> usize {
     bytes.map_or(1, |bytes| size_of(bytes.len() as i64) + bytes.len())
 }
 
 /// Writes a length and the bytes, or -1 for null.
-fn put_sized(out: &mut BytesMut, bytes: Option<&[u8]>) {
+fn put_nullable_bytes(out: &mut BytesMut, bytes: Option<&[u8]>) {
     match bytes {
         None => put(out, -1),
         Some(bytes) => {
@@ -376,7 +386,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn offsets_may_skip_but_not_go_back() {
+    fn appended_offsets_may_have_gaps_but_must_increase() {
         let mut source = BatchBuilder::new(100);
         (0..5).for_each(|i| source.append(i, None, Some(b"v"), &[]));
         let source = source.build();
@@ -385,8 +395,8 @@ mod tests {
 
         let mut builder = BatchBuilder::new(98).last_offset(110);
         builder.append_record(&records[1]).unwrap();
-        let refused = Err(OffsetOutOfOrder { offset: 101, expected: 102 });
-        assert_eq!(builder.append_record(&records[1]), refused);
+        let rejected = Err(OffsetOutOfOrder { offset: 101, expected: 102 });
+        assert_eq!(builder.append_record(&records[1]), rejected);
         builder.append_record(&records[4]).unwrap();
         builder.append(9, None, None, &[]);
         let bytes = builder.build();
@@ -413,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn extreme_timestamps_come_back() {
+    fn extreme_timestamps_round_trip() {
         let timestamps = [i64::MAX, i64::MIN, 0, -1, i64::MIN, i64::MAX];
         let mut builder = BatchBuilder::new(0);
         timestamps.into_iter().for_each(|timestamp| builder.append(timestamp, None, None, &[]));

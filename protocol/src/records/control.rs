@@ -159,14 +159,14 @@ mod tests {
     }
 
     #[test]
-    fn types_keep_their_numbers() {
+    fn control_type_ids_round_trip() {
         for id in -1..10 {
             assert_eq!(ControlType::from_id(id).id(), id);
         }
     }
 
     #[test]
-    fn only_well_formed_markers_count() {
+    fn only_well_formed_markers_are_parsed() {
         let check = |key: &[u8], value: Option<&[u8]>, control_type, marker| {
             let mut builder = BatchBuilder::new(0).control();
             builder.append(0, Some(key), value, &[]);

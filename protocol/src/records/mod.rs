@@ -28,7 +28,12 @@ pub use compression::{CodecError, compress, decompress};
 pub use control::{ControlType, EndTxnMarker, MarkerPosition, control_batch};
 pub use record::{Header, Headers, Record, RecordIter, RecordSet};
 pub use rewrite::{RewriteError, rewrite};
-pub use walk::{Outline, Walked, walk_records};
+pub use walk::{RecordOutline, WalkSummary, walk_records};
+
+#[deprecated(note = "renamed to `RecordOutline`")]
+pub type Outline = RecordOutline;
+#[deprecated(note = "renamed to `WalkSummary`")]
+pub type Walked = WalkSummary;
 
 /// The size of a batch header.
 pub const HEADER_LEN: usize = 61;

@@ -77,7 +77,7 @@ impl<'a> Batch<'a> {
             _ if count == 0 && self.body().is_empty() => Cow::Borrowed(self.body()),
             codec => Cow::Owned(decompress(codec, self.body(), max_uncompressed_bytes)?),
         };
-        Ok(RecordSet { data: Data::InMemory(data), base: Base::of(self), count })
+        Ok(RecordSet { data: RecordBytes::InMemory(data), base: DeltaBase::of(self), count })
     }
 
     /// Passes the decompressed records to `write` piece by piece, until it returns false.
@@ -105,49 +105,49 @@ impl<'a> Batch<'a> {
     /// When their count is negative.
     pub fn records_in(&self, decompressed: Bytes) -> Result<RecordSet<'a>, BatchError> {
         let count = u32::try_from(self.record_count()).map_err(|_| BatchError::NegativeCount(self.record_count()))?;
-        Ok(RecordSet { data: Data::Supplied(decompressed), base: Base::of(self), count })
+        Ok(RecordSet { data: RecordBytes::Supplied(decompressed), base: DeltaBase::of(self), count })
     }
 }
 
 /// The uncompressed records of a batch.
 #[derive(Clone, Debug)]
-enum Data<'a> {
+enum RecordBytes<'a> {
     InMemory(Cow<'a, [u8]>),
     Supplied(Bytes),
 }
 
-impl std::ops::Deref for Data<'_> {
+impl std::ops::Deref for RecordBytes<'_> {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
         match self {
-            Data::InMemory(bytes) => bytes,
-            Data::Supplied(bytes) => bytes,
+            RecordBytes::InMemory(bytes) => bytes,
+            RecordBytes::Supplied(bytes) => bytes,
         }
     }
 }
 
 /// The base values for the records' offset and timestamp deltas.
 #[derive(Clone, Copy, Debug)]
-struct Base {
+struct DeltaBase {
     offset: i64,
     timestamp: i64,
     /// With LogAppendTime, the timestamp of every record.
     append_timestamp: Option<i64>,
 }
 
-impl Base {
-    fn of(batch: &Batch<'_>) -> Base {
+impl DeltaBase {
+    fn of(batch: &Batch<'_>) -> DeltaBase {
         let append_timestamp = (batch.timestamp_type() == TimestampType::LogAppendTime).then(|| batch.max_timestamp());
-        Base { offset: batch.base_offset(), timestamp: batch.base_timestamp(), append_timestamp }
+        DeltaBase { offset: batch.base_offset(), timestamp: batch.base_timestamp(), append_timestamp }
     }
 }
 
 /// The records of one batch, decompressed.
 #[derive(Clone, Debug)]
 pub struct RecordSet<'a> {
-    data: Data<'a>,
-    base: Base,
+    data: RecordBytes<'a>,
+    base: DeltaBase,
     count: u32,
 }
 
@@ -186,7 +186,7 @@ impl<'s> IntoIterator for &'s RecordSet<'_> {
 #[derive(Clone, Debug)]
 pub struct RecordIter<'s> {
     cursor: Cursor<'s>,
-    base: Base,
+    base: DeltaBase,
     count: u32,
     /// The index of the next record, until the end or an error has been returned.
     next: Option<u32>,
@@ -216,15 +216,15 @@ impl std::iter::FusedIterator for RecordIter<'_> {}
 /// A human-readable description of why a record is invalid.
 type Reason = &'static str;
 
-const VARINT: Reason = "a varint is truncated or too long";
+const INVALID_VARINT: Reason = "a varint is truncated or too long";
 
-fn read_record<'s>(cursor: &mut Cursor<'s>, base: Base) -> Result<Record<'s>, Reason> {
-    let length = cursor.varint().ok_or(VARINT)?;
+fn read_record<'s>(cursor: &mut Cursor<'s>, base: DeltaBase) -> Result<Record<'s>, Reason> {
+    let length = cursor.varint().ok_or(INVALID_VARINT)?;
     let length = usize::try_from(length).map_err(|_| "its length is negative")?;
     let mut body = Cursor { rest: cursor.take(length).ok_or("it is longer than the batch")? };
     let attributes = body.byte().ok_or("it is shorter than its attributes")?;
-    let timestamp_delta = body.varlong().ok_or(VARINT)?;
-    let offset_delta = body.varint().ok_or(VARINT)?;
+    let timestamp_delta = body.varlong().ok_or(INVALID_VARINT)?;
+    let offset_delta = body.varint().ok_or(INVALID_VARINT)?;
     let key = read_nullable(&mut body)?;
     let value = read_nullable(&mut body)?;
     let headers = read_headers(&mut body)?;
@@ -245,14 +245,14 @@ fn read_record<'s>(cursor: &mut Cursor<'s>, base: Base) -> Result<Record<'s>, Re
 
 /// As in Kafka, any negative length means null.
 fn read_nullable<'s>(cursor: &mut Cursor<'s>) -> Result<Option<&'s [u8]>, Reason> {
-    match usize::try_from(cursor.varint().ok_or(VARINT)?) {
+    match usize::try_from(cursor.varint().ok_or(INVALID_VARINT)?) {
         Ok(length) => cursor.take(length).map(Some).ok_or("a key or value is longer than the record"),
         Err(_) => Ok(None),
     }
 }
 
 fn read_headers<'s>(cursor: &mut Cursor<'s>) -> Result<Headers<'s>, Reason> {
-    let count = cursor.varint().ok_or(VARINT)?;
+    let count = cursor.varint().ok_or(INVALID_VARINT)?;
     let count = usize::try_from(count).map_err(|_| "its header count is negative")?;
     // A header takes at least two bytes, so the input bounds the loop regardless of the count.
     let start = cursor.rest;
@@ -263,7 +263,7 @@ fn read_headers<'s>(cursor: &mut Cursor<'s>) -> Result<Headers<'s>, Reason> {
 }
 
 fn read_header<'s>(cursor: &mut Cursor<'s>) -> Result<Header<'s>, Reason> {
-    let key_length = cursor.varint().ok_or(VARINT)?;
+    let key_length = cursor.varint().ok_or(INVALID_VARINT)?;
     let key_length = usize::try_from(key_length).map_err(|_| "a header key is null")?;
     let key = cursor.take(key_length).ok_or("a header key is longer than the record")?;
     Ok(Header { key, value: read_nullable(cursor)? })

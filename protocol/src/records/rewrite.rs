@@ -8,12 +8,12 @@ use super::attributes::{LOG_APPEND_TIME, TRANSACTIONAL};
 use super::batch::{ATTRIBUTES, BATCH_LENGTH};
 use super::compression::{Encoder, Stream};
 use super::patch::{renew_crc, write};
-use super::source::{ENDS_EARLY, Fault, Plain, Source, byte, varint, varlong};
+use super::source::{ReadError, Source, TRUNCATED, Uncompressed, byte, varint, varlong};
 use super::varint::{put, size_of};
-use super::{Batch, BatchError, Codec, HEADER_LEN, LOG_OVERHEAD, Walked};
+use super::{Batch, BatchError, Codec, HEADER_LEN, LOG_OVERHEAD, WalkSummary};
 
 /// The maximum size of a record's length, attributes, timestamp delta and offset delta.
-const FRONT_MAX_BYTES: usize = 5 + 1 + 10 + 5;
+const MAX_PREFIX_BYTES: usize = 5 + 1 + 10 + 5;
 
 /// Returns a batch with the same records, compressed with `codec` and with consecutive offsets from the base offset.
 ///
@@ -21,23 +21,23 @@ const FRONT_MAX_BYTES: usize = 5 + 1 + 10 + 5;
 /// broker-only attributes.
 ///
 /// # Errors
-/// If the result exceeds `max_bytes`, or `walked` does not describe `batch`.
+/// If the result exceeds `max_bytes`, or `summary` does not describe `batch`.
 pub fn rewrite(
     batch: &Batch<'_>,
-    walked: &Walked,
+    summary: &WalkSummary,
     (codec, level): (Codec, Option<i32>),
     max_bytes: usize,
 ) -> Result<Bytes, RewriteError> {
-    let size_bytes = match walked.is_in_order {
-        true => walked.uncompressed_bytes,
-        false => match copy(batch, walked, Encoder::Nowhere(0), max_bytes)? {
-            Encoder::Nowhere(count) => count,
+    let size_bytes = match summary.is_in_order {
+        true => summary.uncompressed_bytes,
+        false => match copy(batch, summary, Encoder::CountOnly(0), max_bytes)? {
+            Encoder::CountOnly(count) => count,
             _ => 0,
         },
     };
     let mut out = Vec::with_capacity(batch.size_bytes());
     out.extend_from_slice(&batch.as_bytes()[..HEADER_LEN]);
-    let mut out = copy(batch, walked, Encoder::new(codec, level, size_bytes, out), max_bytes)?.finish();
+    let mut out = copy(batch, summary, Encoder::new(codec, level, size_bytes, out), max_bytes)?.finish();
     if out.len() > max_bytes {
         return Err(RewriteError::TooLarge { max_bytes });
     }
@@ -49,63 +49,68 @@ pub fn rewrite(
     Ok(out.into())
 }
 
-fn copy(batch: &Batch<'_>, walked: &Walked, encoder: Encoder, max_bytes: usize) -> Result<Encoder, RewriteError> {
-    let mut copy = Copy { encoder, max_bytes };
-    match Stream::new(batch.codec(), batch.body(), walked.uncompressed_bytes) {
-        Some(stream) => copy.all(stream, batch, walked)?,
-        None => copy.all(Plain::new(batch.body()), batch, walked)?,
+fn copy(batch: &Batch<'_>, summary: &WalkSummary, encoder: Encoder, max_bytes: usize) -> Result<Encoder, RewriteError> {
+    let mut copy = RecordCopier { encoder, max_bytes };
+    match Stream::new(batch.codec(), batch.body(), summary.uncompressed_bytes) {
+        Some(stream) => copy.copy_all(stream, batch, summary)?,
+        None => copy.copy_all(Uncompressed::new(batch.body()), batch, summary)?,
     }
     Ok(copy.encoder)
 }
 
-struct Copy {
+struct RecordCopier {
     encoder: Encoder,
     max_bytes: usize,
 }
 
-impl Copy {
-    fn all(&mut self, mut source: impl Source, batch: &Batch<'_>, walked: &Walked) -> Result<(), RewriteError> {
-        if walked.is_in_order {
-            return self.pass(&mut source, walked.uncompressed_bytes, 0);
+impl RecordCopier {
+    fn copy_all(
+        &mut self,
+        mut source: impl Source,
+        batch: &Batch<'_>,
+        summary: &WalkSummary,
+    ) -> Result<(), RewriteError> {
+        if summary.is_in_order {
+            return self.copy_bytes(&mut source, summary.uncompressed_bytes, 0);
         }
         for index in 0..batch.record_count().max(0) as u32 {
-            let rest = self.front(&mut source, index).map_err(|fault| fault.at(index))?;
-            self.pass(&mut source, rest, index)?;
+            let rest = self.copy_prefix(&mut source, index).map_err(|error| error.into_batch_error(index))?;
+            self.copy_bytes(&mut source, rest, index)?;
         }
         Ok(())
     }
 
     /// Copies a record up to its offset delta, which it sets to `index`. Returns the length of the rest of the record.
-    fn front(&mut self, source: &mut impl Source, index: u32) -> Result<usize, Fault> {
+    fn copy_prefix(&mut self, source: &mut impl Source, index: u32) -> Result<usize, ReadError> {
         let length = varint(source)? as usize;
         let start = source.position();
         byte(source)?;
         let (timestamp_delta, offset_delta) = (varlong(source)?, i64::from(index));
         varint(source)?;
         let read = source.position() - start;
-        let rest = length.checked_sub(read).ok_or(ENDS_EARLY)?;
+        let rest = length.checked_sub(read).ok_or(TRUNCATED)?;
 
         let length = 1 + size_of(timestamp_delta) + size_of(offset_delta) + rest;
-        let mut front = [0; FRONT_MAX_BYTES];
-        let mut free = &mut front[..];
+        let mut prefix = [0; MAX_PREFIX_BYTES];
+        let mut free = &mut prefix[..];
         put(&mut free, length as i64);
         free.put_u8(0);
         put(&mut free, timestamp_delta);
         put(&mut free, offset_delta);
         let unused = free.len();
-        self.encoder.write(&front[..FRONT_MAX_BYTES - unused]);
+        self.encoder.write(&prefix[..MAX_PREFIX_BYTES - unused]);
         Ok(rest)
     }
 
     /// Copies `length` bytes, failing as soon as the output exceeds the limit.
-    fn pass(&mut self, source: &mut impl Source, mut length: usize, index: u32) -> Result<(), RewriteError> {
+    fn copy_bytes(&mut self, source: &mut impl Source, mut length: usize, index: u32) -> Result<(), RewriteError> {
         loop {
             let rest = source.rest();
             let piece = &rest[..length.min(rest.len())];
-            let at_hand = piece.len();
+            let available = piece.len();
             self.encoder.write(piece);
-            source.advance(at_hand);
-            length -= at_hand;
+            source.advance(available);
+            length -= available;
             if self.encoder.len() > self.max_bytes {
                 return Err(RewriteError::TooLarge { max_bytes: self.max_bytes });
             }
@@ -113,7 +118,7 @@ impl Copy {
                 return Ok(());
             }
             if !source.refill().map_err(BatchError::from)? {
-                return Err(ENDS_EARLY.at(index).into());
+                return Err(TRUNCATED.into_batch_error(index).into());
             }
         }
     }

@@ -18,7 +18,7 @@ pub(super) trait Source {
     fn total_bytes(&self) -> usize;
 
     /// Whether all clients can read this stream.
-    fn is_common(&self) -> bool;
+    fn is_portable(&self) -> bool;
 
     /// How many bytes were read.
     fn position(&self) -> usize {
@@ -27,20 +27,20 @@ pub(super) trait Source {
 }
 
 /// Records that are not compressed.
-pub(super) struct Plain<'a> {
-    all: &'a [u8],
+pub(super) struct Uncompressed<'a> {
+    bytes: &'a [u8],
     at: usize,
 }
 
-impl<'a> Plain<'a> {
-    pub(super) fn new(all: &'a [u8]) -> Plain<'a> {
-        Plain { all, at: 0 }
+impl<'a> Uncompressed<'a> {
+    pub(super) fn new(bytes: &'a [u8]) -> Uncompressed<'a> {
+        Uncompressed { bytes, at: 0 }
     }
 }
 
-impl Source for Plain<'_> {
+impl Source for Uncompressed<'_> {
     fn rest(&self) -> &[u8] {
-        &self.all[self.at..]
+        &self.bytes[self.at..]
     }
 
     fn advance(&mut self, bytes: usize) {
@@ -52,10 +52,10 @@ impl Source for Plain<'_> {
     }
 
     fn total_bytes(&self) -> usize {
-        self.all.len()
+        self.bytes.len()
     }
 
-    fn is_common(&self) -> bool {
+    fn is_portable(&self) -> bool {
         true
     }
 }
@@ -77,84 +77,84 @@ impl Source for Stream<'_> {
         self.total_bytes()
     }
 
-    fn is_common(&self) -> bool {
-        self.is_common()
+    fn is_portable(&self) -> bool {
+        self.is_portable()
     }
 }
 
 /// Why reading a stream failed.
-pub(super) enum Fault {
+pub(super) enum ReadError {
     /// A record is malformed, with a human-readable reason.
     Malformed(&'static str),
     Codec(CodecError),
 }
 
-impl Fault {
+impl ReadError {
     /// Converts the fault into an error for the record at `index`.
-    pub(super) fn at(self, index: u32) -> BatchError {
+    pub(super) fn into_batch_error(self, index: u32) -> BatchError {
         match self {
-            Fault::Malformed(reason) => BatchError::InvalidRecord { index, reason },
-            Fault::Codec(error) => error.into(),
+            ReadError::Malformed(reason) => BatchError::InvalidRecord { index, reason },
+            ReadError::Codec(error) => error.into(),
         }
     }
 }
 
-impl From<CodecError> for Fault {
-    fn from(error: CodecError) -> Fault {
-        Fault::Codec(error)
+impl From<CodecError> for ReadError {
+    fn from(error: CodecError) -> ReadError {
+        ReadError::Codec(error)
     }
 }
 
-const VARINT: Fault = Fault::Malformed("a varint is truncated or too long");
-pub(super) const ENDS_EARLY: Fault = Fault::Malformed("it is longer than the batch");
+const INVALID_VARINT: ReadError = ReadError::Malformed("a varint is truncated or too long");
+pub(super) const TRUNCATED: ReadError = ReadError::Malformed("it is longer than the batch");
 
-pub(super) fn byte(source: &mut impl Source) -> Result<u8, Fault> {
+pub(super) fn byte(source: &mut impl Source) -> Result<u8, ReadError> {
     loop {
         if let [byte, ..] = *source.rest() {
             source.advance(1);
             return Ok(byte);
         }
         if !source.refill()? {
-            return Err(ENDS_EARLY);
+            return Err(TRUNCATED);
         }
     }
 }
 
 /// A 32-bit number of at most 5 bytes. Bits beyond the 32nd are dropped, as Java's readers do.
-pub(super) fn varint(source: &mut impl Source) -> Result<i32, Fault> {
+pub(super) fn varint(source: &mut impl Source) -> Result<i32, ReadError> {
     let raw = unsigned(source, 5)? as u32;
     Ok((raw >> 1) as i32 ^ -((raw & 1) as i32))
 }
 
 /// A 64-bit number of at most 10 bytes.
-pub(super) fn varlong(source: &mut impl Source) -> Result<i64, Fault> {
+pub(super) fn varlong(source: &mut impl Source) -> Result<i64, ReadError> {
     let raw = unsigned(source, 10)?;
     Ok((raw >> 1) as i64 ^ -((raw & 1) as i64))
 }
 
-fn unsigned(source: &mut impl Source, max_bytes: u32) -> Result<u64, Fault> {
+fn unsigned(source: &mut impl Source, max_bytes: u32) -> Result<u64, ReadError> {
     let mut value = 0;
-    for place in 0..max_bytes {
+    for index in 0..max_bytes {
         let byte = byte(source)?;
-        value |= u64::from(byte & 0x7f) << (7 * place);
+        value |= u64::from(byte & 0x7f) << (7 * index);
         if byte & 0x80 == 0 {
             return Ok(value);
         }
     }
-    Err(VARINT)
+    Err(INVALID_VARINT)
 }
 
 /// Skips `length` bytes.
-pub(super) fn skip(source: &mut impl Source, mut length: usize) -> Result<(), Fault> {
+pub(super) fn skip(source: &mut impl Source, mut length: usize) -> Result<(), ReadError> {
     loop {
-        let at_hand = length.min(source.rest().len());
-        source.advance(at_hand);
-        length -= at_hand;
+        let available = length.min(source.rest().len());
+        source.advance(available);
+        length -= available;
         if length == 0 {
             return Ok(());
         }
         if !source.refill()? {
-            return Err(ENDS_EARLY);
+            return Err(TRUNCATED);
         }
     }
 }

@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_round_trip_in_the_size_foretold() {
+    fn varints_round_trip_and_match_size_of() {
         let mut values: Vec<i64> =
             (0..63).map(|bit| 1 << bit).flat_map(|power: i64| [power, power - 1, -power]).collect();
         values.extend([0, i64::MIN, i64::MAX, i64::from(i32::MIN), i64::from(i32::MAX)]);
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn endless_and_cut_numbers_are_refused() {
+    fn overlong_and_truncated_varints_are_rejected() {
         assert_eq!(Cursor { rest: &[0xff; 5] }.varint(), None);
         assert_eq!(Cursor { rest: &[0xff; 10] }.varlong(), None);
         assert_eq!(Cursor { rest: &[0x80] }.varint(), None);

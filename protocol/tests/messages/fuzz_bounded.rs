@@ -46,14 +46,14 @@ fn run(corpus: &[Vec<u8>], all: Range<u64>, mut check: impl FnMut(&[u8]) -> bool
     let mut found = 0;
     for seed in seeds(all) {
         let mut random = fastrand::Rng::with_seed(seed);
-        let case = Case { seed, input: changed(corpus, &mut random) };
+        let case = Case { seed, input: mutated(corpus, &mut random) };
         found += u64::from(check(&case.input));
     }
     found
 }
 
 /// Returns a corpus input with a few mutations: mostly small edits, sometimes a splice from another input.
-fn changed(corpus: &[Vec<u8>], random: &mut fastrand::Rng) -> Vec<u8> {
+fn mutated(corpus: &[Vec<u8>], random: &mut fastrand::Rng) -> Vec<u8> {
     const EDGES: [u8; 10] = [0, 1, 2, 0x0f, 0x3f, 0x40, 0x7f, 0x80, 0xfe, 0xff];
     let any = |random: &mut fastrand::Rng| &corpus[random.usize(..corpus.len())];
     let mut bytes = any(random).clone();
@@ -83,7 +83,7 @@ fn changed(corpus: &[Vec<u8>], random: &mut fastrand::Rng) -> Vec<u8> {
 }
 
 #[test]
-fn changed_requests_do_no_harm() {
+fn mutated_requests_pass_fuzz_checks() {
     let corpus = corpus::requests();
     assert!(corpus.iter().all(|frame| checks::check_request(frame)), "all of the corpus are requests");
     let read = run(&corpus, FRAMES, checks::check_request);
@@ -91,7 +91,7 @@ fn changed_requests_do_no_harm() {
 }
 
 #[test]
-fn changed_responses_do_no_harm() {
+fn mutated_responses_pass_fuzz_checks() {
     let corpus = corpus::responses();
     assert!(corpus.iter().all(|frame| checks::check_response(frame)), "all of the corpus are answers");
     let read = run(&corpus, FRAMES, checks::check_response);
@@ -99,7 +99,7 @@ fn changed_responses_do_no_harm() {
 }
 
 #[test]
-fn changed_batches_do_no_harm() {
+fn mutated_batches_pass_fuzz_checks() {
     let corpus = corpus::batches();
     assert!(corpus.iter().all(|run| checks::check_batches(run) > 0), "all of the corpus are batches");
     let read = run(&corpus, BATCHES, |bytes| checks::check_batches(bytes) > 0);
@@ -107,7 +107,7 @@ fn changed_batches_do_no_harm() {
 }
 
 #[test]
-fn changed_message_sets_do_no_harm() {
+fn mutated_message_sets_pass_fuzz_checks() {
     let corpus = corpus::message_sets();
     assert!(corpus.len() > 16 && corpus.iter().all(|set| checks::check_messages(set)), "all of the corpus are sets");
     let read = run(&corpus, MESSAGES, checks::check_messages);

@@ -54,7 +54,7 @@ impl<'t> Golden<'t> {
         T::try_from(self.header[field].parse::<i64>().unwrap()).unwrap()
     }
 
-    fn is(&self, field: &str) -> bool {
+    fn flag(&self, field: &str) -> bool {
         self.header[field].parse().unwrap()
     }
 
@@ -64,10 +64,10 @@ impl<'t> Golden<'t> {
             .leader_epoch(self.number("leader_epoch"))
             .codec(Codec::from_name(self.header["codec"]).unwrap(), None)
             .producer(self.number("producer_id"), self.number("producer_epoch"), self.number("base_sequence"));
-        if self.is("transactional") {
+        if self.flag("transactional") {
             builder = builder.transactional();
         }
-        if self.is("control") {
+        if self.flag("control") {
             builder = builder.control();
         }
         if self.header["timestamp_type"] == "LogAppendTime" {
@@ -83,14 +83,15 @@ fn from_hex(text: &str) -> Vec<u8> {
 
 /// Formats a record as in the golden file.
 fn describe(record: &Record<'_>) -> String {
-    let mut text = format!("{} {} {} {}", record.offset, record.timestamp, word(record.key), word(record.value));
+    let mut text =
+        format!("{} {} {} {}", record.offset, record.timestamp, format_bytes(record.key), format_bytes(record.value));
     for header in record.headers.iter() {
-        text += &format!(" {}={}", word(Some(header.key)), word(header.value));
+        text += &format!(" {}={}", format_bytes(Some(header.key)), format_bytes(header.value));
     }
     text
 }
 
-fn word(bytes: Option<&[u8]>) -> String {
+fn format_bytes(bytes: Option<&[u8]>) -> String {
     match bytes {
         None => "null".to_owned(),
         Some(bytes) if bytes.len() > 64 => format!("{}:{}", bytes.len(), crc32c::crc32c(bytes)),
@@ -103,11 +104,11 @@ fn described_records(batch: &Batch<'_>) -> Vec<String> {
 }
 
 #[test]
-fn headers_say_what_java_reads() {
+fn batch_headers_match_java() {
     for golden in Golden::all() {
         let batch = golden.batch();
         let horizon = batch.delete_horizon_ms().unwrap_or(-1);
-        let ours = format!(
+        let actual = format!(
             "base_offset={} last_offset={} leader_epoch={} codec={} timestamp_type={:?} transactional={} control={} \
              delete_horizon={} base_timestamp={} max_timestamp={} producer_id={} producer_epoch={} base_sequence={} \
              last_sequence={} records={} size={} crc={}",
@@ -129,8 +130,8 @@ fn headers_say_what_java_reads() {
             batch.size_bytes(),
             batch.crc()
         );
-        let ours: BTreeMap<&str, &str> = ours.split(' ').map(|field| field.split_once('=').unwrap()).collect();
-        assert_eq!(ours, golden.header, "{}", golden.name);
+        let actual: BTreeMap<&str, &str> = actual.split(' ').map(|field| field.split_once('=').unwrap()).collect();
+        assert_eq!(actual, golden.header, "{}", golden.name);
         assert!(batch.is_crc_valid(), "{}", golden.name);
         assert_eq!(batch.has_producer_id(), batch.producer_id() >= 0);
         assert_eq!(batch.next_offset(), batch.last_offset() + 1);
@@ -138,7 +139,7 @@ fn headers_say_what_java_reads() {
 }
 
 #[test]
-fn records_are_those_java_reads() {
+fn records_match_java() {
     let all = Golden::all();
     assert_eq!(all.len(), 31);
     for golden in &all {
@@ -147,7 +148,7 @@ fn records_are_those_java_reads() {
 }
 
 #[test]
-fn uncompressed_batches_come_out_byte_for_byte() {
+fn uncompressed_batches_match_java_bytes() {
     for golden in Golden::all() {
         // The original timestamps of a LogAppendTime batch cannot be recovered from its records, and compaction has
         // its own test.
@@ -173,7 +174,7 @@ fn uncompressed_batches_come_out_byte_for_byte() {
 }
 
 #[test]
-fn log_append_time_comes_out_byte_for_byte() {
+fn log_append_time_batch_matches_java_bytes() {
     let (mixed, golden) = (Golden::named("mixed_none"), Golden::named("log_append_time_none"));
     let mut builder = golden.builder();
     for record in &mixed.batch().records(MAX_BYTES).unwrap() {
@@ -206,7 +207,7 @@ fn compressed_batches_keep_their_records() {
 }
 
 #[test]
-fn compaction_comes_out_byte_for_byte() {
+fn compacted_batches_match_java_bytes() {
     let original = Golden::named("before_compaction");
     for (name, kept) in [("compacted_to_b_and_d", &[1, 3][..]), ("compacted_to_d", &[3]), ("compacted_to_nothing", &[])]
     {
@@ -232,7 +233,7 @@ fn compaction_comes_out_byte_for_byte() {
 }
 
 #[test]
-fn markers_come_out_byte_for_byte() {
+fn transaction_markers_match_java_bytes() {
     for (name, committed, coordinator_epoch) in [("commit", true, 9), ("abort", false, 10)] {
         let golden = Golden::named(name);
         let marker = EndTxnMarker { committed, coordinator_epoch };
@@ -242,14 +243,14 @@ fn markers_come_out_byte_for_byte() {
             leader_epoch: golden.number("leader_epoch"),
             timestamp: golden.number("max_timestamp"),
         };
-        let ours = control_batch(marker, golden.number("producer_id"), golden.number("producer_epoch"), position);
-        assert_eq!(ours, golden.bytes);
+        let actual = control_batch(marker, golden.number("producer_id"), golden.number("producer_epoch"), position);
+        assert_eq!(actual, golden.bytes);
     }
     assert_eq!(Golden::named("leader_change").batch().end_txn_marker(), None);
 }
 
 #[test]
-fn a_walk_sees_what_java_reads() {
+fn walk_records_matches_java() {
     for golden in Golden::all() {
         let mut null_keys = Vec::new();
         let mut count = 0;
@@ -278,9 +279,9 @@ fn a_walk_sees_what_java_reads() {
 }
 
 #[test]
-fn a_run_of_batches_is_walked_one_by_one() {
+fn concatenated_batches_are_iterated_in_order() {
     let all = Golden::all();
-    let run: Vec<u8> = all.iter().flat_map(|golden| golden.bytes.clone()).collect();
-    let walked: Vec<&[u8]> = batches(&run).map(|batch| batch.unwrap().as_bytes()).collect();
+    let concatenated: Vec<u8> = all.iter().flat_map(|golden| golden.bytes.clone()).collect();
+    let walked: Vec<&[u8]> = batches(&concatenated).map(|batch| batch.unwrap().as_bytes()).collect();
     assert_eq!(walked, all.iter().map(|golden| golden.bytes.as_slice()).collect::<Vec<_>>());
 }

@@ -23,7 +23,7 @@ fn recoded(recode: Recode, bytes: &Bytes, version: i16) -> Result<Bytes, String>
     }
 }
 
-fn recode_of(golden: &Golden) -> Option<Recode> {
+fn recode_fn(golden: &Golden) -> Option<Recode> {
     match golden.kind {
         "request" => Some(golden.api().recode_request),
         "response" => Some(golden.api().recode_response),
@@ -32,16 +32,16 @@ fn recode_of(golden: &Golden) -> Option<Recode> {
 }
 
 #[test]
-fn bodies_come_out_byte_for_byte() {
+fn bodies_reencode_to_kafka_bytes() {
     let mut differences = Vec::new();
     let mut bodies = 0;
     for golden in Golden::all() {
-        let Some(recode) = recode_of(&golden) else { continue };
+        let Some(recode) = recode_fn(&golden) else { continue };
         for version in golden.versions.clone() {
             bodies += 1;
-            let ours = recoded(recode, &golden.bytes, version);
-            if ours.as_ref() != Ok(&golden.bytes) {
-                differences.push(format!("{golden} v{version}: {ours:02x?}\n  Kafka's {:02x?}", golden.bytes));
+            let actual = recoded(recode, &golden.bytes, version);
+            if actual.as_ref() != Ok(&golden.bytes) {
+                differences.push(format!("{golden} v{version}: {actual:02x?}\n  Kafka's {:02x?}", golden.bytes));
             }
         }
     }
@@ -50,7 +50,7 @@ fn bodies_come_out_byte_for_byte() {
 }
 
 #[test]
-fn headers_are_those_of_kafka() {
+fn kafka_headers_are_decoded() {
     for golden in Golden::all() {
         let version = *golden.versions.start();
         if golden.kind == "request_header" {
@@ -74,7 +74,7 @@ fn headers_are_those_of_kafka() {
 
 /// The frames that the broker and the client encode consist of Kafka's header bytes and the body.
 #[test]
-fn frames_are_a_header_of_kafka_and_a_body() {
+fn encoded_frames_use_kafka_header_bytes() {
     use protocol::api::{Message, Request};
     use protocol::messages::*;
 
@@ -111,8 +111,8 @@ fn frames_are_a_header_of_kafka_and_a_body() {
 }
 
 #[test]
-fn nothing_is_missing() {
-    let there: BTreeSet<(i16, i16, &str, &str)> = Golden::all()
+fn golden_frames_cover_every_api_version() {
+    let present: BTreeSet<(i16, i16, &str, &str)> = Golden::all()
         .flat_map(|golden| golden.versions.clone().map(move |version| (golden.key, version, golden.kind, golden.value)))
         .collect();
     for api in messages::ALL {
@@ -120,11 +120,11 @@ fn nothing_is_missing() {
             for kind in ["request", "response"] {
                 for value in ["full", "null", "default"] {
                     let frame = (api.key, version, kind, value);
-                    assert!(there.contains(&frame), "{} v{version}: no {value} {kind}", api.name);
+                    assert!(present.contains(&frame), "{} v{version}: no {value} {kind}", api.name);
                 }
             }
             for kind in ["request_header", "response_header"] {
-                assert!(there.contains(&(api.key, version, kind, "full")), "{} v{version}: no {kind}", api.name);
+                assert!(present.contains(&(api.key, version, kind, "full")), "{} v{version}: no {kind}", api.name);
             }
         }
     }
@@ -133,10 +133,10 @@ fn nothing_is_missing() {
 /// The corpus detects a message that is coded with another version's layout. A few legitimately pass: versions that
 /// only added tagged fields, and identical versions that are split across the two files.
 #[test]
-fn other_layouts_rarely_pass() {
+fn golden_frames_rarely_match_another_version() {
     let (mut passed, mut tried) = (0, 0);
     for golden in Golden::all().filter(|golden| golden.value == "full") {
-        let Some(recode) = recode_of(&golden) else { continue };
+        let Some(recode) = recode_fn(&golden) else { continue };
         for version in golden.api().versions.clone().filter(|version| !golden.versions.contains(version)) {
             tried += 1;
             passed += usize::from(recoded(recode, &golden.bytes, version).as_ref() == Ok(&golden.bytes));

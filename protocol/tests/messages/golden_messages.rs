@@ -9,7 +9,7 @@ use protocol::records::{Batch, BatchBuilder, Codec, EndTxnMarker, MarkerPosition
 
 const GOLDEN: &str = include_str!("golden_messages/messages.txt");
 const MAX_BYTES: usize = 1 << 20;
-const ROOMY: UpLimits = UpLimits { max_message_bytes: MAX_BYTES, max_uncompressed_bytes: MAX_BYTES };
+const LARGE_LIMITS: UpLimits = UpLimits { max_message_bytes: MAX_BYTES, max_uncompressed_bytes: MAX_BYTES };
 
 /// A golden message set and, for a down-conversion, its source batches.
 #[derive(Default)]
@@ -50,11 +50,11 @@ fn text(bytes: Option<&[u8]>) -> String {
 }
 
 #[test]
-fn sets_of_java_become_one_batch_of_their_codec() {
+fn java_message_sets_up_convert_to_one_batch_with_the_same_codec() {
     let mut seen = 0;
     for golden in all().into_iter().filter(|golden| !golden.is_down) {
         let name = golden.name;
-        let converted = up_convert(&golden.bytes, None, ROOMY);
+        let converted = up_convert(&golden.bytes, None, LARGE_LIMITS);
         if name.ends_with("log_append_time") {
             assert!(matches!(converted, Err(MessageError::InvalidTimestamp(_))), "{name}: {converted:?}");
             continue;
@@ -77,31 +77,31 @@ fn sets_of_java_become_one_batch_of_their_codec() {
 }
 
 #[test]
-fn batches_become_the_sets_that_java_makes_of_them() {
+fn down_conversion_matches_java() {
     let mut seen = 0;
     for golden in all().into_iter().filter(|golden| golden.is_down) {
         let [magic, first, batch] = golden.from[..] else { panic!("{}", golden.name) };
         let format = if magic == "0" { MessageFormat::V0 } else { MessageFormat::V1 };
         let set = down(&from_hex(batch), format, first.parse().unwrap());
-        let (ours, java) = (shallow(&set), shallow(&golden.bytes));
-        assert_eq!(ours.len(), java.len(), "{}", golden.name);
-        for (ours, java) in ours.iter().zip(&java) {
+        let (actual, java) = (outer_messages(&set), outer_messages(&golden.bytes));
+        assert_eq!(actual.len(), java.len(), "{}", golden.name);
+        for (actual, java) in actual.iter().zip(&java) {
             let fields = |m: &Message<'_>| (m.offset, m.format, m.attributes, m.timestamp, m.key.map(<[u8]>::to_vec));
-            assert_eq!(fields(ours), fields(java), "{}", golden.name);
-            let codec = Codec::from_id(ours.codec_id()).unwrap();
-            let (ours, java) = (ours.value.unwrap_or_default(), java.value.unwrap_or_default());
+            assert_eq!(fields(actual), fields(java), "{}", golden.name);
+            let codec = Codec::from_id(actual.codec_id()).unwrap();
+            let (actual, java) = (actual.value.unwrap_or_default(), java.value.unwrap_or_default());
             // Compressors differ in their output, but the LZ4 frame header, including its checksum, must match.
             if codec == Codec::Lz4 {
-                assert_eq!(ours[..7], java[..7], "{}", golden.name);
+                assert_eq!(actual[..7], java[..7], "{}", golden.name);
             }
-            assert_eq!(decompress(codec, ours, MAX_BYTES), decompress(codec, java, MAX_BYTES), "{}", golden.name);
+            assert_eq!(decompress(codec, actual, MAX_BYTES), decompress(codec, java, MAX_BYTES), "{}", golden.name);
         }
         seen += 1;
     }
     assert_eq!(seen, 24);
 }
 
-fn shallow(set: &[u8]) -> Vec<Message<'_>> {
+fn outer_messages(set: &[u8]) -> Vec<Message<'_>> {
     let messages: Vec<_> = messages(set).map(Result::unwrap).collect();
     assert!(messages.iter().all(Message::is_crc_valid));
     messages
@@ -124,7 +124,7 @@ fn batch(base_offset: i64, codec: Codec, count: usize) -> Vec<u8> {
 }
 
 #[test]
-fn what_goes_down_comes_up_again() {
+fn down_and_up_conversion_round_trip() {
     let seed = std::env::var("OTTLA_SEED").map_or_else(|_| fastrand::u64(..), |seed| seed.parse().unwrap());
     println!("OTTLA_SEED={seed}");
     let mut random = fastrand::Rng::with_seed(seed);
@@ -146,7 +146,7 @@ fn what_goes_down_comes_up_again() {
         let original = builder.build();
 
         let set = down(&original, format, base_offset);
-        let converted = up_convert(&set, None, ROOMY).unwrap().unwrap();
+        let converted = up_convert(&set, None, LARGE_LIMITS).unwrap().unwrap();
         let batch = Batch::parse(&converted.batch).unwrap();
         assert_eq!(batch.codec(), codec);
         let found: Vec<_> = (batch.records(MAX_BYTES).unwrap().iter())
@@ -161,14 +161,15 @@ fn what_goes_down_comes_up_again() {
 }
 
 #[test]
-fn a_set_holds_whole_messages_and_at_least_one() {
+fn down_conversion_returns_whole_messages_and_at_least_one() {
     for codec in [Codec::None, Codec::Gzip] {
-        let run = [batch(0, codec, 3), batch(3, codec, 3)].concat();
-        let whole = down(&run, MessageFormat::V1, 0);
-        let sizes: Vec<usize> = shallow(&whole).iter().map(Message::size_bytes).collect();
+        let concatenated = [batch(0, codec, 3), batch(3, codec, 3)].concat();
+        let whole = down(&concatenated, MessageFormat::V1, 0);
+        let sizes: Vec<usize> = outer_messages(&whole).iter().map(Message::size_bytes).collect();
         for max_bytes in 0..whole.len() + 2 {
             let mut set = Vec::new();
-            let converted = down_convert(&run, &conversion(MessageFormat::V1, 0, max_bytes), &mut set).unwrap();
+            let converted =
+                down_convert(&concatenated, &conversion(MessageFormat::V1, 0, max_bytes), &mut set).unwrap();
             let ends: Vec<usize> = sizes
                 .iter()
                 .scan(0, |end, size| {
@@ -182,23 +183,23 @@ fn a_set_holds_whole_messages_and_at_least_one() {
         }
         let exact = DownConversion { at_least_one: false, ..conversion(MessageFormat::V1, 0, sizes[0] - 1) };
         let mut set = Vec::new();
-        assert!(down_convert(&run, &exact, &mut set).unwrap().is_full);
+        assert!(down_convert(&concatenated, &exact, &mut set).unwrap().is_full);
         assert!(set.is_empty());
     }
 }
 
 #[test]
-fn single_messages_start_where_the_consumer_asks_and_wrappers_are_whole() {
+fn down_conversion_starts_at_fetch_offset_but_keeps_wrappers_whole() {
     let offsets = |codec| -> Vec<i64> {
         let set = down(&batch(10, codec, 4), MessageFormat::V0, 12);
-        shallow(&set).iter().map(|message| message.offset).collect()
+        outer_messages(&set).iter().map(|message| message.offset).collect()
     };
     assert_eq!(offsets(Codec::None), [12, 13]);
     assert_eq!(offsets(Codec::Snappy), [13]);
 }
 
 #[test]
-fn markers_are_passed_over_and_zstd_is_refused_where_it_comes_first() {
+fn down_conversion_skips_markers_and_rejects_a_leading_zstd_batch() {
     let commit = EndTxnMarker { committed: true, coordinator_epoch: 1 };
     let marker = control_batch(commit, 1, 0, MarkerPosition { offset: 5, leader_epoch: 0, timestamp: 7 });
     let mut set = Vec::new();
@@ -207,19 +208,21 @@ fn markers_are_passed_over_and_zstd_is_refused_where_it_comes_first() {
     assert!(set.is_empty());
 
     let zstd = batch(6, Codec::Zstd, 1);
-    let run = [&marker[..], &zstd].concat();
-    let refused = down_convert(&run, &conversion(MessageFormat::V1, 5, MAX_BYTES), &mut set);
-    assert_eq!(refused, Err(DownError::Zstd));
-    let run = [batch(5, Codec::None, 1), zstd].concat();
-    let converted = down_convert(&run, &conversion(MessageFormat::V1, 5, MAX_BYTES), &mut set).unwrap();
+    let concatenated = [&marker[..], &zstd].concat();
+    let rejected = down_convert(&concatenated, &conversion(MessageFormat::V1, 5, MAX_BYTES), &mut set);
+    assert_eq!(rejected, Err(DownError::Zstd));
+    let concatenated = [batch(5, Codec::None, 1), zstd].concat();
+    let converted = down_convert(&concatenated, &conversion(MessageFormat::V1, 5, MAX_BYTES), &mut set).unwrap();
     assert_eq!((converted.record_count, converted.is_full), (1, true));
 }
 
 #[test]
-fn what_is_wrong_with_a_set_is_told() {
+fn invalid_message_sets_return_specific_errors() {
     let plain = down(&batch(0, Codec::None, 2), MessageFormat::V1, 0);
     let (first, _) = plain.split_at(plain.len() / 2);
-    let up = |set: &[u8]| up_convert(set, None, ROOMY).map(|converted| converted.map_or(0, |found| found.record_count));
+    let up = |set: &[u8]| {
+        up_convert(set, None, LARGE_LIMITS).map(|converted| converted.map_or(0, |found| found.record_count))
+    };
     assert_eq!((up(&[]), up(first), up(&plain)), (Ok(0), Ok(1), Ok(2)));
     assert_eq!(up(&plain[..plain.len() - 1]), Err(MessageError::Truncated));
 
@@ -238,10 +241,10 @@ fn what_is_wrong_with_a_set_is_told() {
     let both = [&wrapper[..], &down(&batch(0, Codec::None, 2), MessageFormat::V0, 0)].concat();
     assert_eq!(up(&both), Ok(4));
 
-    let small = UpLimits { max_message_bytes: first.len() - 1, ..ROOMY };
+    let small = UpLimits { max_message_bytes: first.len() - 1, ..LARGE_LIMITS };
     assert!(matches!(up_convert(&plain, None, small), Err(MessageError::TooLarge { .. })));
     for max_uncompressed_bytes in [0, 100, 200] {
-        let tight = UpLimits { max_uncompressed_bytes, ..ROOMY };
+        let tight = UpLimits { max_uncompressed_bytes, ..LARGE_LIMITS };
         assert!(matches!(up_convert(&plain, None, tight), Err(MessageError::Compression(_))));
         assert!(matches!(up_convert(&wrapper, None, tight), Err(MessageError::Compression(_))));
     }

@@ -1,7 +1,7 @@
 //! Wire format tests: comparisons with Apache Kafka's bytes, schemas and error codes, and round trips of every
 //! message.
 
-#![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod error_codes;
 mod fuzz_bounded;

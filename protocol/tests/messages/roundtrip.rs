@@ -21,7 +21,7 @@ fn seeds() -> RangeInclusive<u64> {
     }
 }
 
-fn written<M: Message>(message: &M, version: i16) -> Bytes {
+fn encoded<M: Message>(message: &M, version: i16) -> Bytes {
     let mut encoder = Encoder::new();
     message.encode(&mut encoder, version);
     let length = encoder.len();
@@ -51,27 +51,27 @@ impl Visitor for RoundTrips {
 }
 
 fn round_trip<M: FillMessage>(version: i16, seed: u64) -> usize {
-    let place = format!("{} v{version}, OTTLA_SEED={seed}", M::INFO.name);
+    let context = format!("{} v{version}, OTTLA_SEED={seed}", M::INFO.name);
     let full = M::filled(&mut Source::new(seed));
     let fitted = full.fitted(version);
-    let bytes = written(&full, version);
-    assert_eq!(bytes, written(&fitted, version), "{place}: what the version lacks was written");
+    let bytes = encoded(&full, version);
+    assert_eq!(bytes, encoded(&fitted, version), "{context}: what the version lacks was written");
 
     let mut decoder = Decoder::new(bytes.clone());
-    let read = M::decode(&mut decoder, version).unwrap_or_else(|error| panic!("{place}: {error}: {fitted:?}"));
-    assert_eq!(decoder.remaining(), 0, "{place}: bytes are left of {fitted:?}");
-    assert_eq!(read, fitted, "{place}");
-    assert_eq!(written(&read, version), bytes, "{place}: written again");
+    let read = M::decode(&mut decoder, version).unwrap_or_else(|error| panic!("{context}: {error}: {fitted:?}"));
+    assert_eq!(decoder.remaining(), 0, "{context}: bytes are left of {fitted:?}");
+    assert_eq!(read, fitted, "{context}");
+    assert_eq!(encoded(&read, version), bytes, "{context}: written again");
 
     // Decoding must leave trailing bytes unread.
     let mut decoder = Decoder::new([&bytes[..], b"next"].concat().into());
-    assert_eq!(M::decode(&mut decoder, version).as_ref(), Ok(&fitted), "{place}: with something behind it");
-    assert_eq!(decoder.rest(), "next", "{place}");
+    assert_eq!(M::decode(&mut decoder, version).as_ref(), Ok(&fitted), "{context}: with something behind it");
+    assert_eq!(decoder.rest(), "next", "{context}");
     bytes.len()
 }
 
 #[test]
-fn every_message_in_every_version_comes_back_equal() {
+fn every_message_version_round_trips() {
     let mut found = RoundTrips::default();
     visit_all(&mut found);
     assert_eq!(found.messages, 2 * messages::ALL.len() + protocol::internal::ALL.len());
@@ -84,17 +84,17 @@ fn every_message_in_every_version_comes_back_equal() {
 
 /// Default values must round-trip too, and most broker tests send them.
 #[test]
-fn defaults_come_back_equal() {
+fn default_messages_round_trip() {
     struct Defaults;
     impl Visitor for Defaults {
         fn visit<M: FillMessage>(&mut self, versions: RangeInclusive<i16>) {
             for version in versions {
                 // A nonexistent version has no fields, so fitting to it yields the defaults.
                 let default = M::filled(&mut Source::new(0)).fitted(NO_VERSION);
-                let bytes = written(&default, version);
+                let bytes = encoded(&default, version);
                 let read = M::decode(&mut Decoder::new(bytes.clone()), version);
                 assert_eq!(read.as_ref(), Ok(&default.fitted(version)), "{} v{version}", M::INFO.name);
-                assert_eq!(written(&default.fitted(version), version), bytes);
+                assert_eq!(encoded(&default.fitted(version), version), bytes);
             }
         }
     }

@@ -17,19 +17,19 @@ const NEWEST: &str = "4.3.1";
 const RELEASES: [&str; 2] = ["3.9.1", NEWEST];
 
 /// Inter-broker and controller APIs, which this crate does not declare.
-const BETWEEN_BROKERS: &[i16] = &[4, 5, 6, 7, 52, 53, 54, 56, 59, 62, 63, 67, 70, 73, 82, 83, 84, 85, 86, 87];
+const INTER_BROKER_APIS: &[i16] = &[4, 5, 6, 7, 52, 53, 54, 56, 59, 62, 63, 67, 70, 73, 82, 83, 84, 85, 86, 87];
 
 /// Names used before Kafka 4.1. The old API's only version is the first version of the renamed API.
 const FORMER_NAMES: &[&str] = &["ListClientMetricsResourcesRequest"];
 
 /// A message as this crate declares it.
-struct Declared {
+struct DeclaredMessage {
     info: &'static StructInfo,
     versions: RangeInclusive<i16>,
     flexible_from: Option<i16>,
     key: Option<i16>,
     /// The name of the schema that lists the released versions.
-    versions_of: &'static str,
+    versions_schema: &'static str,
 }
 
 fn schemas_dir() -> Option<PathBuf> {
@@ -43,51 +43,51 @@ fn schemas_dir() -> Option<PathBuf> {
 /// Returns each release's schemas by name, or `None` if they have not been extracted.
 fn releases(test: &str) -> Option<Vec<BTreeMap<String, Schema>>> {
     let Some(dir) = schemas_dir() else {
-        let told_to = env::var("CI").is_ok_and(|ci| ci == "true" || ci == "1");
-        assert!(!told_to, "{test}: no schemas; run `cargo xtask oracle schemas` first");
+        let is_ci = env::var("CI").is_ok_and(|ci| ci == "true" || ci == "1");
+        assert!(!is_ci, "{test}: no schemas; run `cargo xtask oracle schemas` first");
         println!("SKIPPED {test}: no schemas here; `cargo xtask oracle schemas` fetches them");
         return None;
     };
     Some(RELEASES.iter().map(|release| crate::schema::read_all(&dir.join(release))).collect())
 }
 
-fn declared() -> Vec<Declared> {
+fn declared() -> Vec<DeclaredMessage> {
     let apis = messages::ALL.iter().flat_map(|api| {
-        [api.request, api.response].map(|info| Declared {
+        [api.request, api.response].map(|info| DeclaredMessage {
             info,
             versions: api.versions.clone(),
             flexible_from: api.flexible_from,
             key: Some(api.key),
-            versions_of: api.request.name,
+            versions_schema: api.request.name,
         })
     });
-    let records = internal::ALL.iter().map(|record| Declared {
+    let records = internal::ALL.iter().map(|record| DeclaredMessage {
         info: record.fields,
         versions: record.versions.clone(),
         flexible_from: record.flexible_from,
         key: None,
-        versions_of: record.fields.name,
+        versions_schema: record.fields.name,
     });
     apis.chain(records).collect()
 }
 
 #[test]
-fn messages_are_those_of_kafka() {
-    let Some(releases) = releases("messages_are_those_of_kafka") else { return };
+fn messages_match_kafka_schemas() {
+    let Some(releases) = releases("messages_match_kafka_schemas") else { return };
     let mut differences = Vec::new();
     for message in declared() {
         let mut released: Vec<i16> = Vec::new();
         for (release, schemas) in RELEASES.iter().zip(&releases) {
             let Some(schema) = schemas.get(message.info.name) else { continue };
-            let versions = schemas[message.versions_of].stable_versions();
+            let versions = schemas[message.versions_schema].stable_versions();
             // Since Kafka 4.1, a record key's version prefix is stored in the schema's API key field.
             match schema.api_key.filter(|_| message.key.is_none() && message.info.name.ends_with("Key")) {
                 Some(version) => released.push(version),
                 None => released.extend(versions.clone()),
             }
             for version in versions {
-                let place = format!("{} v{version} ({release})", message.info.name);
-                compare_message(&message, schema, version, &place, &mut differences);
+                let context = format!("{} v{version} ({release})", message.info.name);
+                compare_message(&message, schema, version, &context, &mut differences);
             }
         }
         released.sort();
@@ -100,8 +100,8 @@ fn messages_are_those_of_kafka() {
 }
 
 #[test]
-fn every_api_of_kafka_is_declared_or_known_to_be_between_brokers() {
-    let Some(releases) = releases("every_api_of_kafka_is_declared_or_known_to_be_between_brokers") else { return };
+fn every_kafka_api_is_declared_or_inter_broker() {
+    let Some(releases) = releases("every_kafka_api_is_declared_or_inter_broker") else { return };
     for schemas in &releases {
         for schema in schemas.values().filter(|schema| schema.is_request) {
             let key = schema.api_key.expect("requests have a key");
@@ -109,7 +109,7 @@ fn every_api_of_kafka_is_declared_or_known_to_be_between_brokers() {
             match api {
                 Some(api) if FORMER_NAMES.contains(&schema.name.as_str()) => assert_eq!(api.key, key),
                 Some(api) => assert_eq!(api.request.name, schema.name),
-                None => assert!(BETWEEN_BROKERS.contains(&key), "{} ({key}) is not declared", schema.name),
+                None => assert!(INTER_BROKER_APIS.contains(&key), "{} ({key}) is not declared", schema.name),
             }
             assert_eq!(format!("{}Request", messages::api_name(key)), renamed(&schema.name));
         }
@@ -119,7 +119,7 @@ fn every_api_of_kafka_is_declared_or_known_to_be_between_brokers() {
         assert!(newest.contains_key(api.request.name), "{} is not Kafka's", api.name);
         assert!(newest.contains_key(api.response.name), "{} is not Kafka's", api.name);
         assert_eq!(format!("{}Request", api.name), api.request.name);
-        assert!(!BETWEEN_BROKERS.contains(&api.key), "{} is declared", api.name);
+        assert!(!INTER_BROKER_APIS.contains(&api.key), "{} is declared", api.name);
     }
 }
 
@@ -127,22 +127,28 @@ fn renamed(name: &str) -> &str {
     if FORMER_NAMES.contains(&name) { "ListConfigResourcesRequest" } else { name }
 }
 
-fn compare_message(message: &Declared, schema: &Schema, version: i16, place: &str, differences: &mut Vec<String>) {
+fn compare_message(
+    message: &DeclaredMessage,
+    schema: &Schema,
+    version: i16,
+    context: &str,
+    differences: &mut Vec<String>,
+) {
     if message.key.is_some() && message.key != schema.api_key {
-        differences.push(format!("{place}: key {:?}, in Kafka {:?}", message.key, schema.api_key));
+        differences.push(format!("{context}: key {:?}, in Kafka {:?}", message.key, schema.api_key));
     }
     let flexible = message.flexible_from.is_some_and(|first| version >= first);
     if flexible != schema.flexible.contains(version) {
-        differences.push(format!("{place}: flexible {flexible}, not so in Kafka"));
+        differences.push(format!("{context}: flexible {flexible}, not so in Kafka"));
     }
-    compare_struct(message.info, &schema.fields, version, place, differences);
+    compare_struct(message.info, &schema.fields, version, context, differences);
 }
 
 fn compare_struct(
     ours: &'static StructInfo,
     kafka: &[SchemaField],
     version: i16,
-    place: &str,
+    context: &str,
     differences: &mut Vec<String>,
 ) {
     let ours = (ours.fields)();
@@ -151,7 +157,7 @@ fn compare_struct(
     let names: Vec<_> = plain.iter().map(|field| name(field)).collect();
     let kafka_names: Vec<_> = kafka_plain.iter().map(|field| snake_case(&field.name)).collect();
     if names != kafka_names {
-        differences.push(format!("{place}: fields {names:?}, in Kafka {kafka_names:?}"));
+        differences.push(format!("{context}: fields {names:?}, in Kafka {kafka_names:?}"));
         return;
     }
     let mut pairs: Vec<_> = plain.into_iter().zip(kafka_plain).collect();
@@ -160,14 +166,14 @@ fn compare_struct(
         ours.iter().filter(|f| f.meta.is_tagged_in(version)).map(|f| (f.meta.tag, f)).collect();
     let kafka_tagged: BTreeMap<_, _> = kafka.iter().filter(|f| f.is_tagged_in(version)).map(|f| (f.tag, f)).collect();
     // A later release may add tags to an already released version.
-    let missing_in_kafka = tagged.keys().any(|tag| !kafka_tagged.contains_key(tag)) && place.contains(NEWEST);
+    let missing_in_kafka = tagged.keys().any(|tag| !kafka_tagged.contains_key(tag)) && context.contains(NEWEST);
     if kafka_tagged.keys().any(|tag| !tagged.contains_key(tag)) || missing_in_kafka {
-        differences.push(format!("{place}: tags {:?}, in Kafka {:?}", tagged.keys(), kafka_tagged.keys()));
+        differences.push(format!("{context}: tags {:?}, in Kafka {:?}", tagged.keys(), kafka_tagged.keys()));
         return;
     }
     pairs.extend(kafka_tagged.into_iter().map(|(tag, kafka)| (tagged[&tag], kafka)));
     for (ours, kafka) in pairs {
-        compare_field(ours, kafka, version, &format!("{place}.{}", ours.name), differences);
+        compare_field(ours, kafka, version, &format!("{context}.{}", ours.name), differences);
     }
 }
 
@@ -175,36 +181,36 @@ fn name(field: &FieldInfo) -> String {
     field.name.trim_start_matches("r#").to_owned()
 }
 
-fn compare_field(ours: &FieldInfo, kafka: &SchemaField, version: i16, place: &str, differences: &mut Vec<String>) {
+fn compare_field(ours: &FieldInfo, kafka: &SchemaField, version: i16, context: &str, differences: &mut Vec<String>) {
     if name(ours) != snake_case(&kafka.name) {
-        differences.push(format!("{place}: tagged, in Kafka {}", kafka.name));
+        differences.push(format!("{context}: tagged, in Kafka {}", kafka.name));
     }
     let nullable = ours.optional && ours.meta.layout(version, true).nullable;
     if nullable != kafka.nullable.contains(version) {
-        differences.push(format!("{place}: null allowed {nullable}, not so in Kafka"));
+        differences.push(format!("{context}: null allowed {nullable}, not so in Kafka"));
     }
     let default = kafka.default_in_rust(ours.optional);
     if default.as_ref().is_some_and(|default| *default != ours.default && !(default == "0" && ours.default == "NONE")) {
-        differences.push(format!("{place}: default {}, in Kafka {default:?}", ours.default));
+        differences.push(format!("{context}: default {}, in Kafka {default:?}", ours.default));
     }
-    compare_kind(&ours.kind, &kafka.kind, version, place, differences);
+    compare_kind(&ours.kind, &kafka.kind, version, context, differences);
 }
 
-fn compare_kind(ours: &Kind, kafka: &Type, version: i16, place: &str, differences: &mut Vec<String>) {
+fn compare_kind(ours: &Kind, kafka: &Type, version: i16, context: &str, differences: &mut Vec<String>) {
     match (ours, kafka) {
         (Kind::Primitive(ours), Type::Primitive(kafka)) if ours == kafka => {}
-        (Kind::Array(ours), Type::Array(kafka)) => compare_kind(ours, kafka, version, place, differences),
+        (Kind::Array(ours), Type::Array(kafka)) => compare_kind(ours, kafka, version, context, differences),
         // If a request and its response use the same name for different structs, this crate prefixes one of them.
         (Kind::Struct(ours), Type::Struct(name, fields)) if ours.name.ends_with(name.as_str()) => {
-            compare_struct(ours, fields, version, place, differences);
+            compare_struct(ours, fields, version, context, differences);
         }
-        _ => differences.push(format!("{place}: {ours:?}, in Kafka {kafka:?}")),
+        _ => differences.push(format!("{context}: {ours:?}, in Kafka {kafka:?}")),
     }
 }
 
 #[test]
-fn differences_are_found() {
-    let Some(releases) = releases("differences_are_found") else { return };
+fn schema_comparison_detects_differences() {
+    let Some(releases) = releases("schema_comparison_detects_differences") else { return };
     let heartbeat = declared().into_iter().find(|message| message.info.name == "HeartbeatRequest").unwrap();
     let found = |change: &dyn Fn(&mut Schema)| {
         let mut schema = releases[1]["HeartbeatRequest"].clone();

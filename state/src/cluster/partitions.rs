@@ -52,7 +52,7 @@ impl Image {
         let change = |image: &Image, rules, partition: &mut PartitionState, _: &PartitionId| {
             if !image.can_spare(partition, replica.broker_id) {
                 let error = ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE;
-                return Err(Refusal::new(error, error.sentence()));
+                return Err(Refusal::new(error, error.default_message()));
             }
             let mut next = partition.clone();
             // The state of the broker's log is unknown, so it must not enter the ELR.
@@ -119,7 +119,7 @@ impl Image {
     }
 
     pub(super) fn elect_leaders(&mut self, kind: ElectionKind, partitions: &[PartitionId]) -> Vec<Result<(), Refusal>> {
-        let refused = |error: ErrorCode| Err(Refusal::new(error, error.sentence()));
+        let refused = |error: ErrorCode| Err(Refusal::new(error, error.default_message()));
         let change = |image: &Image, rules: ElectionRules, partition: &mut PartitionState, _: &PartitionId| {
             let (is_right, unavailable, rules) = match kind {
                 ElectionKind::Preferred => (
@@ -160,7 +160,7 @@ impl Image {
                 }
                 None => {
                     let error = ErrorCode::NO_REASSIGNMENT_IN_PROGRESS;
-                    return Err(Refusal::new(error, error.sentence()));
+                    return Err(Refusal::new(error, error.default_message()));
                 }
             }
             let copies = |state: &PartitionState| state.complete_replicas().len();

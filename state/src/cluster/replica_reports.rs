@@ -88,7 +88,7 @@ impl Image {
             Finding::LeaderLacksRecords { .. } if !self.is_active(broker_id) => ErrorCode::INELIGIBLE_REPLICA,
             _ => return Ok(()),
         };
-        Err(Refusal::new(error, error.sentence()))
+        Err(Refusal::new(error, error.default_message()))
     }
 }
 

@@ -72,9 +72,9 @@ impl Problem {
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED
             | ErrorCode::TOPIC_AUTHORIZATION_FAILED
             | ErrorCode::GROUP_AUTHORIZATION_FAILED => {
-                format!("{} The broker log shows the command that grants the permission.", code.sentence())
+                format!("{} The broker log shows the command that grants the permission.", code.default_message())
             }
-            code => code.sentence().to_owned(),
+            code => code.default_message().to_owned(),
         };
         let status = match code {
             ErrorCode::TOPIC_AUTHORIZATION_FAILED
@@ -96,7 +96,7 @@ impl Problem {
             _ => 400,
         };
         // Many responses only repeat Kafka's default message for the error code.
-        let message = message.filter(|text| text != code.sentence());
+        let message = message.filter(|text| text != code.default_message());
         Problem::new(status, code.name().unwrap_or("UNKNOWN"), message.unwrap_or_else(usual))
     }
 }

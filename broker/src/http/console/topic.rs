@@ -90,7 +90,7 @@ pub(super) async fn purge(asker: &Asker, name: &str, query: &Query) -> Result<Va
         for result in answer.topics.into_iter().flat_map(|topic| topic.partitions) {
             let (index, code) = (result.partition_index, result.error_code);
             if code != ErrorCode::NONE {
-                return Err(Problem::of(code, Some(format!("partition {index}: {}", code.sentence()))));
+                return Err(Problem::of(code, Some(format!("partition {index}: {}", code.default_message()))));
             }
             first.insert(index, result.low_watermark);
         }

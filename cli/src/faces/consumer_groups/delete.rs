@@ -82,7 +82,7 @@ pub(super) async fn offsets(cluster: &Cluster, parsed: &Parsed) -> Outcome {
             | ErrorCode::GROUP_ID_NOT_FOUND
             | ErrorCode::GROUP_AUTHORIZATION_FAILED
             | ErrorCode::NON_EMPTY_GROUP),
-        ) => complain(code.sentence())?,
+        ) => complain(code.default_message())?,
         Some(
             ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC
             | ErrorCode::TOPIC_AUTHORIZATION_FAILED

@@ -5,7 +5,7 @@ use std::io::Write;
 use flate2::write::GzEncoder;
 use lz4_flex::frame::FrameEncoder;
 
-use super::{Codec, gzip, lz4, lz4_high, snappy, zstandard};
+use super::{Codec, gzip, lz4, lz4_hc, snappy, zstandard};
 
 /// The streaming equivalent of [`compress`](super::compress).
 pub(in super::super) enum Encoder {
@@ -14,10 +14,10 @@ pub(in super::super) enum Encoder {
     // Boxed because the encoder contains its tables inline.
     Snappy(Box<snappy::Encoder>),
     Lz4(FrameEncoder<Vec<u8>>),
-    Lz4High(Box<lz4_high::Encoder>),
+    Lz4High(Box<lz4_hc::Encoder>),
     Zstd(zstd::stream::write::Encoder<'static, Vec<u8>>),
     /// Discards the input and only counts its bytes.
-    Nowhere(usize),
+    CountOnly(usize),
 }
 
 const IN_MEMORY: &str = "writing into memory does not fail";
@@ -30,7 +30,7 @@ impl Encoder {
             Codec::Gzip => Encoder::Gzip(gzip::encoder(level, out)),
             Codec::Snappy => Encoder::Snappy(Box::new(snappy::Encoder::new(out))),
             Codec::Lz4 => match level.filter(|level| *level != lz4::FAST_LEVEL) {
-                Some(level) => Encoder::Lz4High(Box::new(lz4_high::Encoder::new(level, out))),
+                Some(level) => Encoder::Lz4High(Box::new(lz4_hc::Encoder::new(level, out))),
                 None => Encoder::Lz4(lz4::encoder(out)),
             },
             Codec::Zstd => Encoder::Zstd(zstandard::encoder(level, size_bytes, out)),
@@ -45,7 +45,7 @@ impl Encoder {
             Encoder::Lz4(encoder) => encoder.write_all(data).expect(IN_MEMORY),
             Encoder::Lz4High(encoder) => encoder.write(data),
             Encoder::Zstd(encoder) => encoder.write_all(data).expect(IN_MEMORY),
-            Encoder::Nowhere(count) => *count += data.len(),
+            Encoder::CountOnly(count) => *count += data.len(),
         }
     }
 
@@ -59,7 +59,7 @@ impl Encoder {
             Encoder::Lz4(encoder) => encoder.get_ref().len(),
             Encoder::Lz4High(encoder) => encoder.written().len(),
             Encoder::Zstd(encoder) => encoder.get_ref().len(),
-            Encoder::Nowhere(_) => 0,
+            Encoder::CountOnly(_) => 0,
         }
     }
 
@@ -71,8 +71,8 @@ impl Encoder {
             Encoder::Snappy(encoder) => encoder.finish(),
             Encoder::Lz4(encoder) => encoder.finish().expect(IN_MEMORY),
             Encoder::Lz4High(encoder) => encoder.finish(),
-            Encoder::Zstd(encoder) => encoder.finish().expect("as much was written as was said"),
-            Encoder::Nowhere(_) => Vec::new(),
+            Encoder::Zstd(encoder) => encoder.finish().expect("the input has the pledged size"),
+            Encoder::CountOnly(_) => Vec::new(),
         }
     }
 }

@@ -7,20 +7,20 @@ use std::io::Write;
 use flate2::write::GzEncoder;
 use flate2::{Compression, Decompress, FlushDecompress, Status};
 
-use super::inflate::{Inflated, inflate};
+use super::inflate::{InflateCounts, inflate};
 use super::{Codec, CodecError, Output};
 
 /// The output buffer size for one streaming step.
 const PIECE_BYTES: usize = 64 * 1024;
 
 /// The maximum output size for one-shot decoding.
-const AT_ONCE_BYTES: usize = 1 << 20;
+const ONE_SHOT_MAX_BYTES: usize = 1 << 20;
 
 /// One-shot decoding also allocates at most this multiple of the input size, regardless of the declared length.
-const USUAL_EXPANSION: usize = 64;
+const ONE_SHOT_MAX_RATIO: usize = 64;
 
 /// Slack after the output, which lets the decoder stay on its fast path.
-const AHEAD_BYTES: usize = 512;
+const SLACK_BYTES: usize = 512;
 
 const MAGIC: [u8; 3] = [0x1f, 0x8b, 8];
 const CORRUPT: CodecError = CodecError::Corrupt(Codec::Gzip);
@@ -43,49 +43,49 @@ pub(super) fn encoder(level: Option<i32>, out: Vec<u8>) -> GzEncoder<Vec<u8>> {
 }
 
 /// A decoder of gzip members.
-pub(super) struct Members<'a> {
+pub(super) struct GzipDecoder<'a> {
     rest: &'a [u8],
     /// Created for the first member that is not decoded in one shot.
     inflater: Option<Decompress>,
     /// The running CRC and length of the current member, to compare with its trailer.
     crc: crc32fast::Hasher,
     length: u32,
-    is_inside: bool,
-    count: usize,
-    has_leftovers: bool,
+    in_member: bool,
+    member_count: usize,
+    has_trailing_bytes: bool,
 }
 
-impl<'a> Members<'a> {
-    pub(super) fn new(data: &'a [u8]) -> Members<'a> {
-        Members {
+impl<'a> GzipDecoder<'a> {
+    pub(super) fn new(data: &'a [u8]) -> GzipDecoder<'a> {
+        GzipDecoder {
             rest: data,
             inflater: None,
             crc: crc32fast::Hasher::new(),
             length: 0,
-            is_inside: false,
-            count: 0,
-            has_leftovers: false,
+            in_member: false,
+            member_count: 0,
+            has_trailing_bytes: false,
         }
     }
 
     /// Whether the input is exactly one member. Some clients cannot read anything else.
-    pub(super) fn is_single(&self) -> bool {
-        self.count == 1 && !self.has_leftovers
+    pub(super) fn is_single_member(&self) -> bool {
+        self.member_count == 1 && !self.has_trailing_bytes
     }
 
     /// Appends the next piece of output. Returns false at the end.
-    pub(super) fn more(&mut self, out: &mut Output) -> Result<bool, CodecError> {
-        if !self.is_inside {
-            if !self.begin()? {
+    pub(super) fn decode_next(&mut self, out: &mut Output) -> Result<bool, CodecError> {
+        if !self.in_member {
+            if !self.start_member()? {
                 return Ok(false);
             }
-            if self.append_at_once(out)? {
+            if self.decode_one_shot(out)? {
                 return Ok(true);
             }
-            self.inflater.get_or_insert_with(kept_inflater).reset(false);
+            self.inflater.get_or_insert_with(take_cached_inflater).reset(false);
         }
-        let inflater = self.inflater.get_or_insert_with(kept_inflater);
-        let space = out.room(PIECE_BYTES);
+        let inflater = self.inflater.get_or_insert_with(take_cached_inflater);
+        let space = out.spare_space(PIECE_BYTES);
         let (read_before, written_before) = (inflater.total_in(), inflater.total_out());
         let status = inflater.decompress(self.rest, space, FlushDecompress::None).map_err(|_| CORRUPT)?;
         let read = (inflater.total_in() - read_before) as usize;
@@ -93,9 +93,9 @@ impl<'a> Members<'a> {
         self.rest = &self.rest[read..];
         self.crc.update(&space[..written]);
         self.length = self.length.wrapping_add(written as u32);
-        out.written(written)?;
+        out.commit(written)?;
         match status {
-            Status::StreamEnd => self.end()?,
+            Status::StreamEnd => self.finish_member()?,
             // No progress despite free output space means that the input is truncated.
             _ if read == 0 && written == 0 => return Err(CORRUPT),
             _ => {}
@@ -104,65 +104,65 @@ impl<'a> Members<'a> {
     }
 
     /// Reads the header of the next member, if there is one.
-    fn begin(&mut self) -> Result<bool, CodecError> {
-        match after_header(self.rest) {
+    fn start_member(&mut self) -> Result<bool, CodecError> {
+        match skip_header(self.rest) {
             Some(rest) => self.rest = rest,
-            None if self.count == 0 => return Err(CORRUPT),
+            None if self.member_count == 0 => return Err(CORRUPT),
             None => {
-                self.has_leftovers = !self.rest.is_empty();
+                self.has_trailing_bytes = !self.rest.is_empty();
                 return Ok(false);
             }
         }
-        (self.crc, self.length, self.is_inside) = (crc32fast::Hasher::new(), 0, true);
-        self.count += 1;
+        (self.crc, self.length, self.in_member) = (crc32fast::Hasher::new(), 0, true);
+        self.member_count += 1;
         Ok(true)
     }
 
     /// Decodes the current member in one shot, if it is small and valid. Returns false if the streaming decoder must
     /// process it or find its error.
-    fn append_at_once(&mut self, out: &mut Output) -> Result<bool, CodecError> {
+    fn decode_one_shot(&mut self, out: &mut Output) -> Result<bool, CodecError> {
         // The last member's trailer has its uncompressed length, and there is usually only one member.
-        let Some(stated) = self.rest.last_chunk() else { return Ok(false) };
-        let stated = u32::from_le_bytes(*stated) as usize;
-        if stated > AT_ONCE_BYTES.min(self.rest.len().saturating_mul(USUAL_EXPANSION)) {
+        let Some(declared) = self.rest.last_chunk() else { return Ok(false) };
+        let declared = u32::from_le_bytes(*declared) as usize;
+        if declared > ONE_SHOT_MAX_BYTES.min(self.rest.len().saturating_mul(ONE_SHOT_MAX_RATIO)) {
             return Ok(false);
         }
-        let space = out.room(stated + AHEAD_BYTES);
-        let Some(Inflated { read, written }) = inflate(self.rest, space) else { return Ok(false) };
+        let space = out.spare_space(declared + SLACK_BYTES);
+        let Some(InflateCounts { read, written }) = inflate(self.rest, space) else { return Ok(false) };
         self.rest = &self.rest[read..];
         self.crc.update(&space[..written]);
         self.length = written as u32;
-        out.written(written)?;
-        self.end().map(|()| true)
+        out.commit(written)?;
+        self.finish_member().map(|()| true)
     }
 
-    fn end(&mut self) -> Result<(), CodecError> {
+    fn finish_member(&mut self) -> Result<(), CodecError> {
         let (trailer, rest) = self.rest.split_first_chunk::<8>().ok_or(CORRUPT)?;
         let crc = std::mem::take(&mut self.crc).finalize();
         if trailer[..4] != crc.to_le_bytes() || trailer[4..] != self.length.to_le_bytes() {
             return Err(CORRUPT);
         }
-        (self.rest, self.is_inside) = (rest, false);
+        (self.rest, self.in_member) = (rest, false);
         Ok(())
     }
 }
 
-impl Drop for Members<'_> {
+impl Drop for GzipDecoder<'_> {
     fn drop(&mut self) {
         if let Some(inflater) = self.inflater.take() {
             // The thread-local is unavailable while the thread exits.
-            let _ = INFLATER.try_with(|kept| kept.set(Some(inflater)));
+            let _ = INFLATER.try_with(|cached| cached.set(Some(inflater)));
         }
     }
 }
 
-fn kept_inflater() -> Decompress {
-    let kept = INFLATER.try_with(Cell::take).ok().flatten();
-    kept.unwrap_or_else(|| Decompress::new(false))
+fn take_cached_inflater() -> Decompress {
+    let cached = INFLATER.try_with(Cell::take).ok().flatten();
+    cached.unwrap_or_else(|| Decompress::new(false))
 }
 
 /// Parses a member header (RFC 1952) and returns the bytes after it, or `None` if it is invalid.
-fn after_header(data: &[u8]) -> Option<&[u8]> {
+fn skip_header(data: &[u8]) -> Option<&[u8]> {
     let (fixed, mut rest) = data.split_first_chunk::<10>()?;
     let flags = fixed[3];
     // The top three flag bits are reserved, and a decoder must reject them.
@@ -181,8 +181,8 @@ fn after_header(data: &[u8]) -> Option<&[u8]> {
     }
     if has_checksum {
         let header = &data[..data.len() - rest.len()];
-        let (stated, after) = rest.split_first_chunk()?;
-        if u16::from_le_bytes(*stated) != crc32fast::hash(header) as u16 {
+        let (declared, after) = rest.split_first_chunk()?;
+        if u16::from_le_bytes(*declared) != crc32fast::hash(header) as u16 {
             return None;
         }
         rest = after;

@@ -17,18 +17,18 @@ thread_local! {
 }
 
 /// The number of bytes consumed and produced.
-pub(super) struct Inflated {
+pub(super) struct InflateCounts {
     pub(super) read: usize,
     pub(super) written: usize,
 }
 
 /// Decodes the deflate stream at the start of `data` into `out`. Returns `None` if the stream is invalid or `out` is
 /// too small.
-pub(super) fn inflate(data: &[u8], out: &mut [u8]) -> Option<Inflated> {
+pub(super) fn inflate(data: &[u8], out: &mut [u8]) -> Option<InflateCounts> {
     let mut inflater = INFLATER.try_with(Cell::take).ok().flatten().or_else(Inflater::new)?;
     let inflated = inflater.inflate(data, out);
     // The thread-local is unavailable while the thread exits.
-    let _ = INFLATER.try_with(|kept| kept.set(Some(inflater)));
+    let _ = INFLATER.try_with(|cached| cached.set(Some(inflater)));
     inflated
 }
 
@@ -44,7 +44,7 @@ impl Inflater {
     }
 
     #[allow(unsafe_code, reason = "a C library")]
-    fn inflate(&mut self, data: &[u8], out: &mut [u8]) -> Option<Inflated> {
+    fn inflate(&mut self, data: &[u8], out: &mut [u8]) -> Option<InflateCounts> {
         let (mut read, mut written) = (0, 0);
         // SAFETY: the decompressor is valid for the lifetime of `self` and is borrowed exclusively. Both slices are
         // passed with their lengths, and the library retains neither.
@@ -59,7 +59,7 @@ impl Inflater {
                 &mut written,
             )
         };
-        (result == libdeflate_result_LIBDEFLATE_SUCCESS).then_some(Inflated { read, written })
+        (result == libdeflate_result_LIBDEFLATE_SUCCESS).then_some(InflateCounts { read, written })
     }
 }
 

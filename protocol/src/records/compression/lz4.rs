@@ -9,7 +9,7 @@ use std::io::Write;
 
 use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
 
-use super::sequences::Sequences;
+use super::sequences::SequenceWriter;
 use super::xxh32::{Xxh32, xxh32};
 use super::{Codec, CodecError, Output};
 
@@ -57,34 +57,34 @@ pub(super) fn compress_with_old_checksum(data: &[u8]) -> Vec<u8> {
 }
 
 /// A decoder of LZ4 frames.
-pub(super) struct Frames<'a> {
+pub(super) struct Lz4Decoder<'a> {
     input: Input<'a>,
-    frame: Option<Frame>,
+    frame: Option<FrameHeader>,
     /// The undecoded rest of the current block. `block_left` is the most output that it may still produce.
     block: &'a [u8],
     block_left: usize,
     /// The number of output bytes that the next sequence may refer to.
-    reach: usize,
+    referable_bytes: usize,
     content: Xxh32,
     content_bytes: u64,
-    count: usize,
-    has_leftovers: bool,
+    frame_count: usize,
+    has_trailing_bytes: bool,
     is_linked: bool,
     has_old_checksum: bool,
 }
 
-impl<'a> Frames<'a> {
-    pub(super) fn new(data: &'a [u8]) -> Frames<'a> {
-        Frames {
+impl<'a> Lz4Decoder<'a> {
+    pub(super) fn new(data: &'a [u8]) -> Lz4Decoder<'a> {
+        Lz4Decoder {
             input: Input { rest: data },
             frame: None,
             block: &[],
             block_left: 0,
-            reach: 0,
+            referable_bytes: 0,
             content: Xxh32::new(),
             content_bytes: 0,
-            count: 0,
-            has_leftovers: false,
+            frame_count: 0,
+            has_trailing_bytes: false,
             is_linked: false,
             has_old_checksum: false,
         }
@@ -92,26 +92,26 @@ impl<'a> Frames<'a> {
 
     /// Whether the input is exactly one frame of independent blocks with a standard header checksum. Java clients read
     /// nothing else, and no client accepts the legacy checksum outside a magic 0 message.
-    pub(super) fn is_single(&self) -> bool {
-        self.count == 1 && !self.has_leftovers && !self.is_linked && !self.has_old_checksum
+    pub(super) fn is_portable(&self) -> bool {
+        self.frame_count == 1 && !self.has_trailing_bytes && !self.is_linked && !self.has_old_checksum
     }
 
     /// How much of the output the next blocks may refer to.
-    pub(super) fn history(&self) -> usize {
+    pub(super) fn history_bytes(&self) -> usize {
         if self.is_linked || !self.block.is_empty() { WINDOW_BYTES } else { 0 }
     }
 
     /// Appends the next piece of output. Returns false at the end.
-    pub(super) fn more(&mut self, out: &mut Output) -> Result<bool, CodecError> {
-        let Some(frame) = &self.frame else { return self.begin() };
+    pub(super) fn decode_next(&mut self, out: &mut Output) -> Result<bool, CodecError> {
+        let Some(frame) = &self.frame else { return self.start_frame() };
         if !self.block.is_empty() {
-            let written = append_part(&mut self.block, self.block_left, self.reach.min(WINDOW_BYTES), out)?;
+            let written = append_part(&mut self.block, self.block_left, self.referable_bytes.min(WINDOW_BYTES), out)?;
             self.block_left -= written;
-            return self.note(out, written).map(|()| true);
+            return self.commit_output(out, written).map(|()| true);
         }
         let size = u32::from_le_bytes(self.input.array()?);
         if size == 0 {
-            return self.end().map(|()| true);
+            return self.finish_frame().map(|()| true);
         }
         let block = self.input.take((size & !STORED) as usize)?;
         if block.len() > frame.max_block_bytes {
@@ -121,40 +121,40 @@ impl<'a> Frames<'a> {
             return Err(CORRUPT);
         }
         if !frame.is_linked {
-            self.reach = 0;
+            self.referable_bytes = 0;
         }
         if size & STORED == 0 {
             (self.block, self.block_left) = (block, frame.max_block_bytes);
             // An empty compressed block is invalid, because it lacks a final sequence.
             return if block.is_empty() { Err(CORRUPT) } else { Ok(true) };
         }
-        out.room_behind(block.len(), 0)?.0[..block.len()].copy_from_slice(block);
-        self.note(out, block.len()).map(|()| true)
+        out.space_with_history(block.len(), 0)?.0[..block.len()].copy_from_slice(block);
+        self.commit_output(out, block.len()).map(|()| true)
     }
 
-    fn begin(&mut self) -> Result<bool, CodecError> {
+    fn start_frame(&mut self) -> Result<bool, CodecError> {
         if self.input.rest.is_empty() {
             return Ok(false);
         }
-        let frame = match Frame::read(&mut self.input) {
+        let frame = match FrameHeader::read(&mut self.input) {
             Ok(frame) => frame,
-            Err(error) if self.count == 0 => return Err(error),
+            Err(error) if self.frame_count == 0 => return Err(error),
             Err(_) => {
-                self.has_leftovers = true;
+                self.has_trailing_bytes = true;
                 return Ok(false);
             }
         };
         self.is_linked |= frame.is_linked;
         self.has_old_checksum |= frame.has_old_checksum;
-        (self.content, self.content_bytes, self.reach) = (Xxh32::new(), 0, 0);
+        (self.content, self.content_bytes, self.referable_bytes) = (Xxh32::new(), 0, 0);
         self.frame = Some(frame);
-        self.count += 1;
+        self.frame_count += 1;
         Ok(true)
     }
 
-    fn note(&mut self, out: &mut Output, written: usize) -> Result<(), CodecError> {
-        out.written(written)?;
-        self.reach += written;
+    fn commit_output(&mut self, out: &mut Output, written: usize) -> Result<(), CodecError> {
+        out.commit(written)?;
+        self.referable_bytes += written;
         self.content_bytes += written as u64;
         if self.frame.as_ref().is_some_and(|frame| frame.has_content_checksum) {
             let all = out.as_slice();
@@ -163,9 +163,9 @@ impl<'a> Frames<'a> {
         Ok(())
     }
 
-    fn end(&mut self) -> Result<(), CodecError> {
+    fn finish_frame(&mut self) -> Result<(), CodecError> {
         let Some(frame) = self.frame.take() else { return Ok(()) };
-        if frame.content_bytes.is_some_and(|stated| stated != self.content_bytes) {
+        if frame.content_bytes.is_some_and(|declared| declared != self.content_bytes) {
             return Err(CORRUPT);
         }
         if frame.has_content_checksum && u32::from_le_bytes(self.input.array()?) != self.content.finish() {
@@ -176,7 +176,7 @@ impl<'a> Frames<'a> {
 }
 
 /// A parsed frame header.
-struct Frame {
+struct FrameHeader {
     is_linked: bool,
     has_old_checksum: bool,
     has_block_checksums: bool,
@@ -185,8 +185,8 @@ struct Frame {
     max_block_bytes: usize,
 }
 
-impl Frame {
-    fn read(input: &mut Input<'_>) -> Result<Frame, CodecError> {
+impl FrameHeader {
+    fn read(input: &mut Input<'_>) -> Result<FrameHeader, CodecError> {
         let with_magic = input.rest;
         if input.take(4)? != MAGIC {
             return Err(CORRUPT);
@@ -201,14 +201,14 @@ impl Frame {
         }
         let content_bytes = if has(3) { Some(u64::from_le_bytes(input.array()?)) } else { None };
         let length = descriptor.len() - input.rest.len();
-        let [stated] = input.array()?;
+        let [declared] = input.array()?;
         // Kafka's writers of the old message format included the magic number in the checksum.
-        let of = |bytes: &[u8]| (xxh32(bytes) >> 8) as u8;
-        let has_old_checksum = stated != of(&descriptor[..length]);
-        if has_old_checksum && stated != of(&with_magic[..4 + length]) {
+        let header_checksum = |bytes: &[u8]| (xxh32(bytes) >> 8) as u8;
+        let has_old_checksum = declared != header_checksum(&descriptor[..length]);
+        if has_old_checksum && declared != header_checksum(&with_magic[..4 + length]) {
             return Err(CORRUPT);
         }
-        Ok(Frame {
+        Ok(FrameHeader {
             is_linked: !has(5),
             has_old_checksum,
             has_block_checksums: has(4),
@@ -219,59 +219,66 @@ impl Frame {
     }
 }
 
-/// Decompresses the next part of `block` into `out` and advances `block`. Matches may refer to `reach` bytes of
+/// Decompresses the next part of `block` into `out` and advances `block`. Matches may refer to `referable_bytes` bytes of
 /// earlier output. Returns the number of bytes written, which the caller must still commit.
 ///
 /// Some clients write 4 MiB blocks, so only part of a block is held in memory at a time. Parts end at sequence
 /// boundaries, which can be found without decompressing.
-fn append_part(block: &mut &[u8], most: usize, reach: usize, out: &mut Output) -> Result<usize, CodecError> {
-    let possible = block.len().saturating_mul(MAX_EXPANSION).min(most);
-    let part = match out.room_behind(possible, reach) {
-        Ok(_) if possible <= PIECE_BYTES => Part { input_bytes: block.len(), output_bytes: possible, is_last: true },
-        _ => Part::find(block)?,
+fn append_part(
+    block: &mut &[u8],
+    max_bytes: usize,
+    referable_bytes: usize,
+    out: &mut Output,
+) -> Result<usize, CodecError> {
+    let possible = block.len().saturating_mul(MAX_EXPANSION).min(max_bytes);
+    let part = match out.space_with_history(possible, referable_bytes) {
+        Ok(_) if possible <= PIECE_BYTES => {
+            BlockPart { input_bytes: block.len(), output_bytes: possible, is_last: true }
+        }
+        _ => BlockPart::find(block)?,
     };
-    if part.output_bytes > most {
+    if part.output_bytes > max_bytes {
         return Err(CORRUPT);
     }
     let (sequences, rest) = block.split_at(part.input_bytes);
     *block = rest;
-    let (room, begin) = out.room_behind(part.output_bytes, reach)?;
-    let (end, is_last) = decompress(sequences, Sequences::new(room, begin)).ok_or(CORRUPT)?;
-    let written = end - begin;
+    let (buffer, start) = out.space_with_history(part.output_bytes, referable_bytes)?;
+    let (end, is_last) = decompress(sequences, SequenceWriter::new(buffer, start)).ok_or(CORRUPT)?;
+    let written = end - start;
     if is_last == part.is_last && written <= part.output_bytes { Ok(written) } else { Err(CORRUPT) }
 }
 
 /// Decodes sequences. Returns the end position of the output and whether the last sequence is a valid end of a block,
 /// or `None` if the input is invalid.
-fn decompress(mut input: &[u8], mut out: Sequences<'_>) -> Option<(usize, bool)> {
+fn decompress(mut input: &[u8], mut out: SequenceWriter<'_>) -> Option<(usize, bool)> {
     loop {
         let token;
         (token, input) = input.split_first()?;
         let literals = length(&mut input, token >> 4)?;
-        out.literals(&mut input, literals)?;
+        out.copy_literals(&mut input, literals)?;
         if input.is_empty() {
-            return Some((out.at(), true));
+            return Some((out.position(), true));
         }
         let distance;
         (distance, input) = input.split_first_chunk()?;
-        let repeated = MIN_MATCH + length(&mut input, token & 0xf)?;
-        out.repeat(u16::from_le_bytes(*distance).into(), repeated)?;
+        let match_length = MIN_MATCH + length(&mut input, token & 0xf)?;
+        out.copy_match(u16::from_le_bytes(*distance).into(), match_length)?;
         if input.is_empty() {
-            return Some((out.at(), false));
+            return Some((out.position(), false));
         }
     }
 }
 
 /// Decodes a length from a token's nibble and its extension bytes.
 #[inline(always)]
-fn length(input: &mut &[u8], half: u8) -> Option<usize> {
-    let mut length = usize::from(half);
-    if half == 0xf {
+fn length(input: &mut &[u8], nibble: u8) -> Option<usize> {
+    let mut length = usize::from(nibble);
+    if nibble == 0xf {
         loop {
-            let (more, rest) = input.split_first()?;
+            let (extension, rest) = input.split_first()?;
             *input = rest;
-            length += usize::from(*more);
-            if *more < u8::MAX {
+            length += usize::from(*extension);
+            if *extension < u8::MAX {
                 break;
             }
         }
@@ -280,16 +287,16 @@ fn length(input: &mut &[u8], half: u8) -> Option<usize> {
 }
 
 /// A prefix of a block that consists of whole sequences.
-struct Part {
+struct BlockPart {
     input_bytes: usize,
     output_bytes: usize,
     /// Whether the part reaches the end of the block.
     is_last: bool,
 }
 
-impl Part {
+impl BlockPart {
     /// Finds the shortest prefix that yields at least `PIECE_BYTES`, or else the whole block.
-    fn find(block: &[u8]) -> Result<Part, CodecError> {
+    fn find(block: &[u8]) -> Result<BlockPart, CodecError> {
         let mut input = Input { rest: block };
         let mut output_bytes = 0;
         loop {
@@ -307,7 +314,7 @@ impl Part {
                 }
             }
             if is_last || output_bytes >= PIECE_BYTES {
-                return Ok(Part { input_bytes: block.len() - input.rest.len(), output_bytes, is_last });
+                return Ok(BlockPart { input_bytes: block.len() - input.rest.len(), output_bytes, is_last });
             }
         }
     }

@@ -7,7 +7,7 @@ mod encoder;
 mod gzip;
 mod inflate;
 mod lz4;
-mod lz4_high;
+mod lz4_hc;
 mod output;
 mod sequences;
 mod snappy;
@@ -56,17 +56,17 @@ pub fn decompress(codec: Codec, data: &[u8], max_bytes: usize) -> Result<Vec<u8>
     let Some(mut decoder) = Decoder::new(codec, data) else {
         return if data.len() > max_bytes { Err(CodecError::TooLarge { max_bytes }) } else { Ok(data.to_vec()) };
     };
-    let mut out = Output::whole(max_bytes);
-    while decoder.more(&mut out)? {}
+    let mut out = Output::retaining(max_bytes);
+    while decoder.decode_next(&mut out)? {}
     Ok(out.into_vec())
 }
 
 /// An incremental decoder for any codec.
 enum Decoder<'a> {
-    Gzip(gzip::Members<'a>),
-    Snappy(snappy::Blocks<'a>),
-    Lz4(lz4::Frames<'a>),
-    Zstd(zstandard::Frames<'a>),
+    Gzip(gzip::GzipDecoder<'a>),
+    Snappy(snappy::SnappyDecoder<'a>),
+    Lz4(lz4::Lz4Decoder<'a>),
+    Zstd(zstandard::ZstdDecoder<'a>),
 }
 
 impl<'a> Decoder<'a> {
@@ -74,27 +74,27 @@ impl<'a> Decoder<'a> {
     fn new(codec: Codec, data: &'a [u8]) -> Option<Decoder<'a>> {
         match codec {
             Codec::None => None,
-            Codec::Gzip => Some(Decoder::Gzip(gzip::Members::new(data))),
-            Codec::Snappy => Some(Decoder::Snappy(snappy::Blocks::new(data))),
-            Codec::Lz4 => Some(Decoder::Lz4(lz4::Frames::new(data))),
-            Codec::Zstd => Some(Decoder::Zstd(zstandard::Frames::new(data))),
+            Codec::Gzip => Some(Decoder::Gzip(gzip::GzipDecoder::new(data))),
+            Codec::Snappy => Some(Decoder::Snappy(snappy::SnappyDecoder::new(data))),
+            Codec::Lz4 => Some(Decoder::Lz4(lz4::Lz4Decoder::new(data))),
+            Codec::Zstd => Some(Decoder::Zstd(zstandard::ZstdDecoder::new(data))),
         }
     }
 
     /// Appends a possibly empty piece to `out`. Returns false at the end.
-    fn more(&mut self, out: &mut Output) -> Result<bool, CodecError> {
+    fn decode_next(&mut self, out: &mut Output) -> Result<bool, CodecError> {
         match self {
-            Decoder::Gzip(members) => members.more(out),
-            Decoder::Snappy(blocks) => blocks.more(out),
-            Decoder::Lz4(frames) => frames.more(out),
-            Decoder::Zstd(frames) => frames.more(out),
+            Decoder::Gzip(members) => members.decode_next(out),
+            Decoder::Snappy(blocks) => blocks.decode_next(out),
+            Decoder::Lz4(frames) => frames.decode_next(out),
+            Decoder::Zstd(frames) => frames.decode_next(out),
         }
     }
 
     /// Returns how many trailing output bytes must be retained for back-references.
-    fn history(&self) -> usize {
+    fn history_bytes(&self) -> usize {
         match self {
-            Decoder::Lz4(frames) => frames.history(),
+            Decoder::Lz4(frames) => frames.history_bytes(),
             _ => 0,
         }
     }
@@ -108,12 +108,12 @@ impl<'a> Decoder<'a> {
     }
 
     /// Whether every client's decoder can read the input so far.
-    fn is_common(&self) -> bool {
+    fn is_portable(&self) -> bool {
         match self {
-            Decoder::Gzip(members) => members.is_single(),
-            Decoder::Snappy(blocks) => blocks.is_single(),
-            Decoder::Lz4(frames) => frames.is_single(),
-            Decoder::Zstd(frames) => frames.is_single(),
+            Decoder::Gzip(members) => members.is_single_member(),
+            Decoder::Snappy(blocks) => blocks.is_single_stream(),
+            Decoder::Lz4(frames) => frames.is_portable(),
+            Decoder::Zstd(frames) => frames.is_single_frame(),
         }
     }
 }

@@ -3,18 +3,18 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::CodecError;
-use super::sequences::AHEAD_BYTES;
+use super::sequences::SLACK_BYTES;
 
 /// When streaming, the retained history is moved to the front once the buffer exceeds this size.
-const MOVED_FROM_BYTES: usize = 192 * 1024;
+const COMPACT_THRESHOLD_BYTES: usize = 192 * 1024;
 
 /// Only one thread at a time may hold more than this for a stream. Typical client batches need less.
-const LARGE_BYTES: usize = 2 << 20;
+const LARGE_BUFFER_BYTES: usize = 2 << 20;
 
 /// The maximum that this one thread may hold.
-const LARGEST_BYTES: usize = 32 << 20;
+const MAX_BUFFER_BYTES: usize = 32 << 20;
 
-static LARGE: Mutex<()> = Mutex::new(());
+static LARGE_BUFFER_LOCK: Mutex<()> = Mutex::new(());
 
 /// A decoder's output. It grows with the actual output up to the caller's limit, never with sizes that a header
 /// declares. In streaming mode, consumed output is discarded.
@@ -25,19 +25,26 @@ pub(super) struct Output {
     /// The total output, including discarded bytes.
     total_bytes: usize,
     max_bytes: usize,
-    is_piecemeal: bool,
-    turn: Option<MutexGuard<'static, ()>>,
+    is_streaming: bool,
+    large_buffer_guard: Option<MutexGuard<'static, ()>>,
 }
 
 impl Output {
     /// Creates a buffer that retains all output.
-    pub(super) fn whole(max_bytes: usize) -> Output {
-        Output { bytes: Vec::new(), filled: 0, total_bytes: 0, max_bytes, is_piecemeal: false, turn: None }
+    pub(super) fn retaining(max_bytes: usize) -> Output {
+        Output {
+            bytes: Vec::new(),
+            filled: 0,
+            total_bytes: 0,
+            max_bytes,
+            is_streaming: false,
+            large_buffer_guard: None,
+        }
     }
 
-    /// Creates a streaming buffer that reuses `memory`.
-    pub(super) fn piecemeal(memory: Vec<u8>, max_bytes: usize) -> Output {
-        Output { bytes: memory, is_piecemeal: true, ..Output::whole(max_bytes) }
+    /// Creates a streaming buffer that reuses `buffer`.
+    pub(super) fn streaming(buffer: Vec<u8>, max_bytes: usize) -> Output {
+        Output { bytes: buffer, is_streaming: true, ..Output::retaining(max_bytes) }
     }
 
     /// Returns the retained output.
@@ -52,7 +59,7 @@ impl Output {
     }
 
     /// Takes the buffer, for reuse by the next stream.
-    pub(super) fn take_memory(&mut self) -> Vec<u8> {
+    pub(super) fn take_buffer(&mut self) -> Vec<u8> {
         self.filled = 0;
         std::mem::take(&mut self.bytes)
     }
@@ -63,33 +70,37 @@ impl Output {
 
     /// Returns space for up to `wanted` bytes, capped by the limit. It is always at least one byte, to distinguish a
     /// stream that ends at the limit from one that exceeds it.
-    pub(super) fn room(&mut self, wanted: usize) -> &mut [u8] {
-        let length = wanted.min(self.left()).max(1);
+    pub(super) fn spare_space(&mut self, wanted: usize) -> &mut [u8] {
+        let length = wanted.min(self.remaining_bytes()).max(1);
         self.grow(length);
         &mut self.bytes[self.filled..self.filled + length]
     }
 
-    /// Returns a slice with up to `history` bytes of earlier output, followed by space for `length` plus `AHEAD_BYTES`
+    /// Returns a slice with up to `history` bytes of earlier output, followed by space for `length` plus `SLACK_BYTES`
     /// bytes. Also returns the position at which that space starts.
     ///
     /// # Errors
     /// If `length` more bytes would exceed the limit.
-    pub(super) fn room_behind(&mut self, length: usize, history: usize) -> Result<(&mut [u8], usize), CodecError> {
-        if length > self.left() {
+    pub(super) fn space_with_history(
+        &mut self,
+        length: usize,
+        history: usize,
+    ) -> Result<(&mut [u8], usize), CodecError> {
+        if length > self.remaining_bytes() {
             return Err(self.too_large());
         }
-        self.hold(length)?;
-        self.grow(length + AHEAD_BYTES);
+        self.reserve_memory(length)?;
+        self.grow(length + SLACK_BYTES);
         let history = history.min(self.filled);
-        Ok((&mut self.bytes[self.filled - history..self.filled + length + AHEAD_BYTES], history))
+        Ok((&mut self.bytes[self.filled - history..self.filled + length + SLACK_BYTES], history))
     }
 
     /// Commits `length` bytes that were written into the last returned space.
     ///
     /// # Errors
     /// If they exceed the limit.
-    pub(super) fn written(&mut self, length: usize) -> Result<(), CodecError> {
-        if length > self.left() {
+    pub(super) fn commit(&mut self, length: usize) -> Result<(), CodecError> {
+        if length > self.remaining_bytes() {
             return Err(self.too_large());
         }
         self.filled += length;
@@ -98,10 +109,10 @@ impl Output {
     }
 
     /// Discards consumed output, keeping at least the last `history` bytes.
-    pub(super) fn forget(&mut self, history: usize) {
+    pub(super) fn discard_consumed(&mut self, history: usize) {
         if history == 0 {
             self.filled = 0;
-        } else if self.filled > MOVED_FROM_BYTES.max(history) {
+        } else if self.filled > COMPACT_THRESHOLD_BYTES.max(history) {
             self.bytes.copy_within(self.filled - history..self.filled, 0);
             self.filled = history;
         }
@@ -110,15 +121,15 @@ impl Output {
     /// Waits until this thread may hold `bytes` of memory for a stream.
     ///
     /// # Errors
-    /// If `bytes` exceeds `LARGEST_BYTES`.
-    pub(super) fn hold(&mut self, bytes: usize) -> Result<(), CodecError> {
-        if !self.is_piecemeal || bytes <= LARGE_BYTES {
+    /// If `bytes` exceeds `MAX_BUFFER_BYTES`.
+    pub(super) fn reserve_memory(&mut self, bytes: usize) -> Result<(), CodecError> {
+        if !self.is_streaming || bytes <= LARGE_BUFFER_BYTES {
             return Ok(());
         }
-        if bytes > LARGEST_BYTES {
-            return Err(CodecError::TooLarge { max_bytes: LARGEST_BYTES });
+        if bytes > MAX_BUFFER_BYTES {
+            return Err(CodecError::TooLarge { max_bytes: MAX_BUFFER_BYTES });
         }
-        self.turn.get_or_insert_with(|| LARGE.lock().unwrap_or_else(PoisonError::into_inner));
+        self.large_buffer_guard.get_or_insert_with(|| LARGE_BUFFER_LOCK.lock().unwrap_or_else(PoisonError::into_inner));
         Ok(())
     }
 
@@ -126,7 +137,7 @@ impl Output {
         CodecError::TooLarge { max_bytes: self.max_bytes }
     }
 
-    fn left(&self) -> usize {
+    fn remaining_bytes(&self) -> usize {
         self.max_bytes - self.total_bytes
     }
 

@@ -4,38 +4,38 @@
 //! a third of the time for those, and is equally fast otherwise.
 
 /// The fixed copy size. A constant-length copy needs no function call, and most copies are no longer than this.
-const STEP: usize = 16;
+const COPY_STEP_BYTES: usize = 16;
 
 /// Above this length, a function call is cheap relative to the copy.
-const LONG: usize = 8 * STEP;
+const LONG_COPY_BYTES: usize = 8 * COPY_STEP_BYTES;
 
 /// Slack after the output, into which fixed-size copies may overrun.
-pub(super) const AHEAD_BYTES: usize = LONG + STEP;
+pub(super) const SLACK_BYTES: usize = LONG_COPY_BYTES + COPY_STEP_BYTES;
 
-/// An output slice whose first `at` bytes are already written.
-pub(super) struct Sequences<'a> {
+/// An output slice whose first `position` bytes are already written.
+pub(super) struct SequenceWriter<'a> {
     out: &'a mut [u8],
-    at: usize,
+    position: usize,
 }
 
-impl<'a> Sequences<'a> {
-    /// Continues after the first `at` bytes of `out`.
-    pub(super) fn new(out: &'a mut [u8], at: usize) -> Sequences<'a> {
-        Sequences { out, at }
+impl<'a> SequenceWriter<'a> {
+    /// Continues after the first `position` bytes of `out`.
+    pub(super) fn new(out: &'a mut [u8], position: usize) -> SequenceWriter<'a> {
+        SequenceWriter { out, position }
     }
 
     /// Returns the end position of the output.
-    pub(super) fn at(&self) -> usize {
-        self.at
+    pub(super) fn position(&self) -> usize {
+        self.position
     }
 
     /// Copies `length` literal bytes from `input` and advances it. Returns `None` if the input or the output space is
     /// too short.
     #[inline(always)]
-    pub(super) fn literals(&mut self, input: &mut &[u8], length: usize) -> Option<()> {
-        let (from, to) = (*input, &mut self.out[self.at..]);
-        if length <= STEP
-            && let Some(from) = from.first_chunk::<STEP>()
+    pub(super) fn copy_literals(&mut self, input: &mut &[u8], length: usize) -> Option<()> {
+        let (from, to) = (*input, &mut self.out[self.position..]);
+        if length <= COPY_STEP_BYTES
+            && let Some(from) = from.first_chunk::<COPY_STEP_BYTES>()
             && let Some(to) = to.first_chunk_mut()
         {
             // Later output overwrites the excess bytes.
@@ -44,40 +44,40 @@ impl<'a> Sequences<'a> {
             to.get_mut(..length)?.copy_from_slice(from.get(..length)?);
         }
         *input = &from[length..];
-        self.at += length;
+        self.position += length;
         Some(())
     }
 
     /// Copies a match of `length` bytes from `distance` bytes back; source and destination may overlap. Returns `None`
     /// if the distance is invalid or the output space is too short.
     #[inline(always)]
-    pub(super) fn repeat(&mut self, distance: usize, length: usize) -> Option<()> {
-        let from = self.at.checked_sub(distance)?;
-        if distance < STEP || length > LONG || self.out.len() - self.at < AHEAD_BYTES {
-            return self.repeat_any(from, length);
+    pub(super) fn copy_match(&mut self, distance: usize, length: usize) -> Option<()> {
+        let from = self.position.checked_sub(distance)?;
+        if distance < COPY_STEP_BYTES || length > LONG_COPY_BYTES || self.out.len() - self.position < SLACK_BYTES {
+            return self.copy_match_slow(from, length);
         }
-        let around = &mut self.out[from..self.at + AHEAD_BYTES];
-        for step in (0..length).step_by(STEP) {
-            let copied = *around[step..].first_chunk::<STEP>()?;
-            *around[distance + step..].first_chunk_mut()? = copied;
+        let window = &mut self.out[from..self.position + SLACK_BYTES];
+        for step in (0..length).step_by(COPY_STEP_BYTES) {
+            let copied = *window[step..].first_chunk::<COPY_STEP_BYTES>()?;
+            *window[distance + step..].first_chunk_mut()? = copied;
         }
-        self.at += length;
+        self.position += length;
         Some(())
     }
 
     #[inline(never)]
-    fn repeat_any(&mut self, from: usize, length: usize) -> Option<()> {
-        let end = self.at.checked_add(length).filter(|end| *end <= self.out.len() && from < self.at)?;
-        if from + 1 == self.at {
+    fn copy_match_slow(&mut self, from: usize, length: usize) -> Option<()> {
+        let end = self.position.checked_add(length).filter(|end| *end <= self.out.len() && from < self.position)?;
+        if from + 1 == self.position {
             let byte = self.out[from];
-            self.out[self.at..end].fill(byte);
-            self.at = end;
+            self.out[self.position..end].fill(byte);
+            self.position = end;
         }
-        while self.at < end {
+        while self.position < end {
             // The copied pattern doubles in length with each iteration.
-            let count = (self.at - from).min(end - self.at);
-            self.out.copy_within(from..from + count, self.at);
-            self.at += count;
+            let count = (self.position - from).min(end - self.position);
+            self.out.copy_within(from..from + count, self.position);
+            self.position += count;
         }
         Some(())
     }

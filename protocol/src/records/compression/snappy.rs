@@ -3,7 +3,7 @@
 //! The framed format is a 16-byte header followed by blocks of at most 32 KiB uncompressed, each prefixed with a
 //! four-byte big-endian length. Streams may be concatenated, so a header can appear in place of a length.
 
-use super::sequences::Sequences;
+use super::sequences::SequenceWriter;
 use super::{Codec, CodecError, Output};
 
 /// The magic of a framed stream. The version and the minimum compatible version follow.
@@ -90,31 +90,31 @@ impl Encoder {
 }
 
 /// A decoder of Snappy blocks.
-pub(super) struct Blocks<'a> {
+pub(super) struct SnappyDecoder<'a> {
     rest: &'a [u8],
     is_framed: bool,
-    headers: usize,
+    header_count: usize,
 }
 
-impl<'a> Blocks<'a> {
-    pub(super) fn new(data: &'a [u8]) -> Blocks<'a> {
-        Blocks { rest: data, is_framed: data.starts_with(&MAGIC), headers: 0 }
+impl<'a> SnappyDecoder<'a> {
+    pub(super) fn new(data: &'a [u8]) -> SnappyDecoder<'a> {
+        SnappyDecoder { rest: data, is_framed: data.starts_with(&MAGIC), header_count: 0 }
     }
 
     /// Whether the input is a single stream. Some clients mistake a second header for a block.
-    pub(super) fn is_single(&self) -> bool {
-        self.headers <= 1
+    pub(super) fn is_single_stream(&self) -> bool {
+        self.header_count <= 1
     }
 
     /// Appends the next piece of output. Returns false at the end.
-    pub(super) fn more(&mut self, out: &mut Output) -> Result<bool, CodecError> {
+    pub(super) fn decode_next(&mut self, out: &mut Output) -> Result<bool, CodecError> {
         if !self.is_framed {
             let block = std::mem::take(&mut self.rest);
             return if block.is_empty() { Ok(false) } else { append_block(out, block).map(|()| true) };
         }
         while self.rest.starts_with(&MAGIC) {
             self.rest = self.rest.get(HEADER_LEN..).ok_or(CORRUPT)?;
-            self.headers += 1;
+            self.header_count += 1;
         }
         if self.rest.is_empty() {
             return Ok(false);
@@ -133,39 +133,41 @@ fn append_block(out: &mut Output, block: &[u8]) -> Result<(), CodecError> {
     if length > block.len().saturating_mul(MAX_EXPANSION) {
         return Err(CORRUPT);
     }
-    let (room, begin) = out.room_behind(length, 0)?;
-    let end = decompress(block, Sequences::new(room, begin)).filter(|end| *end == begin + length).ok_or(CORRUPT)?;
-    out.written(end - begin)
+    let (buffer, start) = out.space_with_history(length, 0)?;
+    let end =
+        decompress(block, SequenceWriter::new(buffer, start)).filter(|end| *end == start + length).ok_or(CORRUPT)?;
+    out.commit(end - start)
 }
 
 /// Decodes a block, ignoring its declared length. Returns the end position of the output, or `None` if the block is
 /// invalid.
-fn decompress(block: &[u8], mut out: Sequences<'_>) -> Option<usize> {
-    let stated = block.iter().position(|byte| byte & 0x80 == 0)? + 1;
-    let mut input = &block[stated..];
+fn decompress(block: &[u8], mut out: SequenceWriter<'_>) -> Option<usize> {
+    let preamble_bytes = block.iter().position(|byte| byte & 0x80 == 0)? + 1;
+    let mut input = &block[preamble_bytes..];
     while let Some((tag, rest)) = input.split_first() {
         input = rest;
         let (kind, upper) = (usize::from(tag & 3), usize::from(tag >> 2));
         if kind == 0 {
-            let length = if upper < LONG_LITERALS { upper } else { number(&mut input, upper - LONG_LITERALS + 1)? };
-            out.literals(&mut input, length + 1)?;
+            let length =
+                if upper < LONG_LITERALS { upper } else { read_le_uint(&mut input, upper - LONG_LITERALS + 1)? };
+            out.copy_literals(&mut input, length + 1)?;
             continue;
         }
-        let low = number(&mut input, [0, 1, 2, 4][kind])?;
+        let low = read_le_uint(&mut input, [0, 1, 2, 4][kind])?;
         match kind {
-            1 => out.repeat((upper >> 3) << 8 | low, 4 + (upper & 7))?,
-            _ => out.repeat(low, upper + 1)?,
+            1 => out.copy_match((upper >> 3) << 8 | low, 4 + (upper & 7))?,
+            _ => out.copy_match(low, upper + 1)?,
         }
     }
-    Some(out.at())
+    Some(out.position())
 }
 
 /// Reads a little-endian number of one to four bytes. Loads four bytes when available, to avoid a branch per length.
 #[inline(always)]
-fn number(input: &mut &[u8], bytes: usize) -> Option<usize> {
+fn read_le_uint(input: &mut &[u8], bytes: usize) -> Option<usize> {
     let mut four = [0; 4];
     match input.first_chunk() {
-        Some(there) => four = *there,
+        Some(chunk) => four = *chunk,
         None => four[..input.len()].copy_from_slice(input),
     }
     *input = input.get(bytes..)?;

@@ -5,10 +5,10 @@ use std::cell::Cell;
 use super::{Codec, CodecError, Decoder, Output};
 
 /// The largest buffer that a thread keeps for its next stream.
-const KEPT_BYTES: usize = 512 * 1024;
+const MAX_CACHED_BYTES: usize = 512 * 1024;
 
 thread_local! {
-    static MEMORY: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+    static CACHED_BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
 /// A decompressing reader that retains only the latest piece of output.
@@ -23,8 +23,8 @@ impl<'a> Stream<'a> {
     /// Returns `None` for uncompressed data.
     pub(in super::super) fn new(codec: Codec, data: &'a [u8], max_bytes: usize) -> Option<Stream<'a>> {
         let decoder = Decoder::new(codec, data)?;
-        let memory = MEMORY.try_with(Cell::take).unwrap_or_default();
-        Some(Stream { decoder, output: Output::piecemeal(memory, max_bytes), at: 0 })
+        let buffer = CACHED_BUFFER.try_with(Cell::take).unwrap_or_default();
+        Some(Stream { decoder, output: Output::streaming(buffer, max_bytes), at: 0 })
     }
 
     /// Returns the unread part of the current piece.
@@ -43,10 +43,10 @@ impl<'a> Stream<'a> {
     /// As for [`decompress`](super::decompress).
     pub(in super::super) fn refill(&mut self) -> Result<bool, CodecError> {
         while self.rest().is_empty() {
-            self.output.forget(self.decoder.history());
+            self.output.discard_consumed(self.decoder.history_bytes());
             self.at = self.output.as_slice().len();
-            self.output.hold(self.decoder.window_bytes(self.output.total_bytes()))?;
-            if !self.decoder.more(&mut self.output)? {
+            self.output.reserve_memory(self.decoder.window_bytes(self.output.total_bytes()))?;
+            if !self.decoder.decode_next(&mut self.output)? {
                 return Ok(false);
             }
         }
@@ -59,17 +59,17 @@ impl<'a> Stream<'a> {
     }
 
     /// Whether every client's decoder can read this stream. Valid only after reading to the end.
-    pub(in super::super) fn is_common(&self) -> bool {
-        self.decoder.is_common()
+    pub(in super::super) fn is_portable(&self) -> bool {
+        self.decoder.is_portable()
     }
 }
 
 impl Drop for Stream<'_> {
     fn drop(&mut self) {
-        let memory = self.output.take_memory();
-        if memory.len() <= KEPT_BYTES {
+        let buffer = self.output.take_buffer();
+        if buffer.len() <= MAX_CACHED_BYTES {
             // The thread-local is unavailable while the thread exits.
-            let _ = MEMORY.try_with(|kept| kept.set(memory));
+            let _ = CACHED_BUFFER.try_with(|cached| cached.set(buffer));
         }
     }
 }

@@ -4,7 +4,7 @@ use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInf
 
 use super::*;
 
-const ROOM: usize = 1 << 22;
+const MAX_BYTES: usize = 1 << 22;
 
 /// Empty, short, compressible beyond several blocks, and incompressible.
 fn samples() -> Vec<Vec<u8>> {
@@ -15,7 +15,7 @@ fn samples() -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn every_codec_gives_back_what_it_was_given() {
+fn every_codec_round_trips() {
     for codec in Codec::ALL {
         for sample in samples() {
             for level in [None, Some(i32::MIN), Some(-1), Some(0), Some(3), Some(i32::MAX)] {
@@ -23,14 +23,18 @@ fn every_codec_gives_back_what_it_was_given() {
                     continue; // the slowest level, on the largest samples
                 }
                 let packed = compress(codec, level, &sample);
-                assert!(decompress(codec, &packed, ROOM) == Ok(sample.clone()), "{codec:?} {level:?} {}", sample.len());
+                assert!(
+                    decompress(codec, &packed, MAX_BYTES) == Ok(sample.clone()),
+                    "{codec:?} {level:?} {}",
+                    sample.len()
+                );
             }
         }
     }
 }
 
 #[test]
-fn higher_levels_of_lz4_take_less_room() {
+fn higher_lz4_levels_compress_better() {
     let text = &samples()[3];
     let size = |level| compress(Codec::Lz4, level, text).len();
     assert_eq!(size(None), size(Some(9)), "the default is the fast way, whatever its number");
@@ -41,7 +45,7 @@ fn higher_levels_of_lz4_take_less_room() {
 }
 
 #[test]
-fn others_read_what_higher_levels_of_lz4_write() {
+fn lz4_flex_decodes_high_compression_output() {
     let mut random = fastrand::Rng::with_seed(11);
     for length in (0..40).chain([65_535, 65_536, 65_537, 140_000]) {
         // A small alphabet produces overlapping matches of every length and distance.
@@ -51,13 +55,16 @@ fn others_read_what_higher_levels_of_lz4_write() {
             let packed = compress(Codec::Lz4, Some(level), &data);
             FrameDecoder::new(&packed[..]).read_to_end(&mut read).unwrap();
             assert!(read == data, "{length} bytes at level {level}");
-            assert!(decompress(Codec::Lz4, &packed, ROOM).as_ref() == Ok(&data), "{length} bytes at level {level}");
+            assert!(
+                decompress(Codec::Lz4, &packed, MAX_BYTES).as_ref() == Ok(&data),
+                "{length} bytes at level {level}"
+            );
         }
     }
 }
 
 #[test]
-fn output_may_fill_the_limit_and_not_pass_it() {
+fn output_may_reach_but_not_exceed_the_limit() {
     for codec in Codec::ALL {
         for sample in samples() {
             let packed = compress(codec, None, &sample);
@@ -72,7 +79,7 @@ fn output_may_fill_the_limit_and_not_pass_it() {
 }
 
 #[test]
-fn streams_that_end_early_are_corrupt() {
+fn truncated_streams_are_corrupt() {
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
         let packed = compress(codec, None, &samples()[3][..5_000]);
         for length in 1..packed.len() {
@@ -81,7 +88,7 @@ fn streams_that_end_early_are_corrupt() {
                 continue;
             }
             assert_eq!(
-                decompress(codec, &packed[..length], ROOM),
+                decompress(codec, &packed[..length], MAX_BYTES),
                 Err(CodecError::Corrupt(codec)),
                 "{codec:?} {length}"
             );
@@ -90,12 +97,12 @@ fn streams_that_end_early_are_corrupt() {
 }
 
 #[test]
-fn concatenated_streams_are_one() {
+fn concatenated_streams_decompress_as_one() {
     let (one, two) = (&samples()[3], &samples()[2]);
     let both = [one.as_slice(), two].concat();
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
         let packed = [compress(codec, None, one), compress(codec, None, two)].concat();
-        assert!(decompress(codec, &packed, ROOM).as_ref() == Ok(&both), "{codec:?}");
+        assert!(decompress(codec, &packed, MAX_BYTES).as_ref() == Ok(&both), "{codec:?}");
     }
 }
 
@@ -103,14 +110,14 @@ fn concatenated_streams_are_one() {
 fn snappy_is_read_raw_and_framed() {
     for sample in samples() {
         let raw = snap::raw::Encoder::new().compress_vec(&sample).unwrap();
-        assert!(decompress(Codec::Snappy, &raw, ROOM).as_ref() == Ok(&sample));
+        assert!(decompress(Codec::Snappy, &raw, MAX_BYTES).as_ref() == Ok(&sample));
         let framed = compress(Codec::Snappy, None, &sample);
         assert_eq!(framed[..16], [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0, 0, 0, 0, 1, 0, 0, 0, 1]);
     }
 }
 
 #[test]
-fn lz4_is_read_in_every_form_of_the_frame() {
+fn every_lz4_frame_variant_is_decoded() {
     for sample in samples() {
         for bits in 0..16 {
             let has = |bit: u32| bits >> bit & 1 == 1;
@@ -125,7 +132,7 @@ fn lz4_is_read_in_every_form_of_the_frame() {
                 let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
                 encoder.write_all(&sample).unwrap();
                 let packed = encoder.finish().unwrap();
-                assert!(decompress(Codec::Lz4, &packed, ROOM).as_ref() == Ok(&sample), "{bits:04b}");
+                assert!(decompress(Codec::Lz4, &packed, MAX_BYTES).as_ref() == Ok(&sample), "{bits:04b}");
             }
         }
     }
@@ -137,23 +144,23 @@ fn lz4_checksums_are_checked() {
     let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
     encoder.write_all(b"a few bytes that do not repeat").unwrap();
     let packed = encoder.finish().unwrap();
-    assert!(decompress(Codec::Lz4, &packed, ROOM).is_ok());
+    assert!(decompress(Codec::Lz4, &packed, MAX_BYTES).is_ok());
     for at in 0..packed.len() {
         let mut changed = packed.clone();
         changed[at] ^= 1;
-        assert_eq!(decompress(Codec::Lz4, &changed, ROOM), Err(CodecError::Corrupt(Codec::Lz4)), "{at}");
+        assert_eq!(decompress(Codec::Lz4, &changed, MAX_BYTES), Err(CodecError::Corrupt(Codec::Lz4)), "{at}");
     }
 }
 
 #[test]
-fn lz4_headers_may_be_hashed_with_their_magic() {
+fn lz4_legacy_header_checksum_is_accepted() {
     let mut packed = compress(Codec::Lz4, None, b"from a producer of the old message format");
     let proper = packed[6];
     packed[6] = (xxh32::xxh32(&packed[..6]) >> 8) as u8;
     assert_ne!(packed[6], proper);
-    assert!(decompress(Codec::Lz4, &packed, ROOM).is_ok());
+    assert!(decompress(Codec::Lz4, &packed, MAX_BYTES).is_ok());
     packed[6] ^= 1;
-    assert_eq!(decompress(Codec::Lz4, &packed, ROOM), Err(CodecError::Corrupt(Codec::Lz4)));
+    assert_eq!(decompress(Codec::Lz4, &packed, MAX_BYTES), Err(CodecError::Corrupt(Codec::Lz4)));
 }
 
 #[test]
@@ -162,7 +169,7 @@ fn zstd_is_read_without_a_content_size() {
         let mut encoder = zstd::stream::write::Encoder::new(Vec::new(), 3).unwrap();
         encoder.write_all(&sample).unwrap();
         let packed = encoder.finish().unwrap();
-        assert!(decompress(Codec::Zstd, &packed, ROOM).as_ref() == Ok(&sample));
+        assert!(decompress(Codec::Zstd, &packed, MAX_BYTES).as_ref() == Ok(&sample));
         if !sample.is_empty() {
             let max_bytes = sample.len() - 1;
             assert_eq!(decompress(Codec::Zstd, &packed, max_bytes), Err(CodecError::TooLarge { max_bytes }));
@@ -172,9 +179,9 @@ fn zstd_is_read_without_a_content_size() {
 
 /// For arbitrarily corrupted blocks, these decoders agree with the codecs' own libraries.
 #[test]
-fn damaged_blocks_are_what_they_are_to_others() {
+fn corrupted_blocks_decode_like_the_reference_libraries() {
     let mut random = fastrand::Rng::with_seed(5);
-    let (mut read, mut refused) = (0, 0);
+    let (mut read, mut rejected) = (0, 0);
     for round in 0..20_000 {
         // Patterns of every length, at every distance.
         let mut data = Vec::new();
@@ -190,20 +197,21 @@ fn damaged_blocks_are_what_they_are_to_others() {
                 block[at] ^= 1 << random.u32(..8);
             }
         }
-        let theirs = snap::raw::Decoder::new().decompress_vec(&snappy).ok().filter(|data| !data.is_empty());
-        let ours = decompress(Codec::Snappy, &snappy, ROOM).ok().filter(|data| !data.is_empty());
-        assert!(ours == theirs, "snappy, round {round}");
+        let expected = snap::raw::Decoder::new().decompress_vec(&snappy).ok().filter(|data| !data.is_empty());
+        let actual = decompress(Codec::Snappy, &snappy, MAX_BYTES).ok().filter(|data| !data.is_empty());
+        assert!(actual == expected, "snappy, round {round}");
 
         // Wrap the block in a frame with independent blocks and only the header checksum.
         let mut frame = compress(Codec::Lz4, None, b"")[..7].to_vec();
         frame.extend((lz4.len() as u32).to_le_bytes());
         frame.extend(&lz4);
         frame.extend([0; 4]);
-        let mut theirs = vec![0; 64 << 10];
-        let theirs = lz4_flex::block::decompress_into(&lz4, &mut theirs).ok().map(|length| theirs[..length].to_vec());
-        let ours = decompress(Codec::Lz4, &frame, ROOM).ok();
-        assert!(ours == theirs, "lz4, round {round}");
-        *if ours.is_some() { &mut read } else { &mut refused } += 1;
+        let mut expected = vec![0; 64 << 10];
+        let expected =
+            lz4_flex::block::decompress_into(&lz4, &mut expected).ok().map(|length| expected[..length].to_vec());
+        let actual = decompress(Codec::Lz4, &frame, MAX_BYTES).ok();
+        assert!(actual == expected, "lz4, round {round}");
+        *if actual.is_some() { &mut read } else { &mut rejected } += 1;
     }
-    assert!(read > 1_000 && refused > 1_000, "{read} {refused}");
+    assert!(read > 1_000 && rejected > 1_000, "{read} {rejected}");
 }

@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hashes_are_those_of_the_specification() {
+    fn hashes_match_the_specification() {
         let check = |data: &[u8], hash| {
             assert_eq!(xxh32(data), hash, "{data:?}");
             for piece_bytes in 1..20 {

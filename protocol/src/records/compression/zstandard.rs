@@ -17,11 +17,11 @@ use super::{Codec, CodecError, Output};
 const PIECE_BYTES: usize = 64 * 1024;
 
 /// The maximum output size for one-shot decoding.
-const AT_ONCE_BYTES: usize = 256 * 1024;
+const ONE_SHOT_MAX_BYTES: usize = 256 * 1024;
 
 /// Java clients omit the content size, so it is first estimated as this multiple of the input size.
-const USUAL_EXPANSION: usize = 16;
-const LEAST_GUESS_BYTES: usize = 16 * 1024;
+const ESTIMATED_RATIO: usize = 16;
+const MIN_ESTIMATE_BYTES: usize = 16 * 1024;
 
 /// The C library's error code for a too small output buffer (`ZSTD_error_dstSize_tooSmall`, a stable value).
 const DESTINATION_TOO_SMALL: usize = 70;
@@ -32,7 +32,7 @@ const MAGIC_LEN: usize = 4;
 const MAX_WINDOW_LOG: u32 = 27;
 
 /// A context that has grown beyond this size is not reused.
-const KEPT_CONTEXT_BYTES: usize = 1 << 20;
+const MAX_CACHED_CONTEXT_BYTES: usize = 1 << 20;
 
 const CORRUPT: CodecError = CodecError::Corrupt(Codec::Zstd);
 
@@ -42,10 +42,10 @@ thread_local! {
 }
 
 pub(super) fn compress(level: Option<i32>, data: &[u8]) -> Vec<u8> {
-    zstd::bulk::compress(data, in_range(level)).expect("the buffer has room for the largest output")
+    zstd::bulk::compress(data, clamp_level(level)).expect("the buffer has room for the largest output")
 }
 
-fn in_range(level: Option<i32>) -> i32 {
+fn clamp_level(level: Option<i32>) -> i32 {
     let range = zstd::compression_level_range();
     level.map_or(zstd::DEFAULT_COMPRESSION_LEVEL, |level| level.clamp(*range.start(), *range.end()))
 }
@@ -53,28 +53,28 @@ fn in_range(level: Option<i32>) -> i32 {
 /// Creates an encoder for exactly `size_bytes` of input. Without the size, high levels allocate hundreds of MiB even
 /// for tiny inputs.
 pub(super) fn encoder(level: Option<i32>, size_bytes: usize, out: Vec<u8>) -> Encoder<'static, Vec<u8>> {
-    let mut encoder = Encoder::new(out, in_range(level)).expect("the level is in range");
+    let mut encoder = Encoder::new(out, clamp_level(level)).expect("the level is in range");
     encoder.set_pledged_src_size(Some(size_bytes as u64)).expect("nothing was written yet");
     encoder
 }
 
 /// A decoder of Zstandard frames.
-pub(super) struct Frames<'a> {
+pub(super) struct ZstdDecoder<'a> {
     data: &'a [u8],
     at: usize,
-    is_inside: bool,
+    in_frame: bool,
     /// `Some` until the decoder is dropped.
     context: Option<DCtx<'static>>,
 }
 
-impl<'a> Frames<'a> {
-    pub(super) fn new(data: &'a [u8]) -> Frames<'a> {
-        let kept = CONTEXT.try_with(Cell::take).ok().flatten();
-        Frames { data, at: 0, is_inside: false, context: Some(kept.unwrap_or_else(DCtx::create)) }
+impl<'a> ZstdDecoder<'a> {
+    pub(super) fn new(data: &'a [u8]) -> ZstdDecoder<'a> {
+        let cached = CONTEXT.try_with(Cell::take).ok().flatten();
+        ZstdDecoder { data, at: 0, in_frame: false, context: Some(cached.unwrap_or_else(DCtx::create)) }
     }
 
     /// Whether the input is exactly one frame. Some clients cannot read anything else.
-    pub(super) fn is_single(&self) -> bool {
+    pub(super) fn is_single_frame(&self) -> bool {
         find_frame_compressed_size(self.data) == Ok(self.data.len())
     }
 
@@ -84,16 +84,16 @@ impl<'a> Frames<'a> {
     }
 
     /// Appends the next piece of output. Returns false at the end.
-    pub(super) fn more(&mut self, out: &mut Output) -> Result<bool, CodecError> {
+    pub(super) fn decode_next(&mut self, out: &mut Output) -> Result<bool, CodecError> {
         let Some(context) = &mut self.context else { return Ok(false) };
-        if self.at == 0 && !self.is_inside && decode_at_once(context, self.data, out)? {
+        if self.at == 0 && !self.in_frame && decode_one_shot(context, self.data, out)? {
             self.at = self.data.len();
             return Ok(true);
         }
-        if self.at == self.data.len() && !self.is_inside {
+        if self.at == self.data.len() && !self.in_frame {
             return Ok(false);
         }
-        let mut output = OutBuffer::around(out.room(PIECE_BYTES));
+        let mut output = OutBuffer::around(out.spare_space(PIECE_BYTES));
         let mut input = InBuffer { src: self.data, pos: self.at };
         let expected = context.decompress_stream(&mut output, &mut input).map_err(|_| CORRUPT)?;
         let written = output.pos();
@@ -101,40 +101,40 @@ impl<'a> Frames<'a> {
         if expected != 0 && written == 0 && input.pos == self.at {
             return Err(CORRUPT);
         }
-        (self.at, self.is_inside) = (input.pos, expected != 0);
-        out.written(written)?;
+        (self.at, self.in_frame) = (input.pos, expected != 0);
+        out.commit(written)?;
         Ok(true)
     }
 }
 
-impl Drop for Frames<'_> {
+impl Drop for ZstdDecoder<'_> {
     fn drop(&mut self) {
-        let context = self.context.take().filter(|context| context.sizeof() <= KEPT_CONTEXT_BYTES);
+        let context = self.context.take().filter(|context| context.sizeof() <= MAX_CACHED_CONTEXT_BYTES);
         let context = context.and_then(|mut context| context.reset(ResetDirective::SessionOnly).ok().map(|_| context));
         // The thread-local is unavailable while the thread exits.
-        let _ = CONTEXT.try_with(|kept| kept.set(context));
+        let _ = CONTEXT.try_with(|cached| cached.set(context));
     }
 }
 
 /// Decodes all of `data` in one shot if the output is small. Otherwise returns false and writes nothing.
-fn decode_at_once(context: &mut DCtx<'static>, data: &[u8], out: &mut Output) -> Result<bool, CodecError> {
-    let guess = match get_frame_content_size(data) {
+fn decode_one_shot(context: &mut DCtx<'static>, data: &[u8], out: &mut Output) -> Result<bool, CodecError> {
+    let estimate = match get_frame_content_size(data) {
         Ok(Some(bytes)) => usize::try_from(bytes).unwrap_or(usize::MAX),
-        Ok(None) => data.len().saturating_mul(USUAL_EXPANSION).max(LEAST_GUESS_BYTES),
+        Ok(None) => data.len().saturating_mul(ESTIMATED_RATIO).max(MIN_ESTIMATE_BYTES),
         Err(_) => return Err(CORRUPT),
     };
-    if guess > AT_ONCE_BYTES || !has_common_window(data) {
+    if estimate > ONE_SHOT_MAX_BYTES || !has_portable_window(data) {
         return Ok(false);
     }
-    match context.decompress(out.room(guess), data) {
-        Ok(written) => out.written(written).map(|()| true),
+    match context.decompress(out.spare_space(estimate), data) {
+        Ok(written) => out.commit(written).map(|()| true),
         Err(code) if is_too_small(code) => Ok(false),
         Err(_) => Err(CORRUPT),
     }
 }
 
 /// Whether the first frame asks for a window that the streaming decoders of clients accept.
-fn has_common_window(data: &[u8]) -> bool {
+fn has_portable_window(data: &[u8]) -> bool {
     let [descriptor, window, ..] = data[MAGIC_LEN.min(data.len())..] else { return false };
     let is_single_segment = descriptor >> 5 & 1 == 1;
     is_single_segment || u32::from(window >> 3) + 10 <= MAX_WINDOW_LOG

@@ -112,7 +112,7 @@ impl<'a> Iterator for Messages<'a> {
 impl std::iter::FusedIterator for Messages<'_> {}
 
 /// The fields of a message to write.
-pub(super) struct Fields<'a> {
+pub(super) struct MessageFields<'a> {
     pub(super) offset: i64,
     pub(super) attributes: u8,
     pub(super) timestamp: i64,
@@ -120,7 +120,7 @@ pub(super) struct Fields<'a> {
     pub(super) value: Option<&'a [u8]>,
 }
 
-impl Fields<'_> {
+impl MessageFields<'_> {
     /// Bytes that the message takes in `format`, with offset and size field.
     pub(super) fn size_bytes(&self, format: MessageFormat) -> usize {
         LOG_OVERHEAD + overhead(format) + self.key.map_or(0, <[u8]>::len) + self.value.map_or(0, <[u8]>::len)
@@ -155,7 +155,7 @@ const fn overhead(format: MessageFormat) -> usize {
 }
 
 fn length_field(length: usize) -> [u8; 4] {
-    i32::try_from(length).expect("what is converted has been bounded far below 2 GiB").to_be_bytes()
+    i32::try_from(length).expect("converted messages are limited to far less than 2 GiB").to_be_bytes()
 }
 
 fn split<const N: usize>(bytes: &[u8]) -> Option<([u8; N], &[u8])> {

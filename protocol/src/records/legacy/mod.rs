@@ -6,15 +6,15 @@
 //! Logs never store these formats. [`up_convert`] turns an old producer's message set into a batch, and
 //! [`down_convert`] turns batches into a message set for an old consumer.
 
-mod down;
+mod down_conversion;
 mod message;
-mod up;
+mod up_conversion;
 
 use std::fmt;
 
-pub use down::{DownConversion, DownConverted, DownError, down_convert};
+pub use down_conversion::{DownConversion, DownConverted, DownError, down_convert};
 pub use message::{Message, Messages, messages};
-pub use up::{UpConverted, UpLimits, up_convert};
+pub use up_conversion::{UpConverted, UpLimits, up_convert};
 
 use super::CodecError;
 

@@ -148,26 +148,26 @@ fn read(path: &Path) -> Option<Schema> {
     let fields = json.get("fields")?;
     let structs: BTreeMap<&str, &Value> = array(json.get("commonStructs"))
         .iter()
-        .map(|common| (text_of(common, "name").expect("structs have names"), &common["fields"]))
+        .map(|common| (string_field(common, "name").expect("structs have names"), &common["fields"]))
         .collect();
     Some(Schema {
-        name: text_of(&json, "name").expect("schemas have names").to_owned(),
-        is_request: text_of(&json, "type") == Some("request"),
+        name: string_field(&json, "name").expect("schemas have names").to_owned(),
+        is_request: string_field(&json, "type") == Some("request"),
         api_key: json.get("apiKey").and_then(Value::as_i64).map(|key| key as i16),
-        valid: Versions::parse(text_of(&json, "validVersions").expect("schemas have versions")),
-        flexible: text_of(&json, "flexibleVersions").map_or(Versions::NONE, Versions::parse),
+        valid: Versions::parse(string_field(&json, "validVersions").expect("schemas have versions")),
+        flexible: string_field(&json, "flexibleVersions").map_or(Versions::NONE, Versions::parse),
         newest_is_unstable: json.get("latestVersionUnstable") == Some(&Value::Bool(true)),
         fields: read_fields(fields, &structs),
     })
 }
 
 fn read_fields(fields: &Value, structs: &BTreeMap<&str, &Value>) -> Vec<SchemaField> {
-    let versions = |field: &Value, key| text_of(field, key).map_or(Versions::NONE, Versions::parse);
+    let versions = |field: &Value, key| string_field(field, key).map_or(Versions::NONE, Versions::parse);
     array(Some(fields))
         .iter()
         .map(|field| SchemaField {
-            name: text_of(field, "name").expect("fields have names").to_owned(),
-            kind: read_type(text_of(field, "type").expect("fields have types"), field, structs),
+            name: string_field(field, "name").expect("fields have names").to_owned(),
+            kind: read_type(string_field(field, "type").expect("fields have types"), field, structs),
             // A field may specify only its tagged versions.
             versions: versions(field, if field.get("versions").is_some() { "versions" } else { "taggedVersions" }),
             nullable: versions(field, "nullableVersions"),
@@ -196,7 +196,7 @@ fn array(value: Option<&Value>) -> &[Value] {
     value.and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default()
 }
 
-fn text_of<'a>(value: &'a Value, key: &str) -> Option<&'a str> {
+fn string_field<'a>(value: &'a Value, key: &str) -> Option<&'a str> {
     value.get(key).and_then(Value::as_str)
 }
 
@@ -205,9 +205,9 @@ pub(crate) fn snake_case(name: &str) -> String {
     let letters: Vec<char> = name.chars().collect();
     let mut snake = String::new();
     for (i, letter) in letters.iter().enumerate() {
-        let after_small = i > 0 && !letters[i - 1].is_uppercase();
-        let before_small = i > 0 && letters.get(i + 1).is_some_and(|next| next.is_lowercase());
-        if letter.is_uppercase() && (after_small || before_small) {
+        let after_lowercase = i > 0 && !letters[i - 1].is_uppercase();
+        let before_lowercase = i > 0 && letters.get(i + 1).is_some_and(|next| next.is_lowercase());
+        if letter.is_uppercase() && (after_lowercase || before_lowercase) {
             snake.push('_');
         }
         snake.extend(letter.to_lowercase());

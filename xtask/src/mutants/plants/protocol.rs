@@ -10,7 +10,7 @@ pub(super) const PLANTS: &[Plant] = &[
         replace: "if M::FLEXIBLE_FROM",
         package: "protocol",
         target: "messages",
-        test: "golden_frames::frames_are_a_header_of_kafka_and_a_body",
+        test: "golden_frames::encoded_frames_use_kafka_header_bytes",
         why: "a client that asks what we speak reads a body that is shifted by a byte",
     },
     Plant {
@@ -20,7 +20,7 @@ pub(super) const PLANTS: &[Plant] = &[
         replace: "",
         package: "protocol",
         target: "hostile",
-        test: "huge_counts_take_no_memory",
+        test: "huge_counts_stay_within_the_memory_bound",
         why: "a small request takes all memory",
     },
     Plant {
@@ -30,7 +30,7 @@ pub(super) const PLANTS: &[Plant] = &[
         replace: "crc32c::crc32c(&batch[ATTRIBUTES + 1..end])",
         package: "protocol",
         target: "messages",
-        test: "golden_batches::markers_come_out_byte_for_byte",
+        test: "golden_batches::transaction_markers_match_java_bytes",
         why: "no client reads what the broker wrote itself",
     },
     Plant {
@@ -40,7 +40,7 @@ pub(super) const PLANTS: &[Plant] = &[
         replace: "    56 KAFKA_STORAGE_ERROR fatal",
         package: "protocol",
         target: "messages",
-        test: "error_codes::numbers_and_names_are_those_of_kafka",
+        test: "error_codes::error_codes_and_names_match_kafka",
         why: "clients give up, or try forever",
     },
     Plant {
@@ -50,7 +50,7 @@ pub(super) const PLANTS: &[Plant] = &[
         replace: "        topics: Vec<DeleteTopicState> [since 5],",
         package: "protocol",
         target: "messages",
-        test: "golden_frames::bodies_come_out_byte_for_byte",
+        test: "golden_frames::bodies_reencode_to_kafka_bytes",
         why: "a deletion by id deletes another topic, or fails",
     },
 ];

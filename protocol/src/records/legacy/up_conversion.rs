@@ -43,7 +43,7 @@ pub fn up_convert(
     let mut first: Option<Message<'_>> = None;
     let mut codec = Codec::None;
     for message in messages(set) {
-        let message = check(message?)?;
+        let message = check_crc(message?)?;
         if message.size_bytes() > limits.max_message_bytes {
             let (size_bytes, max_bytes) = (message.size_bytes(), limits.max_message_bytes);
             return Err(MessageError::TooLarge { size_bytes, max_bytes });
@@ -60,7 +60,7 @@ pub fn up_convert(
                 return Err(MessageError::Invalid("the message format version does not support the compression codec"));
             }
             Some(wrapped) => {
-                conversion.unwrap(&message, wrapped)?;
+                conversion.append_inner_messages(&message, wrapped)?;
                 if codec == Codec::None {
                     codec = wrapped;
                 }
@@ -83,14 +83,14 @@ struct UpConversion {
 
 impl UpConversion {
     /// Appends the messages inside a wrapper.
-    fn unwrap(&mut self, wrapper: &Message<'_>, codec: Codec) -> Result<(), MessageError> {
+    fn append_inner_messages(&mut self, wrapper: &Message<'_>, codec: Codec) -> Result<(), MessageError> {
         let value = wrapper.value.ok_or(MessageError::Invalid("a compressed message has no value"))?;
         let left = self.limits.max_uncompressed_bytes - self.decompressed_bytes;
         let set = decompress(codec, value, left)?;
         self.decompressed_bytes += set.len();
         let before = self.builder.record_count();
         for message in messages(&set) {
-            let message = check(message?)?;
+            let message = check_crc(message?)?;
             if message.format != wrapper.format {
                 return Err(MessageError::Invalid(
                     "an inner message has a different format version than its wrapper message",
@@ -120,6 +120,6 @@ impl UpConversion {
     }
 }
 
-fn check(message: Message<'_>) -> Result<Message<'_>, MessageError> {
+fn check_crc(message: Message<'_>) -> Result<Message<'_>, MessageError> {
     message.is_crc_valid().then_some(message).ok_or(MessageError::Checksum)
 }

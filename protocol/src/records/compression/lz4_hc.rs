@@ -24,7 +24,7 @@ const LAST_MATCH: usize = 12;
 
 const LEVELS: std::ops::RangeInclusive<i32> = 1..=17;
 /// Higher levels find no better matches.
-const HIGHEST: i32 = 11;
+const MAX_EFFECTIVE_LEVEL: i32 = 11;
 
 const HASH_BITS: u32 = 15;
 
@@ -33,7 +33,7 @@ pub(in super::super) struct Encoder {
     out: Vec<u8>,
     /// Buffered input, less than one block.
     pending: Vec<u8>,
-    chains: Chains,
+    chains: HashChains,
 }
 
 impl Encoder {
@@ -42,8 +42,8 @@ impl Encoder {
         out.extend_from_slice(&MAGIC);
         out.extend_from_slice(&DESCRIPTOR);
         out.push((xxh32(&DESCRIPTOR) >> 8) as u8);
-        let level = level.clamp(*LEVELS.start(), *LEVELS.end()).min(HIGHEST);
-        Encoder { out, pending: Vec::new(), chains: Chains::new(2 << level) }
+        let level = level.clamp(*LEVELS.start(), *LEVELS.end()).min(MAX_EFFECTIVE_LEVEL);
+        Encoder { out, pending: Vec::new(), chains: HashChains::new(2 << level) }
     }
 
     pub(super) fn write(&mut self, mut data: &[u8]) {
@@ -96,34 +96,34 @@ struct Match {
 }
 
 /// Hash chains for finding matches within a block.
-struct Chains {
+struct HashChains {
     /// For each hash of four bytes, the latest position with that hash plus one, or 0 for none.
     last: Vec<u32>,
     /// For each position, the distance to the previous position with the same hash, or 0 for none.
     back: Vec<u16>,
     /// The number of leading positions that have been inserted.
-    known: usize,
+    inserted: usize,
     /// The maximum number of candidates to try per match.
     attempts: usize,
 }
 
-impl Chains {
-    fn new(attempts: usize) -> Chains {
-        Chains { last: vec![0; 1 << HASH_BITS], back: vec![0; BLOCK_BYTES], known: 0, attempts }
+impl HashChains {
+    fn new(attempts: usize) -> HashChains {
+        HashChains { last: vec![0; 1 << HASH_BITS], back: vec![0; BLOCK_BYTES], inserted: 0, attempts }
     }
 
     /// Appends the sequences of a block.
     fn compress(&mut self, block: &[u8], out: &mut Vec<u8>) {
         self.last.fill(0);
-        self.known = 0;
+        self.inserted = 0;
         let (mut at, mut written) = (0, 0);
         while at + LAST_MATCH <= block.len() {
-            let Some(mut found) = self.longest(block, at) else {
+            let Some(mut found) = self.longest_match(block, at) else {
                 at += 1;
                 continue;
             };
             // Lazy matching: a longer match may start one byte later.
-            while let Some(next) = self.longest(block, at + 1).filter(|next| next.length > found.length) {
+            while let Some(next) = self.longest_match(block, at + 1).filter(|next| next.length > found.length) {
                 (at, found) = (at + 1, next);
             }
             write_sequence(out, &block[written..at], Some(found));
@@ -133,24 +133,24 @@ impl Chains {
         write_sequence(out, &block[written..], None);
     }
 
-    fn longest(&mut self, block: &[u8], at: usize) -> Option<Match> {
+    fn longest_match(&mut self, block: &[u8], at: usize) -> Option<Match> {
         if at + LAST_MATCH > block.len() {
             return None;
         }
-        self.learn(block, at);
+        self.insert_up_to(block, at);
         let end = block.len() - LAST_LITERALS;
-        let (mut best, mut place) = (Match { length: MIN_MATCH - 1, distance: 0 }, at);
+        let (mut best, mut position) = (Match { length: MIN_MATCH - 1, distance: 0 }, at);
         for _ in 0..self.attempts {
-            let back = usize::from(self.back[place]);
+            let back = usize::from(self.back[position]);
             if back == 0 || at + best.length >= end {
                 break;
             }
-            place -= back;
+            position -= back;
             // A candidate can be longer only if it also matches the byte after the best match.
-            if block[place + best.length] == block[at + best.length] {
-                let length = common_length(&block[place..], &block[at..end]);
+            if block[position + best.length] == block[at + best.length] {
+                let length = common_length(&block[position..], &block[at..end]);
                 if length > best.length {
-                    best = Match { length, distance: at - place };
+                    best = Match { length, distance: at - position };
                 }
             }
         }
@@ -158,15 +158,16 @@ impl Chains {
     }
 
     /// Inserts all positions up to `at` into the chains.
-    fn learn(&mut self, block: &[u8], at: usize) {
-        for place in self.known..=at {
-            let four = u32::from_le_bytes([block[place], block[place + 1], block[place + 2], block[place + 3]]);
+    fn insert_up_to(&mut self, block: &[u8], at: usize) {
+        for position in self.inserted..=at {
+            let four =
+                u32::from_le_bytes([block[position], block[position + 1], block[position + 2], block[position + 3]]);
             let hash = four.wrapping_mul(0x9e37_79b1) >> (32 - HASH_BITS);
-            let here = place as u32 + 1;
+            let here = position as u32 + 1;
             let before = replace(&mut self.last[hash as usize], here);
-            self.back[place] = if before == 0 { 0 } else { (here - before) as u16 };
+            self.back[position] = if before == 0 { 0 } else { (here - before) as u16 };
         }
-        self.known = self.known.max(at + 1);
+        self.inserted = self.inserted.max(at + 1);
     }
 }
 
@@ -177,14 +178,14 @@ fn common_length(earlier: &[u8], later: &[u8]) -> usize {
 }
 
 /// Writes literals and the following match. Only the last sequence has no match.
-fn write_sequence(out: &mut Vec<u8>, literals: &[u8], repeated: Option<Match>) {
-    let more = repeated.map_or(0, |repeated| repeated.length - MIN_MATCH);
-    out.push((literals.len().min(15) << 4 | more.min(15)) as u8);
+fn write_sequence(out: &mut Vec<u8>, literals: &[u8], next_match: Option<Match>) {
+    let extra_length = next_match.map_or(0, |next_match| next_match.length - MIN_MATCH);
+    out.push((literals.len().min(15) << 4 | extra_length.min(15)) as u8);
     write_length(out, literals.len());
     out.extend_from_slice(literals);
-    if let Some(repeated) = repeated {
-        out.extend_from_slice(&(repeated.distance as u16).to_le_bytes());
-        write_length(out, more);
+    if let Some(next_match) = next_match {
+        out.extend_from_slice(&(next_match.distance as u16).to_le_bytes());
+        write_length(out, extra_length);
     }
 }
 

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::super::compression::lz4_with_old_checksum;
 use super::super::{Batch, BatchError, Codec, CodecError, Record, TimestampType, batches, compress};
-use super::message::Fields;
+use super::message::MessageFields;
 use super::{LOG_APPEND_TIME, MessageFormat, NO_TIMESTAMP};
 
 /// The target format and limits of a down-conversion.
@@ -74,14 +74,14 @@ fn convert_batch(
         return Ok(Some(0));
     }
     match batch.codec() {
-        Codec::None => convert_single(batch, conversion, set),
+        Codec::None => convert_uncompressed(batch, conversion, set),
         Codec::Zstd => Err(DownError::Zstd),
         codec => convert_wrapped(batch, codec, conversion, set),
     }
 }
 
 /// Writes one message per record.
-fn convert_single(
+fn convert_uncompressed(
     batch: &Batch<'_>,
     conversion: &DownConversion,
     set: &mut Vec<u8>,
@@ -94,7 +94,7 @@ fn convert_single(
             continue;
         }
         let message = fields(&record, record.offset, attributes);
-        if !conversion.has_room(set, message.size_bytes(conversion.format)) {
+        if !conversion.fits(set, message.size_bytes(conversion.format)) {
             return Ok(None);
         }
         message.write(conversion.format, set);
@@ -111,7 +111,7 @@ fn convert_wrapped(
     set: &mut Vec<u8>,
 ) -> Result<Option<usize>, DownError> {
     // Skip the decompression if the set is already full.
-    if !conversion.has_room(set, 1) {
+    if !conversion.fits(set, 1) {
         return Ok(None);
     }
     let attributes = attributes(batch, conversion.format);
@@ -142,14 +142,14 @@ fn convert_wrapped(
         (Codec::Lz4, MessageFormat::V0) => lz4_with_old_checksum(&inner),
         _ => compress(codec, None, &inner),
     };
-    let wrapper = Fields {
+    let wrapper = MessageFields {
         offset: last_offset,
         attributes: attributes | codec.id(),
         timestamp: max_timestamp,
         key: None,
         value: Some(&value),
     };
-    if !conversion.has_room(set, wrapper.size_bytes(conversion.format)) {
+    if !conversion.fits(set, wrapper.size_bytes(conversion.format)) {
         return Ok(None);
     }
     wrapper.write(conversion.format, set);
@@ -157,13 +157,13 @@ fn convert_wrapped(
 }
 
 impl DownConversion {
-    fn has_room(&self, set: &[u8], size_bytes: usize) -> bool {
+    fn fits(&self, set: &[u8], size_bytes: usize) -> bool {
         (set.is_empty() && self.at_least_one) || set.len().saturating_add(size_bytes) <= self.max_bytes
     }
 }
 
-fn fields<'r>(record: &Record<'r>, offset: i64, attributes: u8) -> Fields<'r> {
-    Fields { offset, attributes, timestamp: record.timestamp, key: record.key, value: record.value }
+fn fields<'r>(record: &Record<'r>, offset: i64, attributes: u8) -> MessageFields<'r> {
+    MessageFields { offset, attributes, timestamp: record.timestamp, key: record.key, value: record.value }
 }
 
 fn attributes(batch: &Batch<'_>, format: MessageFormat) -> u8 {
